@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
+from corotui.rollout.execute import settling
+from corotui.stack.simulation import Scenario, fetch_cib, simulate
 from tests.support.nodes.cli_runner import (
     assert_rolled_back,
     at_terminal,
@@ -22,6 +24,7 @@ from tests.support.nodes.cli_runner import (
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.practice_factory import shared_cluster
 from tests.support.nodes.ring_setup import conf_text, form_ring, inside
+from tests.support.nodes.shells import shells_to
 from tests.support.nodes.start_faults import start_fails
 
 pytestmark = pytest.mark.nodes
@@ -64,6 +67,52 @@ def test_rolling_restart_leaves_resources_in_place(db: Path, running: PracticeCl
     assert fencing_history(running) == history
 
 
+@pytest.mark.parametrize(
+    ("scenario", "kinds"),
+    [
+        (lambda node: Scenario(), set()),
+        (lambda node: Scenario(stopping=(node,)), {"move"}),
+        (lambda node: Scenario(failing=(node,)), {"fence", "move"}),
+        (lambda node: Scenario(quorum=False), {"stop"}),
+        (lambda node: Scenario(starting=("node9",)), set()),
+    ],
+    ids=["nothing", "stop", "failure", "quorum lost", "new node"],
+)
+async def test_simulation_predicts_actions_without_changing_anything(
+    running: PracticeCluster, scenario: Callable[[str], Scenario], kinds: set[str]
+) -> None:
+    places = running_resources(running, "node1", NODES)
+    async with shells_to(running) as shells:
+        simulation = await simulate(shells["node1"], await fetch_cib(shells["node1"]), scenario(places["db"]))
+    assert {action.kind for action in simulation.actions} == kinds
+    assert running_resources(running, "node1", NODES) == places
+    assert not inside(running, "node1", "ls /run | grep corotui-simulation || true")
+
+
+def test_maintenance_mode_stays_on_until_a_lost_attribute_is_back(
+    db: Path, running: PracticeCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(settling, "IDLE_LIMIT", 15.0)
+    monkeypatch.setattr(settling, "ATTRIBUTE_LIMIT", 0.0)
+    places = running_resources(running, "node1", NODES)
+    allow = f"crm_attribute -l reboot -N {places['db']} -n ready -v 1"
+    rule = '<rule id="r" score="-INFINITY"><expression id="e" attribute="ready" operation="not_defined"/></rule>'
+    inside(running, "node1", f"{allow}; until cibadmin -Q -o status | grep -q ready; do sleep 1; done")
+    inside(running, "node1", f'cibadmin -C -o constraints -X \'<rsc_location id="l" rsc="db">{rule}</rsc_location>\'')
+    try:
+        held = corotui("restart", db, places["db"], "--yes", "--json")
+        assert held.returncode == 1, held.stderr
+        (action,) = list(documents(held))[-1]["prevented_actions"]
+        assert (action["kind"], action["resource"]) == ("stop", "db")
+        assert corotui("recover", db).returncode == 4
+        inside(running, "node1", f"{allow}; until cibadmin -Q -o status | grep -q ready; do sleep 1; done")
+        done = corotui("recover", db)
+        assert done.returncode == 0, done.stderr
+        assert running_resources(running, "node1", NODES) == places
+    finally:
+        inside(running, "node1", "cibadmin -D -X '<rsc_location id=\"l\"/>'; crm_attribute -n maintenance-mode -D")
+
+
 def test_restart_with_move_resources_flag_moves_resources_to_another_node(db: Path, running: PracticeCluster) -> None:
     node = running_resources(running, "node1", NODES)["db"]
     done = corotui("restart", db, node, "--move-resources", "--yes", "--json")
@@ -71,7 +120,8 @@ def test_restart_with_move_resources_flag_moves_resources_to_another_node(db: Pa
     (impact,) = printed_plan(done)["impact"]["resources"]
     assert (impact["node"], impact["effect"]) == (node, "moved")
     assert "db" in impact["resources"]
-    assert running_resources(running, "node1", NODES)["db"] != node
+    (move,) = [action for action in printed_plan(done)["impact"]["actions"] if action["resource"] == "db"]
+    assert running_resources(running, "node1", NODES)["db"] == move["target"] != node
 
 
 def test_stopping_a_node_needs_confirmation_if_pacemaker_resources_would_move(

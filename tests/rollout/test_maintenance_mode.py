@@ -1,4 +1,4 @@
-"""Maintenance mode during a restart ends only after every node has rejoined."""
+"""Maintenance mode ends only when nothing unplanned would happen, and the result is compared with the plan."""
 
 from __future__ import annotations
 
@@ -6,43 +6,90 @@ from pathlib import Path
 
 import pytest
 
-from corotui.rollout.execute import resources
-from corotui.rollout.model import RolloutStatus, ServiceRequest
-from corotui.rollout.node import service
+from corotui.cluster.events import ProgressState
+from corotui.rollout.approval import required_flags
+from corotui.rollout.execute.recovery import plan_recovery
+from corotui.rollout.expectation import DifferenceKind
+from corotui.rollout.history.journal import RESOURCES, START
+from corotui.rollout.model import Outcome, RolloutStatus, ServiceRequest
 from corotui.rollout.plan.services import plan_service_change
 from corotui.ssh.fanout import Shells
-from tests.support.rollout.fixtures import Machines
+from corotui.stack.simulation import Action, ActionKind
+from tests.support.rollout.fake_pacemaker import FakePacemaker, start_fake_pacemaker
+from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS
 
-STATUS = Path(__file__).parents[1] / "fixtures" / "pacemaker" / "healthy.xml"
-
-# After its corosync restarts, a node is lost until the file `found` exists. The other nodes still report it as online.
-CRM_MON = """
-[ -e {root}/found ] || ! grep -qs "restart corosync" {root}/systemctl.log || exit 102
-[ "$1" = -1 ] && exec echo "  * Node {name}: online:"
-[ ! -e {mode} ] || managed=false
-sed "s/managed=\\"true\\"/managed=\\"${{managed-true}}\\"/" {status}
-"""
+STOP = Action(ActionKind.STOP, "db", "node1")
+FENCE = Action(ActionKind.FENCE, "", "node1")
 
 
-async def test_maintenance_mode_stays_set_while_node_is_missing(
-    running: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(service, "START_LIMIT", 1.0)
-    monkeypatch.setattr(resources, "BACK_LIMIT", 0.0)
-    mode = tmp_path / "maintenance"
-    for name, machine in running.items():
-        machine.install("crm_mon", CRM_MON.format(root=machine.root, name=name, mode=mode, status=STATUS))
-        machine.install("crm_attribute", f'case "$*" in *"-v true") touch {mode} ;; *-D) rm {mode} ;; esac')
-        machine.install("crm_node", f"echo {name}")
-        await machine.start_pacemaker()
-    request = ServiceRequest("restart", ("node1",))
-    plan = await plan_service_change(Shells(running), CLUSTER, CONF, FACTS, request)
+@pytest.fixture
+async def pacemaker(running: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakePacemaker:
+    return await start_fake_pacemaker(running, tmp_path, monkeypatch)
+
+
+async def restart(running: Machines, pacemaker: FakePacemaker, step: str = START, **changes: object) -> Outcome:
+    """Restart node1, and change Pacemaker's answers when `step` is done."""
+    plan = await plan_service_change(Shells(running), CLUSTER, CONF, FACTS, ServiceRequest("restart", ("node1",)))
     assert plan.kept_resources == ("db",)
-    outcome = await running.apply(plan)
+    assert plan.impact.is_simulated
+    assert not required_flags(plan)
+    return await running.apply(plan, at(lambda: vars(pacemaker).update(changes), step, state=ProgressState.DONE))
+
+
+async def test_maintenance_mode_stays_set_while_node_is_missing(running: Machines, pacemaker: FakePacemaker) -> None:
+    running["node1"].write("lost")
+    outcome = await restart(running, pacemaker)
     assert outcome.status is RolloutStatus.FAILED
     assert "node1" in outcome.what.partition("maintenance mode")[2]
-    assert mode.exists()
-    running["node1"].write("found")
+    assert pacemaker.mode.exists()
+    (running["node1"].root / "lost").unlink()
     assert (await running.recover()).status is RolloutStatus.DONE
-    assert not mode.exists()
+    assert not pacemaker.mode.exists()
+
+
+@pytest.mark.parametrize("changes", [{"unprobed": ("node1",)}, {"is_broken": True}])
+async def test_maintenance_mode_stays_set_while_its_end_cannot_be_predicted(
+    running: Machines, pacemaker: FakePacemaker, changes: dict[str, object]
+) -> None:
+    outcome = await restart(running, pacemaker, **changes)
+    assert outcome.status is RolloutStatus.FAILED
+    assert pacemaker.mode.exists()
+    assert running.interrupted
+
+
+@pytest.mark.parametrize(("action", "flag"), [(STOP, "--allow-pacemaker"), (FENCE, "--allow-reset")])
+async def test_unplanned_action_keeps_maintenance_mode_until_recover_announces_it(
+    running: Machines, pacemaker: FakePacemaker, action: Action, flag: str
+) -> None:
+    outcome = await restart(running, pacemaker, actions=(action,), has_attribute=False)
+    assert (outcome.status, outcome.prevented_actions) == (RolloutStatus.FAILED, (action,))
+    assert "crm_attribute -l reboot -N node1 -n pingd -v 1000" in outcome.next_step
+    assert pacemaker.mode.exists()
+
+    recovery = await plan_recovery(Shells(running), running.directory)
+    assert recovery.impact.actions == (action,)
+    assert required_flags(recovery) == (flag,)
+    assert not recovery.inherited.checks
+    running.clear_logs()
+    assert (await running.recover()).status is RolloutStatus.DONE
+    assert not pacemaker.mode.exists()
+    assert "corosync" not in running["node1"].log
+
+
+@pytest.mark.parametrize(
+    ("changes", "kind"),
+    [
+        ({"node": "node2"}, DifferenceKind.PLACEMENT),
+        ({"last_start": 2}, DifferenceKind.INTERRUPTED),
+        ({"is_broken": True}, DifferenceKind.UNVERIFIED),
+    ],
+)
+async def test_result_that_differs_from_the_plan_fails(
+    running: Machines, pacemaker: FakePacemaker, changes: dict[str, object], kind: DifferenceKind
+) -> None:
+    outcome = await restart(running, pacemaker, RESOURCES, **changes)
+    assert outcome.status is RolloutStatus.FAILED
+    assert [difference.kind for difference in outcome.differences] == [kind]
+    assert not pacemaker.mode.exists()
+    assert not running.interrupted

@@ -1,0 +1,156 @@
+"""The stages that are simulated, the use of their results, and the cases that rule out maintenance mode."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from corotui.ring.pacemaker import Resource
+from corotui.rollout.approval import required_flags
+from corotui.rollout.execute.verification import parse_fencings
+from corotui.rollout.expectation import Expectation, Placement, placement_differences, unannounced_interruptions
+from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
+from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
+from corotui.rollout.model import StartOrder
+from corotui.rollout.node.service import PacemakerState
+from corotui.rollout.overrides import impact_refusals
+from corotui.rollout.plan.stages import Stage, stages_of
+from corotui.stack.cib import Cib, TicketRule
+from corotui.stack.sbd import Sbd
+from corotui.stack.simulation import Action, ActionKind, CibCopy, Simulation
+from corotui.stack.simulation_input import NodeAttribute
+from tests.stack.test_plan_resets import PAIR, cluster, service
+from tests.support.rollout.fake_pacemaker import running_on
+from tests.support.rollout.plan_builder import CONF, NAMES
+
+INTERRUPTED = QuorumImpact(QuorumEffect.INTERRUPTED)
+MOVE = Action(ActionKind.MOVE, "db", "node1", "node2")
+
+
+@pytest.mark.parametrize(
+    ("impact", "order", "starts", "stages"),
+    [
+        (Impact(QuorumImpact(QuorumEffect.KEPT)), StartOrder.TOGETHER, (), []),
+        (Impact(removed=("node3",)), StartOrder.TOGETHER, (), [Stage(("node3",))]),
+        (
+            Impact(restarted=NAMES[:2]),
+            StartOrder.ROLLING,
+            NAMES[:2],
+            [Stage(("node1",)), Stage((), ("node1",), True), Stage(("node2",)), Stage((), ("node2",), True)],
+        ),
+        (
+            Impact(INTERRUPTED, restarted=NAMES),
+            StartOrder.TOGETHER,
+            NAMES,
+            [Stage(NAMES), Stage((), NAMES, True, is_cold_start=True)],
+        ),
+        (
+            Impact(INTERRUPTED, restarted=NAMES[:2]),
+            StartOrder.TOGETHER,
+            NAMES[:2],
+            [Stage(NAMES[:2]), Stage(quorum=False), Stage((), NAMES[:2], True)],
+        ),
+        (Impact(QuorumImpact(QuorumEffect.REGAINED)), StartOrder.TOGETHER, (), [Stage(quorum=True)]),
+    ],
+)
+def test_stages_follow_the_order_of_execution(
+    impact: Impact, order: StartOrder, starts: tuple[str, ...], stages: list[Stage]
+) -> None:
+    assert stages_of(impact, order, NAMES, starts, is_quorate_after=True) == stages
+
+
+def test_cluster_without_pacemaker_has_no_stage_to_simulate() -> None:
+    assert not stages_of(Impact(INTERRUPTED, restarted=NAMES), StartOrder.TOGETHER, (), (), is_quorate_after=True)
+
+
+@pytest.mark.parametrize("kind", [kind for kind in ActionKind if kind is not ActionKind.FENCE])
+def test_only_actions_that_interrupt_a_resource_need_the_flag(kind: ActionKind) -> None:
+    flags = [refusal.flag for refusal in impact_refusals(Impact(actions=(replace(MOVE, kind=kind),)))]
+    assert flags == ([] if kind in ("start", "promote", "migrate") else ["--allow-pacemaker"])
+
+
+@pytest.mark.parametrize(
+    ("is_exact", "nodes", "promoted", "kinds"),
+    [
+        (True, NAMES[:2], ("node1",), []),
+        (True, NAMES[:2], ("node2",), ["promotion"]),
+        (True, NAMES[:1], ("node1",), ["placement"]),
+        (False, NAMES[1:], ("node2",), []),
+        (False, NAMES[:2], (), ["promotion"]),
+        (False, (), (), ["promotion", "placement"]),
+    ],
+)
+def test_placement_is_compared_as_exactly_as_it_was_predicted(
+    is_exact: bool, nodes: tuple[str, ...], promoted: tuple[str, ...], kinds: list[str]
+) -> None:
+    expectation = Expectation((Placement("db", NAMES[:2], ("node1",)),), is_exact)
+    differences = placement_differences(expectation, running_on(*nodes, promoted=promoted))
+    assert [difference.kind for difference in differences] == kinds
+
+
+def test_announced_move_covers_another_target_but_not_an_outage() -> None:
+    impact = Impact(actions=(MOVE,))
+    moves = Simulation((replace(MOVE, target="node3"),), running_on("node1"), running_on("node3"), CibCopy(b""))
+    stops = Simulation((Action(ActionKind.STOP, "db", "node1"),), running_on("node1"), running_on(), CibCopy(b""))
+    assert not unannounced_interruptions(moves, impact, Expectation())
+    assert unannounced_interruptions(stops, impact, Expectation()) == stops.actions
+    assert not unannounced_interruptions(stops, impact, Expectation(outages=("db",)))
+
+
+def test_fence_history_has_only_successful_resets() -> None:
+    status = b"""<pacemaker-result><fence_history>
+    <fence_event action="reboot" target="node1" status="success" completed="1"/>
+    <fence_event action="reboot" target="node2" status="failed" completed="2"/>
+    <fence_event action="on" target="node3" status="success" completed="3"/></fence_history></pacemaker-result>"""
+    assert [fencing.target for fencing in parse_fencings(status)] == ["node1"]
+
+
+def with_resource(agent: str, cib: Cib) -> dict:
+    state = PacemakerState(running=True, resources=("db",), can_detach=True)
+    snapshots = cluster(cib=cib, resources=(Resource("db", agent, NAMES),))
+    return {name: replace(snapshot, pacemaker=state) for name, snapshot in snapshots.items()}
+
+
+@pytest.mark.parametrize(
+    ("agent", "is_granted", "order", "is_kept"),
+    [
+        ("ocf:heartbeat:pgsql", True, StartOrder.ROLLING, True),
+        ("ocf:heartbeat:pgsql", True, StartOrder.TOGETHER, False),
+        ("ocf:heartbeat:pgsql", False, StartOrder.TOGETHER, True),
+        ("ocf:suse:SAPHanaController", False, StartOrder.ROLLING, False),
+    ],
+)
+def test_tickets_and_hana_rule_out_maintenance_mode(
+    agent: str, is_granted: bool, order: StartOrder, is_kept: bool
+) -> None:
+    cib = Cib(tickets=(TicketRule("site", ("db",), "fence", is_granted),))
+    plan = service(with_resource(agent, cib), "restart", order=order)
+    assert bool(plan.kept_resources) is is_kept
+    assert ("--allow-pacemaker" not in required_flags(plan)) is is_kept
+    assert bool(plan.warnings) is not is_kept
+
+
+def test_restart_of_the_last_of_two_nodes_loses_quorum_until_the_other_returns() -> None:
+    quorum = service(cluster(PAIR, 2, stopped=("node2",)), "restart", "node1").impact.quorum
+    assert (quorum.effect, quorum.awaited) == (QuorumEffect.LOST, ("node2",))
+
+
+def test_wait_for_all_applies_again_after_any_loss_of_quorum() -> None:
+    waiting = CONF.replace(b"quorum {", b"quorum {\n    wait_for_all: 1")
+    quorum = service(cluster(waiting, stopped=("node3",)), "restart", "node1").impact.quorum
+    assert (quorum.effect, quorum.awaited) == (QuorumEffect.LOST, ("node3",))
+    assert service(cluster(stopped=("node3",)), "restart", "node1").impact.quorum.effect is QuorumEffect.INTERRUPTED
+
+
+def test_stop_warns_of_restarting_the_other_node_only_with_wait_for_all() -> None:
+    assert service(cluster(PAIR, 2), "stop", "node2").warnings
+    assert not service(cluster(), "stop", "node2").warnings
+
+
+def test_journal_keeps_the_expectation_and_the_start_delay() -> None:
+    expectation = Expectation((Placement("db", NAMES),), False, ("db",), (NodeAttribute("node1", "pingd", "1"),))
+    plan = replace(service(cluster(sbd=Sbd(start_delay=216)), "restart"), expectation=expectation)
+    stored = plan_from_json(plan_to_json(plan), CONF)
+    assert stored.expectation == expectation
+    assert {node.start_delay for node in stored.nodes} == {216}
