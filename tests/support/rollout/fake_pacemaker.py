@@ -27,8 +27,8 @@ sed 's/managed="true"/managed="false"/; s/maintenance-mode="false"/maintenance-m
 """
 _CIB = """<cib><configuration><constraints><expression attribute="pingd"/></constraints></configuration><status>
 <node_state uname="node1" join="member"><transient_attributes><instance_attributes>{attributes}</instance_attributes>
-</transient_attributes><lrm_resource id="db"><lrm_rsc_op operation="start" call-id="{call}"/></lrm_resource></node_state>
-</status></cib>"""
+</transient_attributes><lrm_resource id="db"><lrm_rsc_op operation="start" call-id="{call}"/></lrm_resource>
+</node_state></status></cib>"""
 
 
 def running_on(*nodes: str, promoted: tuple[str, ...] = ()) -> Pacemaker:
