@@ -77,6 +77,7 @@ def _start_failure(*reasons: str) -> NodeCheck:
 _CAUSES: tuple[KnownCause, ...] = (
     # A node that Proxmox VE has removed must stay off, so nothing else is reported or offered for it.
     KnownCause(proxmox.removed_nodes, explains=(_EVERYTHING,)),
+    KnownCause(_per_node(files.not_a_member, lambda node: node.has_complete_facts), explains=(_EVERYTHING,)),
     # Faults that prevent corosync from starting.
     KnownCause(_per_node(daemon.service_unusable, lambda node: node.is_down)),
     KnownCause(_per_node(_start_failure(start_reasons.NAME), lambda node: node.reachable)),
@@ -187,6 +188,7 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(packets.path_mtu_small, explains=("retransmits",)),
     KnownCause(packets.excessive_retransmits),
     KnownCause(_per_node(daemon.not_enabled, lambda node: node.reachable)),
+    KnownCause(_per_node(daemon.pacemaker_not_enabled, lambda node: node.reachable)),
     KnownCause(_per_node(files.authkey_readable, lambda node: node.reachable)),
     KnownCause(_per_node(daemon.no_realtime, lambda node: node.is_running)),
     KnownCause(files.pings_outdated),

@@ -19,6 +19,7 @@ from corotui.doctor.gather import INTERVAL, Sleep, gather, sample_again, try_lar
 from corotui.doctor.traffic import suspects_packet_loss
 from corotui.ring.expected import names_from_conf
 from corotui.ring.query import query_pacemaker
+from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes, prevailing
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
 
@@ -47,6 +48,7 @@ async def examine(
     *,
     cluster: Cluster,
     conf: bytes | None,
+    baseline: Baseline | None = None,
     early: Callable[[Examination], None] = _ignore,
     sleep: Sleep = asyncio.sleep,
 ) -> Examination:
@@ -59,6 +61,9 @@ async def examine(
     An unreachable node produces a finding and does not raise an exception. `conf` is the cluster directory's
     corosync.conf. `sleep` waits between samples. `early` receives preliminary results: before the second sample, and
     while a slow node has not responded.
+
+    If `baseline` shows that another tool added or removed nodes, that is the first finding. The cluster is then
+    diagnosed as the nodes define it, without the removed nodes.
     """
     names = names_from_conf(conf, cluster.nodes)
 
@@ -68,7 +73,7 @@ async def examine(
     async def evaluate(nodes: Sequence[NodeEvidence]) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
         """Diagnose in a worker thread, because a large cluster would block the event loop."""
         context = await asyncio.to_thread(build_context, cluster, nodes, conf)
-        return context, await asyncio.to_thread(diagnose, context)
+        return context, await asyncio.to_thread(diagnose_against, context, baseline)
 
     async def resample(context: DiagnosisContext, after: float) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
         return await evaluate(await sample_again(shells, context.nodes, names, after=after, sleep=sleep))
@@ -102,6 +107,21 @@ async def examine(
         early(replace(found, findings=_summarize_pending(found.findings, nodes)))
 
     return await conclude(await gather(shells, cluster=cluster, conf=conf, on_partial=report_partial))
+
+
+def diagnose_against(context: DiagnosisContext, baseline: Baseline | None) -> tuple[Finding, ...]:
+    """Return the findings, taking into account the nodes that another tool has added or removed. Pure."""
+    files = {node.name: node.conf for node in context.nodes if node.conf is not None}
+    usable = {name: data for name, data in files.items() if not context.summaries[name].is_package_sample}
+    on_nodes = prevailing(usable, context.ring.members)
+    changes = find_outside_changes(Nodelist.of(on_nodes), baseline) if baseline is not None else None
+    if not changes:
+        return diagnose(context)
+    retired = changes.retired(context.cluster.nodes)
+    cluster = replace(context.cluster, nodes=tuple(node for node in context.cluster.nodes if node.name not in retired))
+    nodes = [node for node in context.nodes if node.name not in retired]
+    findings = diagnose(build_context(cluster, nodes, on_nodes))
+    return (changes.finding(), *(finding for finding in findings if not changes.explains(finding, retired)))
 
 
 def _early_findings(context: DiagnosisContext, findings: Sequence[Finding]) -> tuple[Finding, ...]:

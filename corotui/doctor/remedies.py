@@ -99,6 +99,17 @@ def _start_commands(context: DiagnosisContext, node: NodeEvidence, ending: tuple
     return (*before, "; ".join(filter(None, (manager.reset_failed_command, line))), *after)
 
 
+def enable_pacemaker(context: DiagnosisContext, name: str) -> tuple[str, ...]:
+    """Return the command that enables Pacemaker at boot if most other nodes have it enabled, or else no command."""
+    node = context.node(name)
+    if node is None or node.facts.pacemaker_enabled not in ("disabled", ""):
+        return ()
+    others = [other.facts.pacemaker_enabled for other in context.nodes if other is not node]
+    is_usual = others.count("enabled") > others.count("disabled")
+    has_systemd = node.facts.service_manager is ServiceManager.SYSTEMD
+    return ("systemctl enable pacemaker",) if is_usual and has_systemd else ()
+
+
 def _stops_pacemaker(node: NodeEvidence) -> bool:
     """True if restarting corosync on the node also stops Pacemaker."""
     return node.facts.pacemaker_running and bool(node.processes)

@@ -119,6 +119,11 @@ def service(text: str) -> Service:
     )
 
 
+def pacemaker_enabled(text: str) -> str:
+    """Return Pacemaker's unit file state from the `service` section, or "" if Pacemaker has never run on the node."""
+    return _values(text, 1).get("UnitFileState", "")
+
+
 def pacemaker_follows(text: str) -> bool:
     """Return True if Pacemaker should be started together with corosync.
 

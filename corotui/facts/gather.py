@@ -72,6 +72,7 @@ def parse_facts(
         service_manager=daemons.service_manager(text("service")),
         corosync=_corosync(conf, texts, programs, running),
         pacemaker_running=bool(daemons.processes(text("processes"), "pacemakerd")),
+        pacemaker_enabled=daemons.pacemaker_enabled(text("service")),
         pacemaker_follows=daemons.pacemaker_follows(text("service")),
         interfaces=addresses.with_hardware(interfaces, text("links")),
         default_route=machine.first_default(known_routes),

@@ -336,6 +336,8 @@ class NodeFacts:
     """True if pacemakerd is running."""
     pacemaker_follows: bool = False
     """True if Pacemaker has run on this node before and should be started together with corosync."""
+    pacemaker_enabled: str = ""
+    """Pacemaker's unit file state, such as "enabled" or "disabled". Empty if Pacemaker has never run on this node."""
     interfaces: tuple[Interface, ...] = ()
     """The network interfaces, in the order in which the node lists them."""
     default_route: str = ""

@@ -27,8 +27,9 @@ from corotui.source.upgrade import query_upgrade_offer
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.prompts import Prompter
-from corotui.workflow.edit import complete_conf
+from corotui.workflow.imported_nodes import is_machine_of
 from corotui.workflow.members import with_absolute_key
+from corotui.workflow.pull import complete_conf, record_found_conf
 from corotui.workflow.workflow import Workflow
 
 
@@ -196,6 +197,7 @@ async def adopt(target: Path, seed: Node, prompter: Prompter, *, report: EventSi
         name, nodes, conf = _adopted(seed, facts, fallback_name=target.name)
         directory = Directory.create(target, name, nodes)
         directory.write_conf(conf)
+        record_found_conf(directory, conf)
         if keys := read_optional(known_hosts):
             write_atomic(directory.known_hosts, keys)
     remember_cluster(target)
@@ -229,8 +231,6 @@ def _adopted(seed: Node, facts: NodeFacts, *, fallback_name: str) -> tuple[str, 
             node=seed.name,
             next_step="List the nodes with `corotui new DIR NAME=HOST …`.",
         )
-    own = {str(address.ip) for _, address in facts.addresses()} | {facts.hostname, facts.fqdn}
-    own.discard("")  # an empty FQDN must not match the nodelist entries that have no name
     # sshd may listen on only one network, so prefer the link of the address that the operator used.
     link = next((link for node in listed for link, address in node.addresses.items() if address == seed.host), 0)
     nodes = []
@@ -238,8 +238,7 @@ def _adopted(seed: Node, facts: NodeFacts, *, fallback_name: str) -> tuple[str, 
         first = next(iter(node.addresses.values()), "")
         name = _usable_name(node.name or first, f"node{node.nodeid or node.position + 1}")
         # The operator may reach the seed node by an address that corosync does not use, such as a public name.
-        is_seed = bool(own & {node.name, *node.addresses.values()})
-        host = seed.host if is_seed else node.addresses.get(link, first or name)
+        host = seed.host if is_machine_of(node, facts) else node.addresses.get(link, first or name)
         nodes.append(replace(seed, name=name, host=host))
     return _usable_name(cluster_name(document) or "", fallback_name), nodes, conf
 

@@ -22,6 +22,7 @@ from corotui.ring.expected import names_from_conf
 from corotui.ring.history.store import latest_events
 from corotui.rollout.history.generations import GenerationStore, describe_changes
 from corotui.rollout.history.journal import Journal
+from corotui.rollout.outside_changes import read_baseline
 from corotui.ssh.fanout import Shells
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.missed_changes import missed_change_findings
@@ -76,7 +77,8 @@ class Doctor(Operations):
             self.local.refresh_if_changed()
             shells = await self.shells.opening()
             state = self.state
-            show(await examine(shells, cluster=state.cluster, conf=state.conf, early=show_early))
+            baseline = read_baseline(self.directory)
+            show(await examine(shells, cluster=state.cluster, conf=state.conf, baseline=baseline, early=show_early))
 
     async def _explain_past(self, at: float) -> None:
         """Diagnose the faults around `at` from the history and the nodes' logs, and store them in `state.doctor`."""

@@ -34,7 +34,7 @@ def replace_files(directory: Directory, files: Files) -> None:
     kept = [None if data is None else data.decode("latin-1") for data in read_files(directory)]
     make_folder(_path(directory).parent, mode=0o700)
     write_atomic(_path(directory), json.dumps({"files": kept, "written": _digests(files)}).encode(), mode=0o600)
-    _write(directory, files)
+    write_files(directory, files)
 
 
 def settle(directory: Directory) -> str:
@@ -59,7 +59,7 @@ def settle(directory: Directory) -> str:
         digests = zip(_digests(now), _digests(earlier), saved["written"], strict=True)
         is_untouched = all(present in (old, written) for present, old, written in digests)
         if is_untouched:
-            _write(directory, earlier)
+            write_files(directory, earlier)
             message = "Restored the directory's cluster.toml and corosync.conf to their state before the change."
         else:
             message = (
@@ -70,7 +70,7 @@ def settle(directory: Directory) -> str:
     return message
 
 
-def _write(directory: Directory, files: Files) -> None:
+def write_files(directory: Directory, files: Files) -> None:
     """Write corosync.conf and then cluster.toml.
 
     The order matters, because a plan would refuse a new node that is listed only in cluster.toml.

@@ -1,4 +1,4 @@
-"""Edit cluster.toml, corosync.conf and the plan options. Changes are saved immediately; only `pull` uses SSH."""
+"""Edit cluster.toml, corosync.conf and the plan options. Changes are saved immediately."""
 
 from __future__ import annotations
 
@@ -6,12 +6,10 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 from corotui.cluster.model import Install, Node
-from corotui.cluster.phrasing import format_list
-from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import parse
 from corotui.directory import Directory
-from corotui.errors import RefusedError, UsageError, WorkError, raise_all
-from corotui.facts.model import IpNetwork, NodeFacts
+from corotui.errors import RefusedError, UsageError
+from corotui.facts.model import IpNetwork
 from corotui.network.proposals import evaluate_network
 from corotui.ring.ready import make_ready
 from corotui.rollout.model import PlanOptions
@@ -145,47 +143,3 @@ class Edit(Operations):
         self.directory.put_conf(conf)
         self.store.update(conf=conf, plan=None, chosen_links=tuple(link.network for link in selected))
         self.local.evaluate()
-
-    async def pull(self, source: str = "") -> None:
-        """Copy the nodes' corosync.conf into the directory, byte for byte. `undo_conf` restores the previous file.
-
-        `source` selects the node to copy from. Without it, all nodes must have the same file, or RefusedError is
-        raised. Raises UsageError for an unknown node.
-        """
-        if self.state.member_edit is not None:
-            raise RefusedError("A membership change is pending.", next_step="Roll it out or discard it first.")
-        names = (self.local.node(source).name,) if source else self.state.node_names
-        async with self.store.busy("reading corosync.conf on the nodes"):
-            await self.nodes.refresh_facts(names)
-            raise_all(error for name, error in self.store.unreachable_nodes.items() if name in names)
-            files: dict[bytes, list[str]] = {}
-            for name in names:
-                facts = self.state.facts[name]
-                conf = complete_conf(name, facts)
-                if conf is not None and (source or not facts.corosync.sample):
-                    files.setdefault(conf, []).append(name)
-            if not files:
-                raise WorkError(f"There is no {CONF_PATH} on {format_list(names)}.", changed="")
-            if len(files) > 1:
-                groups = "; ".join(f"one on {format_list(names)}" for names in files.values())
-                raise RefusedError(
-                    f"The nodes have {len(files)} different versions of corosync.conf: {groups}.",
-                    next_step="Choose one with `corotui pull --from NODE`.",
-                )
-            self.save_conf(next(iter(files)))
-
-
-def complete_conf(node: str, facts: NodeFacts) -> bytes | None:
-    """Return a node's corosync.conf, or None if it has none. Raises WorkError if the file was truncated."""
-    corosync = facts.corosync
-    if corosync.conf is None or corosync.conf_file is None:
-        return None
-    text = corosync.conf.encode("latin-1")
-    if len(text) != corosync.conf_file.size:
-        # The facts contain only the beginning of an oversized file.
-        raise WorkError(
-            f"{CONF_PATH} is too large: only {len(text):,} of its {corosync.conf_file.size:,} bytes were read.",
-            node=node,
-            next_step="Check the file on the node. Even the largest cluster does not need a file of this size.",
-        )
-    return text

@@ -35,6 +35,7 @@ from corotui.rollout.members import (
     is_same_host,
 )
 from corotui.rollout.model import Plan
+from corotui.rollout.outside_changes import CHANGED_ON_NODES
 from corotui.workflow.earlier_files import read_files
 from corotui.workflow.edit import Edit
 from corotui.workflow.local_state import LocalState
@@ -93,7 +94,7 @@ class Members(Operations):
         was_member = known is not None and known.state is MemberState.MEMBER
         if dead:
             state = MemberState.DEAD
-        elif was_member:
+        elif was_member and listed is not None:
             state = MemberState.MEMBER
         else:
             state = MemberState.LISTED
@@ -234,6 +235,8 @@ class Members(Operations):
 
         `is_done` is True if the plan was executed.
         """
+        if any(refusal.code == CHANGED_ON_NODES for refusal in plan.failed_checks):
+            return  # such a plan does not describe the nodes
         nodes = self.state.cluster.nodes
         is_edited = self.state.member_edit is not None
         gone = (*plan.members.gone, *(plan.members.leaving_names if is_done else ()))

@@ -1,13 +1,20 @@
-"""Findings about nodes that were left out of a rollout."""
+"""Findings about changes that a node or the cluster directory has missed."""
 
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
+from dataclasses import replace
 
-from corotui.cluster.finding import Evidence, Finding, Severity
+from corotui.cluster.finding import Evidence, Finding, Severity, by_severity
+from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_age
+from corotui.conf.document import nodes_in_map
 from corotui.directory import Directory
+from corotui.ring.model import Ring
+from corotui.ring.tools import parse_int
 from corotui.rollout.members import MemberRegistry
+from corotui.rollout.outside_changes import Nodelist, find_outside_changes, read_baseline
 
 
 def missed_change_findings(directory: Directory) -> tuple[Finding, ...]:
@@ -27,3 +34,25 @@ def missed_change_findings(directory: Directory) -> tuple[Finding, ...]:
         for missed in MemberRegistry(directory).pending_changes()
         if missed.node in names
     )
+
+
+def with_outside_changes(ring: Ring, directory: Directory, nodes: Sequence[Node], conf: bytes | None) -> Ring:
+    """Return the cluster state with a finding for the nodes that another tool has added or removed, if there are any.
+
+    The finding replaces those that it explains. state.db is read only if the running nodelist differs from `conf`.
+    """
+    member = next((view for view in ring.nodes if view.name in ring.members and view.settings), None)
+    if member is None:
+        return ring
+    running = Nodelist(
+        tuple(nodes_in_map(member.settings)), parse_int(member.settings.get("totem.config_version")) or 0
+    )
+    local = Nodelist.of(conf)
+    if all(map(local.has, running.entries)) and all(map(running.has, local.entries)):
+        return ring
+    changes = find_outside_changes(running, read_baseline(directory))
+    if not changes:
+        return ring
+    retired = changes.retired(nodes)
+    others = (finding for finding in ring.findings if not changes.explains(finding, retired))
+    return replace(ring, findings=by_severity([changes.finding(), *others]))

@@ -24,7 +24,7 @@ from corotui.ring.resources import with_pacemaker
 from corotui.ring.watch import watch as watch_ring
 from corotui.rollout.history.journal import STEPS, Journal, RunRecord, is_in_progress
 from corotui.workflow.local_state import LocalState
-from corotui.workflow.missed_changes import missed_change_findings
+from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.state import Progress, ProgressKind, WorkflowState
@@ -49,7 +49,11 @@ class WatchedRing(Operations):
             ring = await ring_query.query_ring(await self.shells.open(), self.expected_ring)
             connections = await self.shells.connections()
             ring = with_pacemaker(ring, await ring_query.query_pacemaker(ring, connections.shell))
+            ring = self._with_outside_changes(ring)
             return replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
+
+    def _with_outside_changes(self, ring: Ring) -> Ring:
+        return with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
 
     async def _changes(
         self, interval: float, *, record: bool, tracker: ChangeTracker
@@ -72,7 +76,7 @@ class WatchedRing(Operations):
                 change = as_inferred(seen) if isinstance(seen, RingEvent) and seen.at < late_until else seen
                 record_change(change)
                 if isinstance(change, Ring):
-                    self.store.update(ring=change)
+                    self.store.update(ring=self._with_outside_changes(change))
                     if change.any_reachable:
                         # A long pause means that this machine was suspended or offline.
                         if time.time() - reached_at > longest_pause(interval):

@@ -33,6 +33,7 @@ from corotui.rollout.model import (
     ServiceRequest,
     UpgradeRequest,
 )
+from corotui.rollout.outside_changes import read_baseline
 from corotui.rollout.plan.key_rotation import plan_key_rotation
 from corotui.rollout.plan.planner import plan_rollout
 from corotui.rollout.plan.services import plan_service_change
@@ -158,7 +159,9 @@ class Rollout(Operations):
             known_digests = GenerationStore(self.directory, journal).digests()
         others = self.members.request()
         shells = await self.shells.open([*self.state.node_names, *(record.node.name for record in others.former)])
-        return await plan_rollout(shells, self.state.cluster, conf, self.state.facts, known_digests, others, options)
+        state = self.state
+        baseline = read_baseline(self.directory)
+        return await plan_rollout(shells, state.cluster, conf, state.facts, known_digests, others, options, baseline)
 
     async def _plan_services(
         self, request: ServiceRequest | UpgradeRequest | KeyRotationRequest, options: PlanOptions
@@ -204,6 +207,10 @@ class Rollout(Operations):
             outcome = await self.track(edit.title if edit else title, self._roll_out(approved, shells, stop), plan)
             if outcome.is_applied:
                 await self.members.record(plan, is_done=True)
+            elif outcome.status is RolloutStatus.NOTHING and edit is not None:
+                await self.members.record(plan)
+                outcome = replace(outcome, what=f"{edit.title} is saved in the cluster directory. No node was changed.")
+                self.store.update(outcome=outcome)
             if refresh:
                 await self.refresh_after(outcome)
             return outcome
@@ -233,7 +240,10 @@ class Rollout(Operations):
                 MemberRegistry(self.directory).put(edit.removed)
             if files != before:
                 replaced.append(before[1])
-                earlier_files.replace_files(self.directory, files)
+                if plan.changes_nothing:  # there is no rollout that could fail
+                    earlier_files.write_files(self.directory, files)
+                else:
+                    earlier_files.replace_files(self.directory, files)
                 self.local.refresh(member_edit=None)
                 self.store.update(plan=plan)
 

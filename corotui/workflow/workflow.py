@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from corotui.workflow.fixes import Fixes
     from corotui.workflow.members import Members
     from corotui.workflow.nodes import Nodes
+    from corotui.workflow.pull import Pull
     from corotui.workflow.qdevice import Qdevice
     from corotui.workflow.recovery import Recovery
     from corotui.workflow.ring import WatchedRing
@@ -78,6 +79,13 @@ class Workflow(StateStore):
         from corotui.workflow.edit import Edit
 
         return Edit(self, self.directory, self.saved, self.local, self.nodes)
+
+    @cached_property
+    def pull(self) -> Pull:
+        """Imports changes that were made on the nodes."""
+        from corotui.workflow.pull import Pull
+
+        return Pull(self, self.directory, self.shells, self.local, self.nodes, self.edit)
 
     @cached_property
     def builds(self) -> Builds:
@@ -169,7 +177,11 @@ class Workflow(StateStore):
         """Connect to all nodes, and raise the errors of those that cannot be reached."""
         self.require_nodes()
         await self.nodes.connect()
-        self.require_reachable()
+        try:
+            self.require_reachable()
+        except (CorotuiError, ExceptionGroup):
+            await self.pull.raise_if_retired()
+            raise
 
     def go_to(self, step: Step) -> None:
         """Switch to a step and save it for the next session. A failure to save is reported as a Note."""

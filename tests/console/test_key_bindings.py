@@ -319,6 +319,18 @@ async def test_pull_prompts_for_a_source_only_if_node_files_differ() -> None:
         assert [call for call in ui.workflow.calls if call[0] == "pull"] == [("pull", "node2")]
 
 
+@pytest.mark.parametrize(("key", "is_imported"), [("y", True), ("n", False)])
+async def test_pull_prompts_before_replacing_an_edit_that_was_not_rolled_out(key: str, is_imported: bool) -> None:
+    planned = console_states.planned()
+    nodes = tuple(replace(node, facts=facts(node.name, conf="a")) for node in planned.nodes)
+    async with console(replace(planned, nodes=nodes)) as ui:
+        ui.workflow.has_unsaved_edit = True
+        await ui.press("g")
+        assert "import" not in ui.called
+        await ui.press(key)
+        assert ("import" in ui.called) is is_imported
+
+
 async def test_keyboard_shortcut_toggles_the_keep_failed_option_of_the_plan() -> None:
     async with console(console_states.planned()) as ui:
         await ui.press("K")

@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Risk, RollOut, Severity
+from corotui.doctor.context import DiagnosisContext, build_context
+from corotui.doctor.examine import diagnose_against
+from corotui.doctor.gather import gather
 from corotui.doctor.remedies import with_related_fixes
 from corotui.errors import UNRESPONSIVE_ADVICE, AuthenticationError, CorotuiError, HostKeyError, NodeUnreachableError
+from corotui.rollout.outside_changes import Baseline, Nodelist
+from corotui.ssh.fanout import Shells
 from tests.support.doctor_assertions import in_order, numbers_in
 from tests.support.package_conf import PACKAGE_CONF
-from tests.support.recorded_evidence import RecordedNode, conf_of, cut_off, findings, remove_from_ring
+from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of, cut_off, findings, remove_from_ring
 
 Nodes = dict[str, RecordedNode]
 
@@ -395,3 +402,44 @@ async def test_corosync_still_running_the_default_conf_is_restarted_after_the_fi
     assert (first.code, first.node, first.severity) == ("running-differs", "node3", Severity.ERROR)
     assert "restart corosync" in first.remedies[0].commands[-1]
     assert [finding.code for finding in found if finding.severity is Severity.ERROR] == ["running-differs"]
+
+
+async def context_of(nodes: Nodes, conf: bytes) -> DiagnosisContext:
+    return build_context(CLUSTER, await gather(Shells(nodes), cluster=CLUSTER, conf=conf), conf)
+
+
+def without_node3(conf: str) -> str:
+    return conf[: conf.index("    node {\n        name: node3")] + conf[conf.index("}\n\nquorum") :]
+
+
+@pytest.mark.parametrize("keeps_files", [False, True])
+async def test_node_that_another_tool_removed_gets_no_key_and_is_not_started(nodes: Nodes, keeps_files: bool) -> None:
+    ours = conf_of(nodes["node3"])
+    for name in ("node1", "node2"):
+        nodes[name].facts["conf"] = without_node3(nodes[name].facts["conf"])
+    cut_off(nodes)
+    context = await context_of(nodes, ours)
+    if not keeps_files:
+        retired = context.nodes[2]
+        corosync = replace(retired.facts.corosync, conf=None, conf_file=None, authkey=None)
+        retired = replace(retired, facts=replace(retired.facts, corosync=corosync))
+        context = build_context(context.cluster, (*context.nodes[:2], retired), ours)
+        assert [finding.code for finding in diagnose_against(context, None) if finding.node == "node3"] == [
+            "not-a-member"
+        ]
+    found = diagnose_against(context, Baseline(Nodelist.of(ours), Nodelist.of(ours)))
+    assert found[0].code == "changed-on-nodes"
+    assert not any(remedy.node == "node3" for finding in found for remedy in finding.remedies)
+
+
+@pytest.mark.parametrize(("peers", "expected"), [("enabled", ["node3"]), ("disabled", [])])
+async def test_pacemaker_must_start_at_boot_only_if_it_does_on_peers(
+    nodes: Nodes, peers: str, expected: list[str]
+) -> None:
+    context = await context_of(nodes, conf_of(nodes["node1"]))
+    evidence = [
+        replace(node, facts=replace(node.facts, pacemaker_enabled=state))
+        for node, state in zip(context.nodes, (peers, peers, "disabled"), strict=True)
+    ]
+    found = diagnose_against(build_context(context.cluster, evidence, context.conf), None)
+    assert codes(found) == [("pacemaker-not-enabled", name) for name in expected]

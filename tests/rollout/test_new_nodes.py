@@ -258,7 +258,7 @@ async def test_manual_steps_are_in_plan_journal_and_outcome(cluster: Growing) ->
     cluster.use_unit("lvmlockd", "lvm")
     plan = await cluster.plan()
     assert kinds(plan) == ["agents", "node-attributes", "pacemaker-options", "service", "pcs-auth"]
-    assert plan.additions.manual_steps[-1].commands[-1].command == "pcs host auth node1 node2 node3 -u hacluster"
+    assert plan.additions.manual_steps[-1].commands[-1].command == "pcs host auth node3 addr=node3 -u hacluster"
     assert plan_from_json(json.loads(json.dumps(plan_to_json(plan))), THREE).additions == plan.additions
     outcome = await cluster.machines.apply(plan)
     assert outcome.to_json()["manual_steps"] == plan.to_json()["manual_steps"] != []

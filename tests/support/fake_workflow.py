@@ -11,6 +11,7 @@ from pathlib import Path
 from corotui.cluster.events import Connection, Event
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import Install, Node
+from corotui.console.panes.rollout import nodes_by_conf
 from corotui.directory import Directory
 from corotui.errors import CorotuiError, RefusedError
 from corotui.facts.model import IpNetwork
@@ -29,8 +30,10 @@ from corotui.rollout.model import (
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.qdevice.plan import DeviceRequest, QdevicePlan, QdeviceStep
 from corotui.ssh.prompts import NonInteractive
+from corotui.workflow.earlier_files import Files
 from corotui.workflow.edit import Edit
 from corotui.workflow.fix_plan import FixPlan, installation_plan
+from corotui.workflow.pull import DifferentFilesError, PullPlan
 from corotui.workflow.setup_errors import remedy_commands
 from corotui.workflow.state import MemberEdit, NodeStatus, Step, WorkflowState
 from corotui.workflow.workflow import Workflow
@@ -52,6 +55,7 @@ class FakeWorkflow(Workflow):
         self.begun_with: Collection[bytes | None] = ()
         """The base versions that were passed to the last `save_conf`."""
         self.gate: asyncio.Event | None = None
+        self.has_unsaved_edit = False
         self.log: tuple[LoggedLine, ...] = ()
         self.service_plan = Plan("db", CONF, "", ())
 
@@ -59,6 +63,7 @@ class FakeWorkflow(Workflow):
     edit = nodes = members = rollout = ring = doctor = property(lambda self: self)
     qdevice = property(lambda self: FakeQdevice(self))
     fixes = property(lambda self: FakeFixes(self))
+    pull = property(lambda self: FakePull(self))
     recovery = property(lambda self: FakeRecovery(self))
 
     def show(self, state: WorkflowState) -> None:
@@ -185,9 +190,6 @@ class FakeWorkflow(Workflow):
         nodes = tuple(replace(node, connection=Connection.CONNECTED) for node in self.state.nodes)
         self.update(nodes=nodes)
 
-    async def pull(self, source: str = "") -> None:
-        await self._work("pull", source)
-
     async def probe(self) -> None:
         await self._work("probe")
 
@@ -306,3 +308,21 @@ class FakeRecovery:
     async def forget(self, approved: Approved[ForgetPlan], why: str = "") -> Outcome:
         await self.workflow._work("forget", why)
         return DONE
+
+
+class FakePull:
+    """Imports the file that the facts of the nodes contain."""
+
+    def __init__(self, workflow: FakeWorkflow) -> None:
+        self._workflow = workflow
+
+    async def plan(self, source: str = "") -> PullPlan:
+        holders = list(nodes_by_conf(self._workflow.state).values())
+        if len(holders) > 1 and not source:
+            raise DifferentFilesError(holders)
+        await self._workflow._work("pull", source)
+        return PullPlan((b"", CONF), CONF, discards_edit=self._workflow.has_unsaved_edit)
+
+    def execute(self, plan: PullPlan) -> Files:
+        self._workflow._call("import")
+        return plan.before

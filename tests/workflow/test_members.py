@@ -6,6 +6,7 @@ import pytest
 
 from corotui.cluster.model import Node
 from corotui.conf.document import conf_nodes, parse
+from corotui.conf.edit import remove_listed_node
 from corotui.directory import Directory
 from corotui.errors import PlanChangedError, UsageError
 from corotui.rollout.history.journal import Journal
@@ -293,3 +294,34 @@ async def test_skipped_node_has_pending_change_until_next_rollout(
 def test_free_nodeid_stays_within_knet_range() -> None:
     document = parse(b"nodelist {\nnode {\nnodeid: 1\n}\nnode {\nnodeid: 65535\n}\n}\n")
     assert free_nodeid(document, Node("new", "new"), ()) == 2
+
+
+async def test_removal_of_node_that_is_only_in_cluster_toml_is_saved(
+    ring: Workflow, directory: Directory, machines: Machines
+) -> None:
+    ring.members.propose_removal("node3")
+    await rolled_out(ring)
+    directory.add_node(Node("node3", "10.0.0.3"))
+    directory.write_conf(directory.read_conf() + b"# not a generation\n")
+    for name in ("node1", "node2"):
+        (machines[name].etc / "corosync.conf").write_bytes(directory.read_conf())
+    machines["node3"].lost = True
+    ring.load()
+    ring.members.propose_removal("node3")
+    assert (await rolled_out(ring)).status is RolloutStatus.NOTHING
+    assert [node.name for node in directory.read_cluster().nodes] == ["node1", "node2"]
+
+
+async def test_plan_that_would_add_a_node_again_after_another_tool_removed_it_is_refused(
+    ring: Workflow, machines: Machines
+) -> None:
+    document = parse(machines["node1"].conf)
+    theirs = remove_listed_node(document, conf_nodes(document)[2]).document.data
+    for name in ("node1", "node2"):
+        (machines[name].etc / "corosync.conf").write_bytes(theirs)
+    (await machines["node3"].run("systemctl stop corosync && rm /etc/corosync/*")).expect()
+    plan = await ring.rollout.plan()
+    assert [(refusal.code, refusal.override) for refusal in plan.refusals] == [("changed-on-nodes", None)]
+    assert plan.changes_nothing
+    ring.members.propose_removal("node3")  # agrees with the other tool
+    assert not (await ring.rollout.plan()).refusals

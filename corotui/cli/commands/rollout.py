@@ -9,8 +9,9 @@ from functools import partial
 
 from corotui.cli import exit_codes
 from corotui.cli.gate import PROCEED, Change, Gate, options_from, run_command
-from corotui.cli.output import Output
+from corotui.cli.output import Output, has_terminal
 from corotui.cli.plan_output import as_fix_plan, plan_document, print_plan
+from corotui.cli.prompts import confirm
 from corotui.cli.session import open_workflow, take_directory
 from corotui.cluster.phrasing import format_datetime
 from corotui.conf.document import parse
@@ -23,6 +24,7 @@ from corotui.rollout.history.journal import Journal, describe_interrupted
 from corotui.rollout.model import ConfRequest, Outcome, Plan
 from corotui.rollout.overrides import QUORUM_LOSS
 from corotui.workflow.fix_plan import FixPlan
+from corotui.workflow.pull import UNSAVED_EDIT
 from corotui.workflow.workflow import Workflow
 
 
@@ -84,20 +86,37 @@ def _show(args: argparse.Namespace, out: Output, shown: FixPlan) -> None:
 
 
 async def pull(args: argparse.Namespace, out: Output) -> int:
-    """Copy the nodes' corosync.conf into the cluster directory and print the changes."""
+    """Import the nodes' corosync.conf and nodelist into the cluster directory, and print the changes."""
     async with open_workflow(args, out, show_waiting=True) as workflow:
-        before = workflow.state.conf
-        await workflow.edit.pull(args.source)
-        conf = workflow.state.conf
-    diff = diff_documents(parse(before or b""), parse(conf or b""))
-    out.document({"directory": args.directory, "changed": conf != before, **diff.to_json()})
+        pulled = await workflow.pull.plan(args.source)
+        before = pulled.before[1]
+        diff = diff_documents(parse(before or b""), parse(pulled.conf))
+        # Released versions did not prompt, so a script without a terminal must not need --yes.
+        if pulled.discards_edit and has_terminal() and not (args.yes or out.json):
+            out.lines([UNSAVED_EDIT, *(change.sentence for change in diff.changes)])
+            await confirm(out, "Replace the local file?", yes=False, refusal="The local corosync.conf was kept.")
+        workflow.pull.execute(pulled)
+    out.document(
+        {
+            "directory": args.directory,
+            "changed": pulled.changes_conf,
+            **diff.to_json(),
+            "added": [{"name": new.node.name, "host": new.node.host, "problem": new.problem} for new in pulled.added],
+            "removed": [node.name for node in pulled.removed],
+            "replaced_edit": pulled.discards_edit,
+        }
+    )
     for change in diff.changes if before is not None else ():
         out.data(change.past_sentence)
     source = args.source or "the nodes"
-    if conf == before:
-        out.info(f"corosync.conf already matches the file on {source}.")
-    else:
+    if pulled.changes_conf:
         out.info(f"Imported corosync.conf from {source}.")
+    else:
+        out.info(f"corosync.conf already matches the file on {source}.")
+    for sentence in pulled.sentences:
+        out.important(sentence)
+    if pulled.discards_edit:
+        out.info("To restore the previous corosync.conf, press u on the Configuration screen of the console.")
     return exit_codes.DONE
 
 

@@ -82,7 +82,11 @@ def apply(parser: Parser) -> None:
     module="rollout",
     summary="Import corosync.conf from the nodes",
     description="""Replaces the cluster directory's corosync.conf with an exact copy of the nodes' file. Use this after
-a change that was made with pcs or by hand. Nothing is changed on the nodes.
+a change that was made with pcs, crmsh, pvecm or by hand. Nothing is changed on the nodes.
+
+Nodes that the file adds or removes are also added to or removed from cluster.toml. corotui logs in to each new node to
+confirm its address and store its host key. On a terminal, corotui prompts before it replaces a file that was never
+rolled out.
 
 If the nodes have different files, choose a node with --from. To restore the directory's previous file, press `u` on the
 Configuration screen of the console.""",
@@ -94,8 +98,9 @@ Configuration screen of the console.""",
 def pull(parser: Parser) -> None:
     add_cluster_arguments(parser)
     parser.add_argument(
-        "--from", dest="source", default="", metavar="NODE", help="import the file of NODE and query no other node"
+        "--from", dest="source", default="", metavar="NODE", help="import the file of NODE and query no other member"
     )
+    parser.add_argument("--yes", action="store_true", help="replace a file that was never rolled out without prompting")
 
 
 @GROUP.command(

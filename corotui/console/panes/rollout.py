@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import pairwise
+from typing import TYPE_CHECKING
 
 from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_list
@@ -23,6 +24,9 @@ from corotui.rollout.model import ABSENT, KeyAction, NodePlan, Plan
 from corotui.rollout.new_nodes import ManualStep
 from corotui.rollout.plan.report import diffs_by_content
 from corotui.workflow.state import Progress, Step, WorkflowState
+
+if TYPE_CHECKING:
+    from corotui.workflow.pull import PullPlan
 
 _LIVE_LINES = 40  # log lines shown beside the progress
 _ACTIVE_STATES = (ProgressState.FAILED, ProgressState.RUNNING, ProgressState.WAITING)
@@ -315,10 +319,10 @@ class RolloutPane(StepPane):
 
     def _pull(self) -> None:
         """Import the nodes' corosync.conf. Prompts for the source node if the files differ."""
-        groups = {str(number): names for number, names in enumerate(nodes_by_conf(self.state).values(), 1)}
-        if len(groups) == 1:
-            self.start(self._pull_from, "")
-            return
+        self.start(self._pull_from, "")
+
+    def _choose_source(self, holders: Sequence[Sequence[str]]) -> None:
+        groups = {str(number): names for number, names in enumerate(holders, 1)}
         text = "The nodes have different files. To compare them, press D in the Configuration step."
         lines = [f"{key}  {format_list(names)}" for key, names in groups.items()]
         buttons = {"n": "cancel"} | {key: names[0] for key, names in groups.items()}
@@ -326,12 +330,28 @@ class RolloutPane(StepPane):
         self.console.open_dialog(dialog, lambda key: self.start(self._pull_from, buttons[key]) if key != "n" else None)
 
     async def _pull_from(self, source: str) -> None:
+        from corotui.workflow.pull import UNSAVED_EDIT, DifferentFilesError
+
+        try:
+            pulled = await self.workflow.pull.plan(source)
+        except DifferentFilesError as error:
+            self._choose_source(error.holders)
+            return
+        if not pulled.discards_edit:
+            await self._import(pulled)
+            return
+        dialog = Sheet("Replace the local file?", lambda context: context.text(UNSAVED_EDIT), n="cancel", y="replace")
+        self.console.open_dialog(dialog, lambda key: self.start(self._import, pulled) if key == "y" else None)
+
+    async def _import(self, pulled: PullPlan) -> None:
         console = self.console
-        before = self.state.conf
-        await self.workflow.edit.pull(source)
-        if self.state.conf == before:
+        written = self.workflow.pull.execute(pulled)
+        if written == pulled.before:
             console.show_message("The cluster directory already has this corosync.conf.")
         else:
-            self.push_conf_undo("the nodes' corosync.conf was imported")
-            console.show_message("Imported the nodes' corosync.conf into the cluster directory. Press u to undo.")
+            undo = partial(self.workflow.pull.undo, pulled, written)
+            console.push_undo("the nodes' corosync.conf was imported", undo)
+            console.show_message(
+                " ".join(("Imported the nodes' corosync.conf.", *pulled.sentences, "Press u to undo."))
+            )
         await self.workflow.rollout.plan()

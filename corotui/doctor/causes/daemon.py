@@ -34,6 +34,7 @@ from corotui.messages.start_reasons import Reason, causal_lines, match_reason
 from corotui.network.names import correct_names_remedy
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.prerequisites.packages import reinstall_corosync, restore_library
+from corotui.ring.resources import STOPPED as PACEMAKER_STOPPED
 from corotui.ssh.remote_script import MISSING_SECTION
 
 SLOW_NODE = "node-slow"
@@ -653,6 +654,21 @@ def not_enabled(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         evidence=(Evidence("the service is disabled", node.name, source),),
         remedies=(Remedy(f"enable corosync on {node.name}", node.name, (manager.enable_command,)),),
     )
+
+
+def pacemaker_not_enabled(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`pacemaker-not-enabled`: Pacemaker does not start at boot on this node, although it does on most other nodes."""
+    commands = remedies.enable_pacemaker(context, node.name)
+    is_stopped = any(found.code == PACEMAKER_STOPPED and found.node == node.name for found in context.found)
+    if commands and node.facts.pacemaker_enabled == "disabled" and not is_stopped:  # that fix also enables it
+        yield Finding(
+            Severity.WARNING,
+            "pacemaker-not-enabled",
+            f"Pacemaker is not enabled to start at boot on {node.name}.",
+            why="The service is enabled on most other nodes. After a reboot, this node will not run resources.",
+            evidence=(Evidence("the service is disabled", node.name, "systemctl is-enabled pacemaker"),),
+            remedies=(Remedy(f"enable Pacemaker on {node.name}", node.name, commands),),
+        )
 
 
 def no_realtime(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:

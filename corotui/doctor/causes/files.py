@@ -13,7 +13,14 @@ from corotui.cluster.redaction import redact_option
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.conf.semantic_diff import SettingChange
 from corotui.doctor import remedies
-from corotui.doctor.context import DiagnosisContext, differences, is_older, majority_value
+from corotui.doctor.context import (
+    DiagnosisContext,
+    differences,
+    find_own_node_id,
+    is_older,
+    majority_value,
+    summarise_conf_of,
+)
 from corotui.doctor.evidence import NodeEvidence
 from corotui.messages import last_line
 from corotui.ring.ready import find_need
@@ -43,6 +50,30 @@ def not_configured(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fi
             Evidence("the only node address is a loopback address", node.name, "corosync.conf"),
         ),
         remedies=copies or (Remedy("roll out a corosync.conf", consequence=impact, action=RollOut()),),
+    )
+
+
+def not_a_member(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`not-a-member`: a node in cluster.toml has no cluster configuration, and the other nodes do not list it.
+
+    The machine may have been retired, so no remedy gives it the authkey or starts corosync on it.
+    """
+    own = context.summaries.get(node.name)
+    is_configured = own is not None and not own.is_package_sample
+    if is_configured or not context.reference_nodes or not remedies.is_removed(context, node):
+        return
+    manual = f"Run `corotui member remove {node.name}` to delete it from cluster.toml."
+    if context.conf and find_own_node_id(node, summarise_conf_of(context.conf, node)) is not None:
+        manual = "If the node was removed with another tool, run `corotui pull`. To add it, run `corotui apply`."
+    yield Finding(
+        Severity.ERROR,
+        "not-a-member",
+        f"{node.name} is in cluster.toml, but the other nodes do not list it.",
+        place="cluster.toml",
+        evidence=(
+            Evidence(f"{node.name} is not in the nodelist", _list_names(context.reference_nodes), "corosync.conf"),
+        ),
+        remedies=(Remedy(f"decide whether {node.name} belongs in the cluster", node.name, manual=manual),),
     )
 
 

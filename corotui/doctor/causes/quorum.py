@@ -25,7 +25,7 @@ from corotui.cluster.phrasing import format_clock, format_count
 from corotui.doctor.causes.daemon import unit_changes
 from corotui.doctor.context import DiagnosisContext, logged_at
 from corotui.doctor.evidence import NodeEvidence
-from corotui.doctor.remedies import WAIT_FOR_PACEMAKER, reload_remedy
+from corotui.doctor.remedies import WAIT_FOR_PACEMAKER, enable_pacemaker, reload_remedy
 from corotui.doctor.traffic import exited_recently, is_accounted_for
 from corotui.messages import last_line, matches_entry
 from corotui.ring.membership import (
@@ -185,12 +185,21 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
     is_healthy = context.ring.quorate and not context.has_error
     for finding in pacemaker_findings(state, context.ring) if state else ():
         if finding.code == STOPPED:
-            remedies = tuple(replace(remedy, verify=WAIT_FOR_PACEMAKER) for remedy in finding.remedies)
+            remedies = tuple(_complete_pacemaker_start(context, remedy) for remedy in finding.remedies)
             yield replace(finding, remedies=remedies)
         elif (is_healthy or not finding.code.startswith("resource-")) and (
             finding.remedies or finding.severity is not Severity.INFO
         ):
             yield finding
+
+
+def _complete_pacemaker_start(context: DiagnosisContext, remedy: Remedy) -> Remedy:
+    """Extend a remedy that starts Pacemaker: enable it at boot as on the other nodes, and wait until it has joined."""
+    remedy = replace(remedy, verify=WAIT_FOR_PACEMAKER)
+    enable = enable_pacemaker(context, remedy.node or "") if remedy.commands else ()
+    if not enable:
+        return remedy
+    return replace(remedy, title=f"{remedy.title} and enable it at boot", commands=(*enable, *remedy.commands))
 
 
 def membership_forming(context: DiagnosisContext) -> Iterator[Finding]:

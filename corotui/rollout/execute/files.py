@@ -69,10 +69,11 @@ if [ -n "$owner" ]; then
   sync "$tested" 2>/dev/null || sync
 fi
 run_test() {{
-  code=0
+  code=0 runner=without_syslog tool_name=$program
+  can_hide_syslog || runner=limit
   case $how in
-  option) limit "$seconds" "$program" -t -c "$1" ;;
-  variable) COROSYNC_MAIN_CONFIG_FILE=$1 && export COROSYNC_MAIN_CONFIG_FILE && limit "$seconds" "$program" -t ;;
+  option) $runner "$seconds" "$program" -t -c "$1" ;;
+  variable) COROSYNC_MAIN_CONFIG_FILE=$1 && export COROSYNC_MAIN_CONFIG_FILE && $runner "$seconds" "$program" -t ;;
   esac >&2 </dev/null || code=$?
   [ "$code" != 124 ] || exit 124
 }}
@@ -101,7 +102,8 @@ file for CONF, and tests that file with corosync. With the optional arguments, i
 If OWNER is "", nothing is written and CONF itself is tested. NEW-KEY is the staged key, if any. HOW is "option" for `-c
 FILE`, "variable" for releases that read the path from the environment, or "" to skip the test. The script prints "test
 EXIT-CODE", and corosync's output goes to stderr. A failed test is repeated with logging to stderr, because a
-configuration that logs elsewhere would hide the reason."""
+configuration that logs elsewhere would hide the reason. The test is kept out of the system log, where its "exiting
+normally" would look like a stop of the daemon."""
 
 
 def _prepare_arguments(run: RolloutRun, node: NodePlan) -> tuple[str, ...]:

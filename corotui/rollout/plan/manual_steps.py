@@ -179,11 +179,16 @@ def _pcs(node: Newcomer) -> Iterator[ManualStep]:
     peer = node.source_of(PCS_HOSTS) or node.source_of(PCS_TOKENS)
     if not peer:
         return
-    subcommand = "host" if node.source_of(PCS_HOSTS) else "cluster"
-    authenticate = command("pcs", subcommand, "auth", *node.peers.inputs.names, "-u", "hacluster")
+    inputs = node.peers.inputs
+    if node.source_of(PCS_HOSTS):  # pcs sends the new token to all nodes, together with the existing tokens
+        resolves = inputs.facts[peer].resolves.get(node.name)
+        address = () if resolves else (f"addr={inputs.cluster.node(node.name).host}",)
+        authenticate = command("pcs", "host", "auth", node.name, *address, "-u", "hacluster")
+    else:
+        authenticate = command("pcs", "cluster", "auth", *inputs.names, "-u", "hacluster")
     lines = ["systemctl enable --now pcsd", "passwd hacluster"]
     if "pcs" not in node.inventory.programs:
-        lines[:0] = install_packages(node.peers.inputs.facts[node.name], ("pcs",))[-1:]
+        lines[:0] = install_packages(inputs.facts[node.name], ("pcs",))[-1:]
     what = f"pcs cannot manage {node.name} until it is authenticated. Use the hacluster password of the other nodes."
     yield _step(ManualStepKind.PCS_AUTH, node, what, *((node.name, line) for line in lines), (peer, authenticate))
 

@@ -22,8 +22,16 @@ from corotui.rollout.members import (
     MemberState,
     PendingChange,
 )
-from corotui.rollout.model import Outcome, Plan, PlanStep, StartOrder
+from corotui.rollout.model import NodePlan, Outcome, Plan, PlanStep, StartOrder
 from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.rollout.outside_changes import (
+    NO_BASELINE,
+    Baseline,
+    Nodelist,
+    OutsideChanges,
+    find_outside_changes,
+    prevailing,
+)
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.forecast import resource_impacts
 from corotui.rollout.plan.inputs import PlanInputs
@@ -43,6 +51,7 @@ class MemberPlanner:
     request: MemberRequest
     former: NodeResults[NodeSnapshot]
     """The snapshot of each former member, or the error if the member could not be queried."""
+    baseline: Baseline = NO_BASELINE
 
     @cached_property
     def changes(self) -> MemberChanges:
@@ -56,6 +65,8 @@ class MemberPlanner:
 
     def complete(self, plan: Plan) -> Plan:
         """Return the plan with the steps, impact and refusals for former, dead and absent nodes."""
+        if self._reverted:
+            return self._refuse_reverting(plan)
         changes = self.changes
         now = self._votes
         pacemaker = {name: snapshot.pacemaker for name, snapshot in self.former.ok.items()}
@@ -202,6 +213,27 @@ class MemberPlanner:
             return True
         own = summary.summarize(snapshot.conf, self.inputs.target_release)
         return own.cluster_name == self.inputs.target_summary.cluster_name and not own.is_package_sample
+
+    @cached_property
+    def _reverted(self) -> OutsideChanges:
+        """The nodes that another tool added or removed, and that this rollout would remove or add again."""
+        inputs = self.inputs
+        files = {name: conf for name in inputs.names if (conf := inputs.ring_file(name))}
+        changes = find_outside_changes(Nodelist.of(prevailing(files, inputs.main_ring)), self.baseline)
+        return changes.reverted_by(Nodelist.of(inputs.conf))
+
+    def _refuse_reverting(self, plan: Plan) -> Plan:
+        """Return a refused plan without steps. The steps would give the authkey to a machine that may be retired."""
+        nodes = tuple(NodePlan(node.name, node.version, was_in_ring=node.was_in_ring) for node in plan.nodes)
+        return Plan(
+            plan.cluster,
+            plan.conf,
+            plan.conf_sha256,
+            nodes,
+            node_names=plan.node_names,
+            summary=("No change can be planned until the cluster directory is up to date.",),
+            failed_checks=(self._reverted.refusal(),),
+        )
 
     def _refuse_unreachable(self) -> Iterator[Refusal]:
         for record in self._former:

@@ -27,6 +27,7 @@ from corotui.rollout.model import (
     ServiceAction,
 )
 from corotui.rollout.node.snapshot import take_snapshot, take_snapshots
+from corotui.rollout.outside_changes import NO_BASELINE, Baseline
 from corotui.rollout.plan.config_version import conf_without_links, with_raised_version
 from corotui.rollout.plan.forecast import (
     quorum_during_rollout,
@@ -69,6 +70,7 @@ async def plan_rollout(
     known_digests: Collection[str] = (),
     members: MemberRequest = NO_MEMBER_REQUEST,
     options: PlanOptions = DEFAULT_OPTIONS,
+    baseline: Baseline = NO_BASELINE,
 ) -> Plan:
     """Query every node and return the plan for rolling out `conf`. Changes nothing.
 
@@ -95,7 +97,7 @@ async def plan_rollout(
         plan = make_plan(replace(inputs, ring=ring))
         if removed:
             plan = replace(plan, failed_checks=(*plan.failed_checks, *find_link_refusals(inputs, ring, removed)))
-    member_planner = MemberPlanner(replace(inputs, conf=plan.conf), members, former)
+    member_planner = MemberPlanner(replace(inputs, conf=plan.conf), members, former, baseline)
     plan = member_planner.complete(plan)
     plan = await with_prediction(
         plan, Shells({**former_shells.by_node, **shells.by_node}), member_planner.context(plan)
