@@ -4,6 +4,8 @@ A lock is an `flock` on a file in /run/corotui, which only root can access. It i
 and the kernel releases it when that process exits for any reason. The process exits when its stdin closes (corotui
 exited, or sshd detected a lost connection), or after LEASE seconds without a heartbeat. The lease is needed because
 sshd does not detect a network failure on an idle connection (ClientAliveInterval is 0 by default, sshd_config(5)).
+
+The process logs when it takes and releases the lock, so that `corotui why` can attribute a restart to corotui.
 """
 
 from __future__ import annotations
@@ -54,6 +56,7 @@ done
 read -r name </proc/sys/kernel/hostname
 echo "node $id $name"
 held= last=
+announce() {{ logger -t corotui "corotui change: $1, user ${{SUDO_USER:-root}}" >/dev/null 2>&1 </dev/null 9>&- & }}
 save() {{
   [ "$1" = "$last" ] && return
   last=$1
@@ -69,11 +72,12 @@ while IFS= read -r -t {LEASE} line && [ -n "$line" ]; do
       exit 0
     fi
     held=yes
+    announce begin
     save "${{line#* }}" && echo held ;;
   "hold "*) [ -n "$held" ] && save "${{line#hold }}"; echo held ;;
   esac
 done
-[ -n "$held" ] && rm -f "$dir/holder"
+[ -n "$held" ] && rm -f "$dir/holder" && announce end
 exit 0
 """
 
