@@ -101,6 +101,8 @@ class FenceOutcome(StrEnum):
 
     SUCCEEDED = "succeeded"
     FAILED = "failed"
+    ABANDONED = "abandoned"
+    """The scheduler decided to fence the node, but never requested the fencing."""
     UNKNOWN = "unknown"
 
 
@@ -113,6 +115,9 @@ class Fencing:
     outcome: FenceOutcome
     at: float
     """The time of the result if there is one, otherwise of the decision."""
+    confidence: Confidence = Confidence.CERTAIN
+    """For a watchdog: CERTAIN if the node logged the reset, LIKELY if it logged the approach and then booted, and
+    UNKNOWN if the other nodes only assumed the reset."""
     action: str = ""
     decided_by: str = ""
     requested_by: str = ""
@@ -180,6 +185,8 @@ class TimelineEntry:
     event: LogEvent
     repeats: int = 1
     """How often the node logged the same event."""
+    related: tuple[LogEvent, ...] = ()
+    """Further events that the entry summarizes, such as other links that went down at the same time."""
 
 
 class PreventionKind(StrEnum):
@@ -220,8 +227,10 @@ class UnknownKind(StrEnum):
 
     LOG_MISSING = "log-missing"
     LOG_TAIL_LOST = "log-tail-lost"
+    WHY_REBOOTED = "why-rebooted"
     WHY_SILENT = "why-silent"
     WHY_UNREACHABLE = "why-unreachable"
+    WHY_PAUSED = "why-paused"
     WHERE_PACKETS_LOST = "where-packets-lost"
     WHO_SENT_SIGNAL = "who-sent-signal"
     WHICH_USER = "which-user"
@@ -236,6 +245,7 @@ class Unknown:
     kind: UnknownKind
     node: str = ""
     seconds: float | None = None
+    """The clock offset, or the time between the node's last line and its next boot."""
 
 
 @dataclass(frozen=True, slots=True)

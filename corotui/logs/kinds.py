@@ -15,7 +15,7 @@ class LogKind(StrEnum):
     JOURNAL_UNCLEAN = "journal-unclean"
     CLOCK_STEP = "clock-step"
     SUDO_COMMAND = "sudo-command"  # user, detail
-    COROTUI_CHANGE = "corotui-change"  # user, action
+    COROTUI_CHANGE = "corotui-change"  # user, action ("begin" or "end")
     UNIT_STARTING = "unit-starting"  # unit
     UNIT_STARTED = "unit-started"  # unit
     UNIT_STOPPING = "unit-stopping"  # unit

@@ -66,7 +66,7 @@ _KERNEL = (
 _UNIT = r"(?P<unit>\S+\.(?:service|mount)(?= - )|(?!\S+\.\w+ - ).+?(?=\.*$))"
 _SYSTEMD = (
     _Row(Kind.BOOT, "System Initialization", r"^Reached target (?:\S+ - )?System Initialization", action="init"),
-    _Row(Kind.SHUTDOWN, "Stopped target", r"^Stopped target (?:\S+ - )?(?:Multi-User System|System Initialization)"),
+    _Row(Kind.SHUTDOWN, "Stopped target", r"^Stopped target (?:\S+ - )?Multi-User System"),
     _Row(Kind.SHUTDOWN, "Shutting down.", r"^Shutting down\.$"),
     _Row(Kind.CLOCK_STEP, "Time has been changed"),
     _Row(Kind.UNIT_STARTING, "Starting ", rf"^Starting {_UNIT}"),

@@ -69,11 +69,13 @@ class LogEvent:
     seconds: float | None = None
     detail: str = ""
     """Free text from the message, such as a reason or a command line."""
+    clock_offset: float = 0.0
+    """The seconds by which the node's clock was ahead. Only the incident analysis sets it."""
 
     @property
     def at(self) -> float:
-        """The time of the line."""
-        return self.line.at
+        """The time of the line, corrected by `clock_offset`."""
+        return self.line.at - self.clock_offset
 
     @property
     def node(self) -> str:

@@ -127,5 +127,7 @@ def _convert(name: str, value: str) -> dict[str, object]:
 def _result(text: str) -> dict[str, object]:
     if _SUCCESS.match(text):
         return {"ok": True}
+    if text.lstrip("-").isdecimal():
+        return {"ok": False, "detail": f"exit code {text}"}
     with_code = _RESULT_CODE.fullmatch(text)
     return {"ok": False, "detail": with_code[1] if with_code else text}

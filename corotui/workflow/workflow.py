@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from corotui.workflow.doctor import Doctor
     from corotui.workflow.edit import Edit
     from corotui.workflow.fixes import Fixes
+    from corotui.workflow.incidents import Incidents
     from corotui.workflow.members import Members
     from corotui.workflow.nodes import Nodes
     from corotui.workflow.pull import Pull
@@ -65,6 +66,13 @@ class Workflow(StateStore):
         from corotui.workflow.doctor import Doctor
 
         return Doctor(self, self.directory, self.shells, self.local)
+
+    @cached_property
+    def incidents(self) -> Incidents:
+        """Finds past incidents in the nodes' logs."""
+        from corotui.workflow.incidents import Incidents
+
+        return Incidents(self, self.shells)
 
     @cached_property
     def nodes(self) -> Nodes:

@@ -62,6 +62,41 @@ def doctor(parser: Parser) -> None:
 
 
 @GROUP.command(
+    module="why",
+    summary="Explain why a node was fenced, rebooted or lost",
+    description=f"""Reads the logs of all nodes, lists the incidents of the last seven days, and explains the latest:
+its cause, who fenced whom, how long resources and quorum were down, and what would prevent it. It also states
+what the logs cannot tell. No earlier monitoring is needed, and nothing is changed.
+
+A node that cannot be read is reported, and the other nodes' logs are used. The exit code is 0 if any log was read.
+
+--from reads files instead of nodes: archives from crm_report, `crm report`, hb_report, `sos report` and supportconfig,
+directories, and plain or compressed logs. All incidents in the files are listed, unless you use --since.
+
+Times are shown in the local time zone. TIME is {TIME_FORMS}.""",
+    examples={
+        "corotui why db": "Explain the latest incident",
+        "corotui why db --node node2 --at 03:12": "Explain what happened to node2 at 03:12",
+        "corotui why --from report.tar.bz2": "Explain the latest incident in an archive",
+    },
+)
+def why(parser: Parser) -> None:
+    add_cluster_arguments(parser)
+    parser.add_argument("--node", metavar="NODE", help="list only the incidents that affected this node")
+    parser.add_argument("--at", metavar="TIME", help="explain the incident that is closest to TIME")
+    parser.add_argument("--since", metavar="TIME", help="list the incidents since TIME (default: 7d)")
+    parser.add_argument(
+        "--from",
+        dest="files",
+        nargs="+",
+        metavar="PATH",
+        help="read archives, directories or logs; - is standard input",
+    )
+    parser.add_argument("--zone", metavar="ZONE", help="with --from, the time zone of timestamps that have none")
+    add_flag(parser, "--lines", help="show the log line of each timeline entry")
+
+
+@GROUP.command(
     module="doctor",
     summary="Save diagnostic data and findings to a file",
     description="""Writes the data that the doctor collects from all nodes, including configurations, logs, past changes

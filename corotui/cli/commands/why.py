@@ -1,0 +1,134 @@
+"""`corotui why`: list past incidents and explain one of them, from the nodes' logs or from files."""
+
+from __future__ import annotations
+
+import argparse
+import re
+import shutil
+import textwrap
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from corotui.cli import exit_codes
+from corotui.cli.output import Output
+from corotui.cli.session import open_workflow
+from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list, parse_past
+from corotui.errors import UsageError
+from corotui.incidents import text
+from corotui.incidents.analysis import analyse
+from corotui.incidents.json_form import report_document
+from corotui.incidents.model import EntryRole, Incident, IncidentReport
+from corotui.incidents.selection import DEFAULT_PERIOD, NEAR, affecting, known_nodes, nearest
+from corotui.logs.files import read_logs
+from corotui.logs.timestamps import parse_zone
+
+_MAX_LISTED = 30
+_LABEL_WIDTH = 10
+_ROLE_LABELS = {EntryRole.CONTEXT: "before", EntryRole.TRIGGER: "cause", EntryRole.RECOVERY: "recovery"}
+
+
+async def why(args: argparse.Namespace, out: Output) -> int:
+    """List the incidents, and explain the latest or the selected one."""
+    now = time.time()
+    at = None if args.at is None else parse_past(args.at, now)
+    since = None if args.since is None else parse_past(args.since, now)
+    if at is not None and since is not None and at < since:
+        raise UsageError("The time of --at is before the time of --since.", changed="")
+    if args.zone and not args.files:
+        raise UsageError("--zone requires --from. The nodes report their own time zone.", changed="")
+    if args.files:
+        report = analyse(read_logs(args.files, parse_zone(args.zone) if args.zone else None), since)
+    else:
+        if since is None:
+            since = min(now - DEFAULT_PERIOD, (at or now) - NEAR)
+        async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
+            if args.node is not None:
+                _check_node(args.node, [node.name for node in workflow.state.cluster.nodes])
+            report = await workflow.incidents.find(since)
+    if args.node is not None:
+        _check_node(args.node, known_nodes(report))
+        report = replace(report, incidents=tuple(affecting(report.incidents, args.node)))
+    selected = _select(report.incidents, at, args.at)
+    if out.json:
+        out.document(report_document(report, report.incidents, selected))
+        return exit_codes.DONE
+    out.lines(
+        list(_listing(report, selected, args.node)),
+        [f"No incident is within an hour of {format_datetime(at)}."] if at is not None and not selected else [],
+        *(_explanation(selected, report, show_lines=args.lines) if selected else ()),
+        ["Logs read:", *(f"  {sentence}" for sentence in text.coverage_text(report))],
+    )
+    if len(report.incidents) > 1:
+        out.info("Use --at TIME to explain another incident, and --lines to see the log lines.")
+    return exit_codes.DONE
+
+
+def _check_node(node: str, known: Sequence[str]) -> None:
+    if node not in known:
+        raise UsageError(f"There is no node named {node!r}. The nodes are {format_list(known)}.", changed="")
+
+
+def _select(incidents: Sequence[Incident], at: float | None, written: str | None) -> Incident | None:
+    """Return the incident at the given time, or the latest. A time without seconds stands for the whole minute."""
+    if at is None or written is None:
+        return incidents[-1] if incidents else None
+    if re.fullmatch(r"\d{4}-\d\d-\d\d", written):
+        return next((incident for incident in reversed(incidents) if at <= incident.start < at + 86400), None)
+    return nearest(incidents, at, at + (60 if written.count(":") == 1 else 1))
+
+
+def _listing(report: IncidentReport, selected: Incident | None, node: str | None) -> Iterator[str]:
+    scope = f" that affected {node}" if node else ""
+    scope += " in these logs" if report.since is None else f" since {format_datetime(report.since)}"
+    if not report.incidents:
+        unread = [logs.node for logs in report.nodes if not logs.sources]
+        yield f"No incident was found{scope}."
+        if unread:
+            yield f"The logs of {format_list(unread)} are missing, so the answer is incomplete."
+        return
+    yield f"{format_count(len(report.incidents), 'incident')}{scope}:"
+    hidden = [incident for incident in report.incidents[:-_MAX_LISTED] if incident is not selected]
+    if hidden:
+        yield f"  ({format_count(len(hidden), 'earlier incident')} not listed; --json lists all)"
+    listed = [incident for incident in report.incidents[:-_MAX_LISTED] if incident is selected]
+    listed += report.incidents[-_MAX_LISTED:]
+    width = max(len(text.headline(incident)) for incident in listed)
+    for incident in listed:
+        marker = ">" if incident is selected else " "
+        cause = text.short_cause(incident.trigger)
+        yield f"{marker} {format_datetime(incident.start)}  {text.headline(incident):{width}}  {cause}".rstrip()
+
+
+def _explanation(incident: Incident, report: IncidentReport, *, show_lines: bool) -> list[list[str]]:
+    is_same_day = format_datetime(incident.start)[:10] == format_datetime(incident.end)[:10]
+    end = format_clock(incident.end) if is_same_day else format_datetime(incident.end)
+    zone = time.strftime("%Z", time.localtime(incident.start))
+    title = f"{text.headline(incident)}, {format_datetime(incident.start)} to {end} {zone}"
+    return [[title, *_summary(incident)], list(_timeline(incident, report, show_lines=show_lines))]
+
+
+def _summary(incident: Incident) -> Iterator[str]:
+    width = min(max(shutil.get_terminal_size((120, 24)).columns, 60), 120) - _LABEL_WIDTH - 3
+    for label, sentences in text.summary(incident):
+        lines = [
+            line
+            for sentence in sentences
+            for line in textwrap.wrap(sentence, width, break_long_words=False, break_on_hyphens=False)
+        ]
+        for number, line in enumerate(lines):
+            yield f"  {'' if number else label:{_LABEL_WIDTH}}{line}"
+
+
+def _timeline(incident: Incident, report: IncidentReport, *, show_lines: bool) -> Iterator[str]:
+    width = max((len(entry.event.node) for entry in incident.timeline), default=0)
+    day = format_datetime(incident.start)[:10]
+    for entry in incident.timeline:
+        if format_datetime(entry.at)[:10] != day:
+            day = format_datetime(entry.at)[:10]
+            yield f"  {day}"
+        role = _ROLE_LABELS.get(entry.role, "")
+        description = text.entry_text(entry, report.node_names)
+        yield f"  {text.format_tenths(entry.at)}  {role:8}  {entry.event.node:{width}}  {description}"
+        for event in (entry.event, *entry.related) if show_lines else ():
+            yield f"      {text.line_location(event.line)}  {event.line.program}: {event.line.text.strip()}"

@@ -1,0 +1,94 @@
+"""Attribute a stop, a fencing or a crash to the command that an administrator ran with sudo or corotui."""
+
+from __future__ import annotations
+
+import re
+
+from corotui.incidents.episodes import Episode, Signal
+from corotui.incidents.index import EventIndex
+from corotui.incidents.model import Confidence, Trigger, TriggerKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+
+_SHUTDOWN = re.compile(r"\b(?:reboot|shutdown|poweroff|halt|kexec|init [06])(?![\w.=/-])")
+_SERVICE = re.compile(r"\b(?:systemctl|service) .*\b(?:corosync|pacemaker|sbd|pve-cluster)(?![\w-])|cfgtool .*-H")
+_CLUSTER_SHELL = re.compile(r"\b(?:pcs|crm) .*\bcluster (?:stop|restart)")
+_PACKAGES = re.compile(r"\b(?:apt|apt-get|dnf|yum|zypper) ")
+_FENCE = re.compile(r"stonith_admin |stonith (?:fence|confirm)|node fence|sbd .*message")
+_KILL = re.compile(r"\b(?:p?kill|killall)\b")
+_KILL_NODE = re.compile(r"cfgtool .*-k|dlm_tool .*kick")
+_NETWORK = re.compile(r"\b(?:iptables|nft|ip|ifdown|ifreload) |\b(?:networking|network|NetworkManager|firewalld)\b")
+
+
+def _latest(index: EventIndex, pattern: re.Pattern[str], at: float, seconds: float, node: str = "") -> LogEvent | None:
+    commands = index.find((LogKind.SUDO_COMMAND,), at - seconds, at + 1, node)
+    return next((command for command in reversed(commands) if pattern.search(command.detail)), None)
+
+
+def fence_command(index: EventIndex, at: float) -> LogEvent | None:
+    """Return the command that requested a fencing at that time."""
+    return _latest(index, _FENCE, at, 15)
+
+
+def kill_command(index: EventIndex, death: LogEvent) -> LogEvent | None:
+    """Return the command that may have ended a daemon."""
+    if death.kind is LogKind.COROSYNC_KILLED:
+        return _latest(index, _KILL_NODE, death.at, 5)
+    return _latest(index, _KILL, death.at, 3, death.node)
+
+
+def network_command(index: EventIndex, at: float) -> LogEvent | None:
+    """Return a command that changed the network or the firewall of a node immediately before."""
+    return _latest(index, _NETWORK, at, 15)
+
+
+def orderly_stop(index: EventIndex, episode: Episode, first: LogEvent) -> Trigger:
+    """Return the trigger for an orderly stop whose first line is `first`."""
+    node = first.node
+    stops = [event for event in episode.of(Signal.STOP) if event.node == node]
+    shutdowns = [event for event in stops if event.kind is LogKind.SHUTDOWN]
+    has_rebooted = any(reboot.node == node and reboot.orderly is not False for reboot in episode.reboots)
+    if shutdowns or has_rebooted:
+        subject = ""
+        is_reboot = has_rebooted or any(event.action == "reboot" for event in shutdowns)
+        action = "reboot" if is_reboot else "poweroff"
+    else:
+        has_corosync = any(event.kind is LogKind.COROSYNC_STOPPING or "corosync" in event.unit for event in stops)
+        subject = "corosync" if has_corosync else "pacemaker"
+        started = LogKind.COROSYNC_STARTED if has_corosync else LogKind.PACEMAKER_STARTED
+        action = "restart" if any(event.node == node for event in index.following(started, first.at)) else "stop"
+    command = _stop_command(index, first, shutdowns)
+    if command is None:
+        return Trigger(
+            TriggerKind.ADMINISTRATOR, node, first.at, Confidence.CERTAIN, subject, action, evidence=(first,)
+        )
+    return Trigger(
+        TriggerKind.ADMINISTRATOR,
+        node,
+        min(command.at, first.at) if first.at - command.at < 2 else first.at,
+        Confidence.CERTAIN,
+        subject,
+        action,
+        detail="corotui" if command.kind is LogKind.COROTUI_CHANGE else command.detail,
+        user=command.user,
+        evidence=(command, first),
+    )
+
+
+def _stop_command(index: EventIndex, first: LogEvent, shutdowns: list[LogEvent]) -> LogEvent | None:
+    node = first.node
+    for shutdown in shutdowns[:1]:
+        keys = index.find((LogKind.POWER_KEY,), shutdown.at - 10, shutdown.at + 1, node)
+        command = keys[0] if keys else _latest(index, _SHUTDOWN, shutdown.at, 90, node)
+        if command and not _FENCE.search(command.detail):
+            return command
+    local = _latest(index, _SERVICE, first.at, 10, node) or _latest(index, _KILL, first.at, 2, node)
+    shell = _latest(index, _CLUSTER_SHELL, first.at, 30)
+    if shell and not (shell.node == node or "--all" in shell.detail or node in shell.detail.split()):
+        shell = None
+    if local or shell or shutdowns:
+        return local or shell
+    changes = index.find((LogKind.COROTUI_CHANGE, LogKind.BOOT), first.at - 3600, first.at, node)
+    if changes and changes[-1].action == "begin":
+        return changes[-1]
+    return _latest(index, _PACKAGES, first.at, 300, node)

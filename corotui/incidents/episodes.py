@@ -1,0 +1,345 @@
+"""Divide the events into episodes, each of which becomes one incident.
+
+Time alone cannot separate incidents: a watchdog resets a node a minute after the trigger, while an unrelated failure
+can follow within seconds. An episode therefore keeps track of what is still unresolved, such as a node that has not
+rejoined or a resource that has not restarted. An event about such a subject continues the episode.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from math import inf
+
+from corotui.incidents.index import EventIndex, Reboot
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+
+FENCE_KINDS = frozenset(
+    {
+        LogKind.FENCE_DECIDED,
+        LogKind.FENCE_SCHEDULED,
+        LogKind.FENCE_REQUESTED,
+        LogKind.FENCE_DELEGATED,
+        LogKind.FENCE_DELAYED,
+        LogKind.FENCE_DEVICE_RESULT,
+        LogKind.FENCE_RESULT,
+        LogKind.FENCE_NO_DEVICE,
+        LogKind.FENCE_GAVE_UP,
+        LogKind.FENCE_WATCHDOG_WAIT,
+        LogKind.FENCE_WATCHDOG_ASSUMED,
+        LogKind.FENCE_CONFIRMED_MANUALLY,
+        LogKind.FENCED_WHILE_RUNNING,
+        LogKind.SBD_MESSAGE_SENT,
+        LogKind.SBD_MESSAGE_RECEIVED,
+        LogKind.DLM_FENCE_REQUESTED,
+        LogKind.DLM_FENCE_RESULT,
+        LogKind.PVE_FENCE_DECIDED,
+        LogKind.PVE_FENCE_CONFIRMED,
+    }
+)
+DECISION_KINDS = frozenset({LogKind.FENCE_DECIDED, LogKind.FENCE_SCHEDULED})
+SELF_RESET_KINDS = frozenset({LogKind.SBD_RESET, LogKind.PVE_WATCHDOG_EXPIRED, LogKind.WATCHDOG_RESET})
+_CRASH_KINDS = frozenset(
+    {LogKind.COROSYNC_FAILED, LogKind.COROSYNC_KILLED, LogKind.COROSYNC_CONNECTION_LOST, LogKind.KERNEL_PANIC}
+)
+_STOP_KINDS = frozenset({LogKind.PACEMAKER_STOPPING, LogKind.COROSYNC_STOPPING, LogKind.SHUTDOWN})
+_FENCE_SUCCESS_KINDS = frozenset(
+    {LogKind.FENCE_CONFIRMED_MANUALLY, LogKind.FENCE_WATCHDOG_ASSUMED, LogKind.PVE_FENCE_CONFIRMED}
+)
+CLUSTER_UNITS = frozenset({"corosync.service", "pacemaker.service", "sbd.service", "dlm.service"})
+_RESOURCE_ACTIONS = frozenset({"start", "stop", "monitor", "promote", "demote", "migrate_to", "migrate_from"})
+
+QUIET = 10.0
+"""Seconds within which events belong together even if they are about different subjects."""
+_UNRESOLVED = 1200.0  # Pacemaker retries a failed fencing after its recheck interval of 15 minutes
+_UNTIL_NOTICED = 120.0  # an upper bound for the token and consensus timeouts together
+_UNTIL_RESPAWNED = 30.0
+
+
+class Signal(Enum):
+    """The ways in which an event can begin or continue an episode."""
+
+    LOSS = auto()
+    """The token, a member or quorum was lost."""
+    STOP = auto()
+    """A node or its cluster software began an orderly stop."""
+    CRASH = auto()
+    RESOURCE = auto()
+    FENCE = auto()
+
+
+class _Pending(Enum):
+    """What an episode waits for."""
+
+    REJOIN = auto()
+    PACEMAKER_START = auto()
+    FENCE_RESULT = auto()
+    RESOURCE_START = auto()
+
+
+@dataclass
+class Episode:
+    """The events that belong to one incident."""
+
+    signals: list[tuple[Signal, LogEvent]] = field(default_factory=list)
+    nodes: set[str] = field(default_factory=set)
+    """The nodes that any signal is about."""
+    reboots: list[Reboot] = field(default_factory=list)
+    rejoins: list[LogEvent] = field(default_factory=list)
+    pending: dict[tuple[_Pending, str], float] = field(default_factory=dict)
+    """The time until which each unresolved subject attracts further events."""
+    last_change: float = -inf
+    """The time of the last LOSS, STOP or CRASH signal, which can affect any node."""
+
+    def of(self, *signals: Signal) -> list[LogEvent]:
+        """Return the events of the given signals, oldest first."""
+        return [event for signal, event in self.signals if signal in signals]
+
+    @property
+    def first(self) -> float:
+        return self.signals[0][1].at if self.signals else self.reboots[0].at
+
+    @property
+    def last(self) -> float:
+        return self.signals[-1][1].at if self.signals else self.reboots[-1].at
+
+
+def fence_target(event: LogEvent) -> str:
+    """Return the node that a fencing event is about."""
+    return event.target or event.node
+
+
+def is_failed_operation(event: LogEvent) -> bool:
+    return event.kind is LogKind.OPERATION_RESULT and event.ok is False and event.action in _RESOURCE_ACTIONS
+
+
+def find_episodes(index: EventIndex) -> list[Episode]:
+    """Return the episodes, oldest first."""
+    sweep = _Sweep(index)
+    for event in index.events:
+        sweep.add(event)
+    episodes = sweep.episodes
+    for reboot in index.reboots:
+        _add_reboot(episodes, reboot)
+    return sorted(episodes, key=lambda episode: episode.first)
+
+
+def _signal(event: LogEvent) -> Signal | None:
+    kind = event.kind
+    if kind in FENCE_KINDS:
+        return Signal.FENCE
+    if kind in (LogKind.TOKEN_LOST, LogKind.QUORUM_LOST) or (kind is LogKind.MEMBERSHIP and event.left):
+        return Signal.LOSS
+    if kind in _STOP_KINDS or (kind is LogKind.UNIT_STOPPING and event.unit in CLUSTER_UNITS):
+        return Signal.STOP
+    if kind in _CRASH_KINDS or kind in SELF_RESET_KINDS or kind is LogKind.DAEMON_DIED:
+        return Signal.CRASH
+    if kind is LogKind.UNIT_DIED and event.unit in CLUSTER_UNITS:
+        return Signal.CRASH
+    # The scheduler repeats old failures in every transition, but it plans a recovery only for a new failure.
+    if is_failed_operation(event) or (kind is LogKind.RESOURCE_ACTION and event.action == "recover"):
+        return Signal.RESOURCE
+    return None
+
+
+def _affects_only_pacemaker(event: LogEvent) -> bool:
+    if event.kind in (LogKind.UNIT_STOPPING, LogKind.UNIT_DIED):
+        return event.unit != "corosync.service"
+    return event.kind in (LogKind.PACEMAKER_STOPPING, LogKind.DAEMON_DIED)
+
+
+class _Sweep:
+    """Assigns events to episodes in time order."""
+
+    def __init__(self, index: EventIndex) -> None:
+        self._index = index
+        self.episodes: list[Episode] = []
+        self._active: list[Episode] = []
+        self._last_rejoin: dict[str, float] = {}
+
+    def add(self, event: LogEvent) -> None:
+        signal = _signal(event)
+        if signal is not None and not self._is_own_departure(signal, event):
+            self._add_signal(signal, event)
+        self._resolve(event)
+
+    def _is_own_departure(self, signal: Signal, event: LogEvent) -> bool:
+        """True for the membership that some versions log on a node while it stops."""
+        if signal is not Signal.LOSS:
+            return False
+        state = self._index.latest((LogKind.COROSYNC_STOPPING, LogKind.COROSYNC_STARTED), event.node, event.at)
+        return state is not None and state.kind is LogKind.COROSYNC_STOPPING and event.at - state.at < 1
+
+    def _add_signal(self, signal: Signal, event: LogEvent) -> None:
+        self._active = [episode for episode in self._active if event.at - episode.last <= _UNRESOLVED]
+        subjects = self._subjects(signal, event)
+        episode = self._continued(signal, event, subjects) or self._simultaneous(signal, event, subjects)
+        if episode is None:
+            episode = Episode()
+            self.episodes.append(episode)
+            self._active.append(episode)
+        episode.signals.append((signal, event))
+        episode.nodes.update(subjects, map(self._index.names.of_id, event.left))
+        if signal in (Signal.LOSS, Signal.STOP, Signal.CRASH):
+            episode.last_change = event.at
+        for subject in subjects:
+            self._wait_for(episode, signal, event, subject)
+
+    def _subjects(self, signal: Signal, event: LogEvent) -> list[str]:
+        if signal in (Signal.FENCE, Signal.RESOURCE):
+            return [fence_target(event)]
+        if signal is not Signal.LOSS or event.kind is LogKind.QUORUM_LOST:
+            return [event.node]
+        change = event if event.kind is LogKind.MEMBERSHIP else next_membership(self._index, event)
+        if change is None:
+            return []
+        if not keeps_quorum(self._index, change):
+            return [event.node]
+        return [self._index.names.of_id(node_id) for node_id in change.left]
+
+    def _continued(self, signal: Signal, event: LogEvent, subjects: list[str]) -> Episode | None:
+        """Return the latest episode that waits for one of the event's subjects."""
+        kinds = [_Pending.REJOIN, _Pending.FENCE_RESULT]
+        if signal is not Signal.LOSS:
+            kinds.append(_Pending.PACEMAKER_START)
+        keys = [(kind, subject) for kind in kinds for subject in subjects]
+        if signal is Signal.RESOURCE:
+            keys.append((_Pending.RESOURCE_START, event.resource))
+        for episode in reversed(self._active):
+            if any(episode.pending.get(key, -inf) >= event.at for key in keys):
+                return episode
+        if event.kind is LogKind.FENCED_WHILE_RUNNING:
+            fenced = (episode for episode in reversed(self._active) if episode.of(Signal.FENCE))
+            return next((episode for episode in fenced if event.node in episode.nodes), None)
+        return None
+
+    def _simultaneous(self, signal: Signal, event: LogEvent, subjects: list[str]) -> Episode | None:
+        """Return the latest episode that the event follows too closely to be independent."""
+        for episode in reversed(self._active):
+            if signal is Signal.STOP:
+                is_joint_stop = episode.signals[0][0] is Signal.STOP and bool(episode.pending)
+                if is_joint_stop and event.at - episode.first <= QUIET:
+                    return episode
+                continue
+            is_related = not subjects or not episode.nodes.isdisjoint(subjects)
+            if event.at - (episode.last if is_related else episode.last_change) <= QUIET:
+                return episode
+        return None
+
+    def _wait_for(self, episode: Episode, signal: Signal, event: LogEvent, node: str) -> None:
+        def wait(kind: _Pending, seconds: float = _UNRESOLVED) -> None:
+            episode.pending[kind, node] = max(event.at + seconds, episode.pending.get((kind, node), -inf))
+
+        if signal is Signal.RESOURCE:
+            episode.pending[_Pending.RESOURCE_START, event.resource] = event.at + _UNRESOLVED
+            if event.action == "stop":
+                wait(_Pending.FENCE_RESULT, _UNTIL_RESPAWNED)
+        elif signal is Signal.FENCE and (event.ok or event.kind in _FENCE_SUCCESS_KINDS):
+            if event.kind is not LogKind.FENCE_DEVICE_RESULT:
+                episode.pending.pop((_Pending.FENCE_RESULT, node), None)
+            # A node that boots faster than the token timeout rejoins before its fencing is confirmed.
+            if event.at - self._last_rejoin.get(node, -inf) > QUIET or event.kind is LogKind.FENCE_DEVICE_RESULT:
+                wait(_Pending.REJOIN, _UNTIL_NOTICED)
+        elif event.kind in (LogKind.FENCED_WHILE_RUNNING, LogKind.SBD_MESSAGE_RECEIVED):
+            episode.pending.pop((_Pending.FENCE_RESULT, node), None)
+            wait(_Pending.REJOIN, _UNTIL_NOTICED)
+        elif event.kind in DECISION_KINDS:
+            wait(_Pending.FENCE_RESULT, _UNTIL_RESPAWNED)  # the scheduler can change its mind
+        elif signal is Signal.FENCE:
+            wait(_Pending.FENCE_RESULT)
+        elif _affects_only_pacemaker(event):
+            wait(_Pending.PACEMAKER_START, _UNRESOLVED if signal is Signal.STOP else _UNTIL_RESPAWNED)
+        else:
+            wait(_Pending.REJOIN)
+
+    def _resolve(self, event: LogEvent) -> None:
+        if event.kind is LogKind.MEMBERSHIP:
+            others = {self._index.names.of_id(node_id) for node_id in event.joined} - {event.node}
+            state = self._index.latest((LogKind.MEMBERSHIP, LogKind.COROSYNC_STARTED), event.node, event.at - 1e-6)
+            is_first = len(event.joined) == 1 and state is not None and state.kind is LogKind.COROSYNC_STARTED
+            if others and not (is_first and event.node not in self._index.names.by_id.values()):
+                self._rejoin(event, {*others, event.node})
+        elif event.kind is LogKind.QUORUM_GAINED:
+            self._rejoin(event, {event.node})
+        elif event.kind is LogKind.PACEMAKER_STARTED:
+            self._clear([(_Pending.PACEMAKER_START, event.node)])
+        elif event.kind is LogKind.OPERATION_RESULT and event.ok and event.action in ("start", "promote"):
+            self._clear([(_Pending.RESOURCE_START, event.resource)])
+        elif event.kind is LogKind.RESOURCE_ACTION and event.action == "move":
+            for episode in self._active:
+                if event.target in episode.nodes and event.at - episode.last <= QUIET:
+                    episode.pending[_Pending.RESOURCE_START, event.resource] = event.at + _UNRESOLVED
+
+    def _rejoin(self, event: LogEvent, nodes: set[str]) -> None:
+        for episode in self.episodes[-50:]:
+            if any((_Pending.REJOIN, node) in episode.pending for node in nodes):
+                episode.rejoins.append(event)
+            for node in nodes:
+                episode.pending.pop((_Pending.REJOIN, node), None)
+                # Pacemaker abandons a fencing that failed if the node returns.
+                if (_Pending.FENCE_RESULT, node) in episode.pending and _has_failed_fencing(episode):
+                    episode.pending[_Pending.FENCE_RESULT, node] = event.at + _UNTIL_RESPAWNED
+        self._last_rejoin.update(dict.fromkeys(nodes, event.at))
+
+    def _clear(self, keys: Iterable[tuple[_Pending, str]]) -> None:
+        for key in keys:
+            for episode in self._active:
+                episode.pending.pop(key, None)
+
+
+def _has_failed_fencing(episode: Episode) -> bool:
+    return any(event.ok is False for event in episode.of(Signal.FENCE))
+
+
+def next_membership(index: EventIndex, event: LogEvent) -> LogEvent | None:
+    """Return the membership that the event's node formed next, unless its corosync was started again first."""
+    kinds = (LogKind.MEMBERSHIP, LogKind.COROSYNC_STARTED)
+    found = index.find(kinds, event.at, event.at + _UNTIL_NOTICED, event.node)
+    return found[0] if found and found[0].kind is LogKind.MEMBERSHIP else None
+
+
+def keeps_quorum(index: EventIndex, membership: LogEvent) -> bool:
+    """True if the node that logged a membership had quorum in it."""
+    # With a quorum device, corosync reports the result only after the device has voted.
+    until = membership.at + _UNTIL_NOTICED / 2
+    kinds = (LogKind.MEMBERS, LogKind.MEMBERSHIP, LogKind.COROSYNC_STARTED)
+    later = [event for event in index.find(kinds, membership.at, until, membership.node) if event is not membership]
+    completed = later[0].at if later and later[0].kind is LogKind.MEMBERS else membership.at + 1
+    return index.has_quorum(membership.node, completed)
+
+
+def _add_reboot(episodes: list[Episode], reboot: Reboot) -> None:
+    """Add a boot to the episode in which the node went down. An unexplained boot becomes an episode."""
+    last_line = -inf if reboot.last_line is None else reboot.last_line
+    involved = [episode for episode in episodes if reboot.node in episode.nodes and episode.signals]
+    before = [episode for episode in involved if episode.first <= reboot.at and _was_down(episode, reboot, last_line)]
+    # A fast boot ends before the other nodes notice that the node was gone.
+    after = [
+        episode
+        for episode in involved
+        if episode.signals[0][0] is Signal.LOSS and 0 < episode.first - reboot.at <= _UNTIL_NOTICED / 2
+    ]
+    if before or (after and not reboot.orderly):
+        (before[-1] if before else after[0]).reboots.append(reboot)
+        return
+    if reboot.orderly is not False:
+        return
+    for episode in episodes:
+        others = [other for other in episode.reboots if other.node != reboot.node and other.orderly is False]
+        # Nodes that lose power together cannot log each other's loss.
+        if not episode.signals and any(last_line < other.at and reboot.at - other.at < 300 for other in others):
+            episode.reboots.append(reboot)
+            episode.nodes.add(reboot.node)
+            return
+    episodes.append(Episode(nodes={reboot.node}, reboots=[reboot]))
+
+
+def _was_down(episode: Episode, reboot: Reboot, last_line: float) -> bool:
+    """True if the node had not recovered from the episode before it booted."""
+    if all(signal is Signal.RESOURCE for signal, _ in episode.signals):
+        return False
+    if any(event.at < reboot.at for event in episode.rejoins if event.at >= episode.last):
+        return False
+    return episode.last >= last_line - _UNTIL_NOTICED

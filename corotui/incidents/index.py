@@ -1,0 +1,190 @@
+"""The events of all nodes on one clock, with the boots and the quorum of each node."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
+from math import inf
+from operator import attrgetter
+
+from corotui.incidents.clocks import ClockOffsets
+from corotui.incidents.names import NodeNames
+from corotui.logs.fence_history import HISTORY_PROGRAM
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent, LogLine, LogSet
+
+TIME = attrgetter("at")
+_BOOT_STAGES = ("marker", "kernel", "init")
+_LONGEST_BOOT = 600.0  # seconds from the first to the last sign of one boot
+_SAME_BOOT_LINE = 2.5  # rsyslog stamps the first lines of a boot later than the journal does
+_LONGEST_SHUTDOWN = 1900.0  # pacemaker.service may take 30 minutes to stop
+_LONGEST_SILENCE = 3600.0  # a log that ends longer than this before a time says nothing about that time
+
+
+@dataclass(frozen=True, slots=True)
+class Reboot:
+    """A boot of a node, and how the previous boot ended."""
+
+    event: LogEvent
+    last_line: float | None
+    """The time of the last line before the boot, or None if the log begins with the boot."""
+    orderly: bool | None
+    """Whether the node logged a shutdown, or None if its log would not show one."""
+
+    @property
+    def at(self) -> float:
+        return self.event.at
+
+    @property
+    def node(self) -> str:
+        return self.event.node
+
+
+class EventIndex:
+    """Answers questions about the events in a period. All names are canonical and all times are corrected."""
+
+    def __init__(self, logs: LogSet) -> None:
+        self.logs = logs
+        self.names = NodeNames(logs)
+        self.clocks = ClockOffsets(logs.events)
+        ordered = sorted((self._correct(self.names.rename(event)) for event in logs.events), key=TIME)
+        self.events = list(_without_repeated_quorum(ordered))
+        self._by_kind: dict[LogKind, list[LogEvent]] = defaultdict(list)
+        self._by_node: dict[str, list[LogEvent]] = defaultdict(list)
+        for event in self.events:
+            self._by_kind[event.kind].append(event)
+            self._by_node[event.node].append(event)
+        self.nodes = sorted({*self._by_node, *(logs.node for logs in logs.nodes), *self.names.by_id.values()})
+        self._periods = {node: self._logged_periods(node) for node in self.nodes}
+        self.reboots = sorted((reboot for node in self.nodes for reboot in self._reboots(node)), key=TIME)
+
+    def _correct(self, event: LogEvent) -> LogEvent:
+        offset = self.clocks.at(event.node, event.at)
+        return replace(event, clock_offset=offset) if offset else event
+
+    def between(self, start: float, end: float, node: str = "") -> list[LogEvent]:
+        """Return the events of one node, or of all nodes, in a period that includes both ends."""
+        return _slice(self._by_node.get(node, []) if node else self.events, start, end)
+
+    def find(self, kinds: Collection[LogKind], start: float = -inf, end: float = inf, node: str = "") -> list[LogEvent]:
+        """Return the events of the given kinds in a period, oldest first."""
+        found = [event for kind in kinds for event in _slice(self._by_kind[kind], start, end)]
+        return sorted((event for event in found if node in ("", event.node)), key=TIME)
+
+    def following(self, kind: LogKind, start: float) -> Iterator[LogEvent]:
+        """Yield the events of a kind from `start` on."""
+        events = self._by_kind[kind]
+        return (events[position] for position in range(bisect_left(events, start, key=TIME), len(events)))
+
+    def preceding(self, kind: LogKind, end: float) -> Iterator[LogEvent]:
+        """Yield the events of a kind up to `end`, newest first."""
+        events = self._by_kind[kind]
+        return (events[position] for position in reversed(range(bisect_right(events, end, key=TIME))))
+
+    def latest(self, kinds: Collection[LogKind], node: str, end: float) -> LogEvent | None:
+        """Return the node's last event of the given kinds up to `end`."""
+        newest = (next((event for event in self.preceding(kind, end) if event.node == node), None) for kind in kinds)
+        return max(filter(None, newest), key=TIME, default=None)
+
+    def has_quorum(self, node: str, at: float) -> bool:
+        """False if the node is known to have had no quorum at that time."""
+        change = self.latest((LogKind.QUORUM_LOST, LogKind.QUORUM_GAINED), node, at)
+        return change is None or change.kind is LogKind.QUORUM_GAINED
+
+    def reboots_between(self, start: float, end: float, node: str = "") -> list[Reboot]:
+        first = bisect_left(self.reboots, start, key=TIME)
+        last = bisect_right(self.reboots, end, key=TIME)
+        return [reboot for reboot in self.reboots[first:last] if node in ("", reboot.node)]
+
+    def has_log(self, node: str, at: float) -> bool:
+        """True if the node's log began before `at` and did not end long before."""
+        periods = self._periods.get(node, [])
+        began = any(first < at for first, _ in periods)
+        return began and any(last > at - _LONGEST_SILENCE for _, last in periods)
+
+    def _logged_periods(self, node: str) -> list[tuple[float, float]]:
+        periods = []
+        for logs in self.logs.nodes:
+            if logs.node == node:
+                periods += [(source.first, source.last) for source in logs.sources]
+                periods += [(boot.first, boot.last) for boot in logs.boots]
+        corrected = [
+            (first - self.clocks.at(node, first), last - self.clocks.at(node, last))
+            for first, last in periods
+            if first is not None and last is not None
+        ]
+        own = [event for event in self._by_node.get(node, []) if event.line.program != HISTORY_PROGRAM]
+        return [*corrected, (own[0].at, own[-1].at)] if own else corrected
+
+    def _reboots(self, node: str) -> Iterator[Reboot]:
+        previous = -inf
+        for event in self._boot_events(node):
+            before = [item for item in self.between(previous, event.at, node) if item.at < event.at]
+            ends = [last for first, last in self._periods[node] if first < event.at and previous < last <= event.at]
+            times = [item.at for item in before if item.line.program != HISTORY_PROGRAM]
+            if event.action == "init" and all(item.line.program.startswith("systemd") for item in before):
+                ends = times = []  # the earlier lines belong to the same boot
+            last_line = max([*ends, *times[-1:]], default=None)
+            yield Reboot(event, last_line, None if last_line is None else _ended_orderly(before, last_line))
+            previous = event.at
+
+    def _boot_events(self, node: str) -> Iterator[LogEvent]:
+        """Yield the first sign of each boot."""
+        signs = self.find((LogKind.BOOT,), node=node)
+        for logs in self.logs.nodes:
+            if logs.node == node:
+                signs += [self._correct(_boot_marker(node, boot.id, boot.first)) for boot in logs.boots[1:]]
+        previous = None
+        for sign in sorted(signs, key=TIME):
+            if previous is None or not self._is_same_boot(previous, sign):
+                yield sign
+            previous = sign
+
+    def _is_same_boot(self, earlier: LogEvent, later: LogEvent) -> bool:
+        if later.at - earlier.at <= _SAME_BOOT_LINE:
+            return True
+        if later.at - earlier.at > _LONGEST_BOOT:
+            return False
+        if self.find((LogKind.COROSYNC_STARTED, LogKind.SHUTDOWN), earlier.at, later.at - _SAME_BOOT_LINE, later.node):
+            return False
+        # systemd reaches the same target in the initial RAM disk and again afterwards.
+        return later.action == "init" or _BOOT_STAGES.index(later.action) > _BOOT_STAGES.index(earlier.action)
+
+
+def _slice(events: Sequence[LogEvent], start: float, end: float) -> list[LogEvent]:
+    return list(events[bisect_left(events, start, key=TIME) : bisect_right(events, end, key=TIME)])
+
+
+def _boot_marker(node: str, boot: str, at: float) -> LogEvent:
+    line = LogLine(at, node, "boot", f"-- Boot {boot} --", boot=boot, source="journal")
+    return LogEvent(LogKind.BOOT, line, action="marker")
+
+
+def _ended_orderly(events: Sequence[LogEvent], last_line: float) -> bool | None:
+    recent = [event for event in events if event.at >= last_line - _LONGEST_SHUTDOWN]
+    if any(event.kind is LogKind.SHUTDOWN for event in recent):
+        return True
+    # A log of only the cluster's units has no shutdown message, and ends when corosync stops.
+    stops = [event for event in recent if event.kind in (LogKind.COROSYNC_STOPPING, LogKind.COROSYNC_STARTED)]
+    if stops and stops[-1].kind is LogKind.COROSYNC_STOPPING and last_line - stops[-1].at < 5:
+        return None
+    return False
+
+
+def _without_repeated_quorum(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
+    """Keep one event for each change of a node's quorum. A daemon that starts or stops does not lose quorum."""
+    quorum_kinds = (LogKind.QUORUM_LOST, LogKind.QUORUM_GAINED)
+    with_corosync = {event.node for event in events if event.kind in quorum_kinds and event.line.program == "corosync"}
+    quorate: dict[str, bool] = {}
+    for event in events:
+        if event.kind in (LogKind.BOOT, LogKind.COROSYNC_STARTED, LogKind.COROSYNC_STOPPING):
+            quorate[event.node] = False
+        elif event.kind in quorum_kinds:
+            is_gained = event.kind is LogKind.QUORUM_GAINED
+            is_echo = event.node in with_corosync and event.line.program != "corosync"
+            if is_echo or quorate.get(event.node) == is_gained:
+                continue
+            quorate[event.node] = is_gained
+        yield event

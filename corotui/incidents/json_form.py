@@ -1,0 +1,56 @@
+"""The JSON form of an incident report, and its schema. Both are derived from the dataclasses."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from corotui.incidents.model import Incident, IncidentReport
+from corotui.incidents.text import entry_text, headline, summary
+from corotui.logs.model import LogEvent, LogGap, NodeLogs
+from corotui.ring.json_form import json_schema, to_json_form
+
+
+def report_document(report: IncidentReport, incidents: Sequence[Incident], selected: Incident | None) -> dict[str, Any]:
+    """Return the document that `why --json` prints."""
+    return {
+        "since": report.since,
+        "selected": next((number for number, incident in enumerate(incidents) if incident is selected), None),
+        "incidents": [_incident_document(incident, report) for incident in incidents],
+        "logs": to_json_form(report.nodes),
+        "gaps": to_json_form(report.gaps),
+        "node_names": to_json_form(report.node_names),
+        "clock_offsets": to_json_form(report.clock_offsets),
+    }
+
+
+def _incident_document(incident: Incident, report: IncidentReport) -> dict[str, Any]:
+    document: dict[str, Any] = to_json_form(incident)
+    for entry, item in zip(incident.timeline, document["timeline"], strict=True):
+        item["text"] = entry_text(entry, report.node_names)
+    sections = {label.lower(): sentences for label, sentences in summary(incident)}
+    return {"headline": headline(incident), "planned": incident.planned, "summary": sections, **document}
+
+
+def schema_definitions() -> dict[str, Any]:
+    """Return the JSON Schemas of the objects in the document, by name."""
+    event = json_schema(LogEvent)
+    incident = _with_references(json_schema(Incident), event)
+    sentences = {"type": "array", "items": {"type": "string"}}
+    _add(incident, headline={"type": "string"}, planned={"type": "boolean"})
+    _add(incident, summary={"type": "object", "additionalProperties": sentences})
+    _add(incident["properties"]["timeline"]["items"], text={"type": "string"})
+    return {"Incident": incident, "LogEvent": event, "NodeLogs": json_schema(NodeLogs), "LogGap": json_schema(LogGap)}
+
+
+def _add(schema: dict[str, Any], **properties: object) -> None:
+    schema["properties"].update(properties)
+    schema["required"] += properties
+
+
+def _with_references(schema: Any, event: dict[str, Any]) -> Any:  # Any: JSON
+    if schema == event:
+        return {"$ref": "#/$defs/LogEvent"}
+    if isinstance(schema, dict):
+        return {key: _with_references(value, event) for key, value in schema.items()}
+    return schema

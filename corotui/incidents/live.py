@@ -1,0 +1,202 @@
+"""Collect the log events of all nodes, with one command per node. The nodes filter their logs."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from typing import Final
+
+from corotui.cluster.commands import command
+from corotui.cluster.text import one_line
+from corotui.errors import AuthenticationError, CommandStoppedError, CorotuiError, WorkError
+from corotui.logs.assemble import assemble, scan_text
+from corotui.logs.dating import Clock, RawLog
+from corotui.logs.fence_history import missing_from, parse_fence_history
+from corotui.logs.model import Boot, GapKind, LogEvent, LogGap, LogLine, LogSet, LogSource, NodeLogs
+from corotui.logs.parser import KEY_PHRASES, PROGRAMS, parse_events
+from corotui.ssh.fanout import Shells, on_nodes
+from corotui.ssh.remote_script import CHECK_SH, new_sentinel, read_script, sentinel_line, with_functions
+from corotui.ssh.shell import Shell
+
+MAX_LINES: Final = 100_000
+"""The maximum number of relevant lines from one log. The newest lines are kept."""
+JOURNAL: Final = "journal"
+_MAX_BYTES = 64 << 20
+_TIMEOUT = 180.0
+_MARGIN = 3600  # seconds that are read before the period, to find the beginning of an incident
+_PHRASES = (*KEY_PHRASES, "Journal started")  # in a container, the latter is the first line of a boot
+_SCRIPT = read_script("corotui.incidents", "collect.sh")
+_BOOT = re.compile(rb"([0-9a-f]{32}) \D*([\d-]{10} [\d:]{8}) \D*([\d-]{10} [\d:]{8})")
+_NUMBERED = re.compile(rb"^(\d{1,12}):(.*)", re.MULTILINE)
+_NODE_OPTION = re.compile(r"(name|nodeid|ring0_addr):\s*(\S+)")
+
+
+@dataclass(frozen=True, slots=True)
+class NodeEvents:
+    """What one node reported."""
+
+    logs: NodeLogs
+    events: Sequence[LogEvent] = ()
+    history: Sequence[LogEvent] = ()
+    names: tuple[tuple[int, str], ...] = ()
+
+
+async def collect_logs(shells: Shells, since: float, names: Mapping[int, str] | None = None) -> LogSet:
+    """Return the events of all nodes from shortly before `since` on. `names` has the node names by node ID.
+
+    A node that fails is reported as a gap. Raises the nodes' errors if no node responds, and WorkError if no node has a
+    readable log.
+    """
+    age = max(0, int(time.time() - since)) + _MARGIN
+    results = await on_nodes(shells, lambda shell: _collect(shell, age))
+    if not results.ok:
+        results.raise_all()
+    nodes = [
+        NodeEvents(NodeLogs(node, gaps=(LogGap(GapKind.UNREACHABLE, one_line(result.what, limit=200)),)))
+        if isinstance(result, CorotuiError)
+        else result
+        for node, result in results.by_node.items()
+    ]
+    if not any(node.logs.sources for node in nodes):
+        raise WorkError(
+            "No node has a readable journal or log file.",
+            changed="",
+            next_step="Log in as root, with sudo, or as a member of the group systemd-journal.",
+        )
+    events = [event for node in nodes for event in node.events]
+    events += missing_from(events, (event for node in nodes for event in node.history))
+    known = {node_id: name for node in nodes for node_id, name in node.names}
+    return LogSet(tuple(events), tuple(node.logs for node in nodes), {**known, **(names or {})})
+
+
+async def _collect(shell: Shell, age: int) -> NodeEvents:
+    sentinel = new_sentinel()
+    phrases = "\n".join((*_PHRASES, "-- Boot ", "-- Reboot --", sentinel))
+    script = f"{sentinel_line(sentinel)}phrases={command(phrases)}\n{with_functions(_SCRIPT)}"
+    line = command("sh", "-s", "logs", str(age), str(MAX_LINES), *PROGRAMS)
+
+    async def run(*, privileged: bool) -> bytes:
+        try:
+            result = await shell.run(
+                line, stdin=script.encode(), privileged=privileged, timeout=_TIMEOUT, limit=_MAX_BYTES
+            )
+        except CommandStoppedError as error:
+            if sentinel.encode() not in error.stdout:
+                raise
+            return error.stdout
+        return result.stdout
+
+    try:
+        output = await run(privileged=True)
+    except AuthenticationError as error:
+        if error.stage != "sudo":
+            raise
+        output = await run(privileged=False)
+    return await asyncio.to_thread(parse_output, shell.node, output, sentinel, age)
+
+
+def parse_output(node: str, output: bytes, sentinel: str, age: int) -> NodeEvents:
+    """Return what the output of collect.sh reports. Raises WorkError if the script did not run."""
+    sections = {}
+    for section in output.split(f"\n{sentinel} ".encode())[1:]:
+        first_line, _, body = section.partition(b"\n")
+        sections[first_line.decode(errors="replace")] = body
+    header = re.fullmatch(r"clock (\d{1,11}) ([+-][01]\d[0-5]\d) (\d+)", next(iter(sections), ""))
+    if header is None:
+        raise WorkError("the node's sh did not run the script.", node=node, changed="", next_step=CHECK_SH)
+    now = float(header[1]) + 1
+    clock = Clock(now, datetime.strptime(header[2], "%z").tzinfo)
+    raw_logs = []
+    numbers: dict[str, list[int]] = {}
+    gaps = [] if header[3] == "0" else [LogGap(GapKind.NO_PRIVILEGES)]
+    for title, body in sections.items():
+        name = title.removeprefix("file ")
+        if title.startswith("file "):
+            numbered = _NUMBERED.findall(body)
+            numbers[name] = [int(number) for number, _ in numbered]
+            raw_logs.append(scan_text(name, b"\n".join(text for _, text in numbered), _PHRASES, node=node, clock=clock))
+        elif title == JOURNAL:
+            raw_logs.append(scan_text(name, body, _PHRASES, node=node, clock=clock))
+        if body.count(b"\n") >= MAX_LINES:
+            gaps.append(LogGap(GapKind.TRUNCATED, name))
+    if "failed" in sections:
+        gaps.append(LogGap(GapKind.UNREADABLE, "journalctl failed or timed out"))
+    if "end" not in sections:
+        gaps.append(LogGap(GapKind.TRUNCATED, list(sections)[-1].removeprefix("file ")))
+    if "volatile" in sections:
+        gaps.append(LogGap(GapKind.VOLATILE_JOURNAL))
+
+    logs, lines = _assemble(node, raw_logs)
+    listed = list(_listed_boots(sections.get("boots", b"")))
+    sources = [source for source in logs.sources if source.name != JOURNAL]
+    has_journal = any(source.name == JOURNAL for source in logs.sources)
+    if listed and (has_journal or header[3] == "0"):
+        is_cut = LogGap(GapKind.TRUNCATED, JOURNAL) in gaps and lines
+        sources.insert(0, LogSource(JOURNAL, lines[0].at if is_cut else max(listed[0].first, now - age), now))
+    elif has_journal:
+        sources = list(logs.sources)
+    if not sources:
+        gaps.append(LogGap(GapKind.NO_LOG))
+    boots = tuple(_with_last_line(boot, listed) for boot in logs.boots)
+    return NodeEvents(
+        NodeLogs(node, tuple(sources), boots, (*gaps, *logs.gaps)),
+        parse_events(_located(line, numbers) for line in lines if line.at >= now - age),
+        [event for event in parse_fence_history(node, _text(sections, "history")) if event.at >= now - age],
+        tuple(_node_names(_text(sections, "nodes"))),
+    )
+
+
+def _text(sections: Mapping[str, bytes], name: str) -> str:
+    return sections.get(name, b"").decode(errors="replace")
+
+
+def _assemble(node: str, raw_logs: Sequence[RawLog]) -> tuple[NodeLogs, list[LogLine]]:
+    """Return the node's lines under its name in cluster.toml.
+
+    A journal holds only the node's own lines, even if its host name has changed. Syslog files can also hold lines that
+    other hosts forwarded.
+    """
+    journals = [log for log in raw_logs if log.name == JOURNAL]
+    own_hosts = {line.host for log in journals for line in log.lines}
+    if not own_hosts:
+        hosts = [line.host for log in raw_logs for line in log.lines]
+        own_hosts = {node} if node in hosts else {max(set(hosts), key=hosts.count, default=node)}
+    short_names = {host.partition(".")[0] for host in own_hosts}
+    for log in raw_logs:
+        log.lines[:] = [replace(line, host=node) for line in log.lines if line.host.partition(".")[0] in short_names]
+    found = assemble(raw_logs)
+    return (found[0].logs, found[0].lines) if found else (NodeLogs(node), [])
+
+
+def _located(line: LogLine, numbers: Mapping[str, Sequence[int]]) -> LogLine:
+    """Replace the line's position in the filtered output with its number in the file."""
+    in_file = numbers.get(line.source, ())
+    is_known = line.number is not None and line.number <= len(in_file)
+    return replace(line, number=in_file[line.number - 1] if is_known and line.number else None)
+
+
+def _listed_boots(listing: bytes) -> Iterator[Boot]:
+    for boot_id, *texts in _BOOT.findall(listing):
+        try:
+            first, last = (datetime.fromisoformat(text.decode()).replace(tzinfo=UTC).timestamp() for text in texts)
+        except ValueError:
+            continue
+        yield Boot(boot_id.decode(), first, last)
+
+
+def _with_last_line(boot: Boot, listed: Sequence[Boot]) -> Boot:
+    """Extend a boot to the last line of any program."""
+    ends = [other.last for other in listed if other.first <= boot.last < other.last]
+    return replace(boot, last=ends[0]) if ends else boot
+
+
+def _node_names(nodelist: str) -> Iterator[tuple[int, str]]:
+    for section in re.split(r"node\s*\{", nodelist)[1:]:
+        options = dict(reversed(_NODE_OPTION.findall(section)))
+        name = options.get("name") or options.get("ring0_addr")
+        if name and re.fullmatch(r"\d{1,10}", options.get("nodeid", "")):
+            yield int(options["nodeid"]), name

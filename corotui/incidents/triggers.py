@@ -1,0 +1,367 @@
+"""Find the trigger of an episode, as opposed to its consequences.
+
+The first signal selects the branch. After a failed stop or a fencing request, lost links and tokens are consequences.
+If a node was lost first, its own log tells whether it was stopped, crashed, paused, cut off or silent.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from corotui.incidents import commands
+from corotui.incidents.episodes import SELF_RESET_KINDS, Episode, Signal, is_failed_operation, keeps_quorum
+from corotui.incidents.fencing import WATCHDOG_METHODS
+from corotui.incidents.index import EventIndex, Reboot
+from corotui.incidents.model import Confidence, FenceMethod, FenceOutcome, Fencing, Trigger, TriggerKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+
+LOOKBACK = 45.0
+"""Seconds before a node is lost in which its cause is logged. The longest usual token timeout is 30 s."""
+_AFTERMATH = 600.0  # a paused node logs its pause only when it runs again
+_CLUSTER_PROCESS = re.compile(r"corosync|pacemaker|crmd|cib$|lrmd|pengine|stonith|sbd|dlm_controld|pmxcfs|pve-ha")
+_VIRTUAL_INTERFACE = re.compile(r"veth|tap|fw(?:br|ln|pr)|vnet|docker|virbr|cali|ata\d")
+_RESOURCE_REASON = re.compile(r"failed there|resource failure")
+_REQUEST_REASON = re.compile(r"was requested")
+_UNSEEN_REASON = re.compile(r"not been seen")
+_NETWORK_SIGNS = (LogKind.LINK_DOWN, LogKind.TOKEN_LATE, LogKind.TOKEN_LOST, LogKind.MEMBERSHIP, LogKind.QUORUM_LOST)
+
+
+@dataclass(frozen=True)
+class TriggerSearch:
+    """The search for the trigger of one episode."""
+
+    index: EventIndex
+    episode: Episode
+    fencings: Sequence[Fencing]
+    earliest: float
+    """Events before this time belong to an earlier incident."""
+
+    def trigger(self) -> Trigger:
+        """Return the best supported trigger."""
+        return self._deliberate_fencing() or self._resource_failure() or self._node_failure()
+
+    @cached_property
+    def noticed(self) -> float:
+        """The time at which the cluster first noticed or acted on a problem with a node."""
+        events = self.episode.of(Signal.LOSS, Signal.FENCE)
+        return events[0].at if events else self.episode.first
+
+    @cached_property
+    def lost_nodes(self) -> list[str]:
+        """The nodes that left the cluster, as far as the logs tell the lost side from the remaining side."""
+        changes = [event for event in self.episode.of(Signal.LOSS) if event.left]
+        quorate = [event for event in changes if keeps_quorum(self.index, event)]
+        if quorate:
+            # A node that returns from a pause logs that all other nodes left and joined again.
+            lasting = [event for event in quorate if not set(event.left) <= set(event.joined)]
+            fewest = min(len(event.left) for event in quorate)
+            return self._left(lasting or [event for event in quorate if len(event.left) == fewest])
+        if not changes:
+            return []
+        # A node without quorum accuses all others, whichever side failed.
+        accused = self._left(changes)
+        failed = [node for node in accused if self.index.has_log(node, self.noticed) and not self._signs_of_life(node)]
+        if failed or len(accused) == 1:
+            return failed or accused
+        sizes = Counter(event.ring for event in changes)
+        return list(dict.fromkeys(event.node for event in sorted(changes, key=lambda event: sizes[event.ring])))
+
+    def _left(self, changes: Sequence[LogEvent]) -> list[str]:
+        return list(dict.fromkeys(self.index.names.of_id(node_id) for event in changes for node_id in event.left))
+
+    def _find(self, node: str, *kinds: LogKind, before: float = LOOKBACK, after: float = 1.0) -> list[LogEvent]:
+        """Return the node's events around the time at which the problem was noticed, in the same boot."""
+        start = max(min(self.episode.first, self.noticed - before), self.earliest)
+        end = self.noticed + after
+        if reboot := self._reboot(node):
+            end = min(end, reboot.at - 1e-3)
+        else:
+            start = max([start, *(boot.at for boot in self.index.reboots_between(start, self.noticed, node))])
+        return self.index.find(kinds, start, end, node)
+
+    def _reboot(self, node: str) -> Reboot | None:
+        return next((reboot for reboot in self.episode.reboots if reboot.node == node), None)
+
+    def _is_first(self, event: LogEvent, *signals: Signal) -> bool:
+        """True if none of the signals came before the event."""
+        return all(other.at + other.line.resolution >= event.at for other in self.episode.of(*signals))
+
+    def _deliberate_fencing(self) -> Trigger | None:
+        """Return the trigger if a fencing began the episode for a reason other than a failure."""
+        events = self.episode.of(Signal.FENCE)
+        if not events or not self._is_first(events[0], Signal.LOSS, Signal.CRASH):
+            return None
+        first = events[0]
+        fencing = next(fencing for fencing in self.fencings if fencing.target == (first.target or first.node))
+        if _UNSEEN_REASON.search(fencing.reason):
+            return Trigger(TriggerKind.NEVER_JOINED, fencing.target, first.at, Confidence.CERTAIN, evidence=(first,))
+        command = commands.fence_command(self.index, first.at)
+        is_by_hand = fencing.method is FenceMethod.MANUAL or (
+            first.kind in (LogKind.SBD_MESSAGE_SENT, LogKind.SBD_MESSAGE_RECEIVED) and command is not None
+        )
+        is_requested = fencing.requested_by not in ("", "dlm_controld") or _REQUEST_REASON.search(fencing.reason)
+        if not (is_by_hand or is_requested or first.kind is LogKind.SBD_MESSAGE_SENT):
+            return None
+        return Trigger(
+            TriggerKind.FENCE_REQUEST,
+            fencing.target,
+            command.at if command else first.at,
+            Confidence.CERTAIN,
+            subject=fencing.requested_by,
+            action="confirm" if fencing.method is FenceMethod.MANUAL else fencing.action,
+            detail=command.detail if command else "",
+            user=command.user if command else "",
+            evidence=(command, first) if command else (first,),
+        )
+
+    def _resource_failure(self) -> Trigger | None:
+        """Return the trigger if a resource failed before any node did."""
+        signals = self.episode.of(Signal.RESOURCE)
+        blamed = [fencing for fencing in self.fencings if _RESOURCE_REASON.search(fencing.reason)]
+        decisions = [fencing.evidence[0] for fencing in blamed]
+        if decisions and self._is_first(decisions[0], Signal.LOSS, Signal.CRASH):
+            node = blamed[0].target
+        elif signals and self.episode.signals[0][0] is Signal.RESOURCE and not self._has_node_failure():
+            node = signals[0].target
+        else:
+            return None
+        failures = [event for event in signals if is_failed_operation(event) and event.target == node]
+        if not failures:  # the node's own log is missing, so use the scheduler's
+            recorded = self.index.find((LogKind.OPERATION_FAILED,), self.episode.first - 2, self.episode.last)
+            resources = {event.resource for event in signals}
+            failures = [event for event in recorded if event.target == node and (blamed or event.resource in resources)]
+        if not failures:
+            first = self.episode.signals[0][1]
+            resource = first.resource or blamed[0].reason.removesuffix(" failed there")
+            return Trigger(TriggerKind.RESOURCE_FAILED, node, first.at, Confidence.CERTAIN, resource, evidence=(first,))
+        stops = [event for event in failures if event.action == "stop"]
+        failure = (stops or failures)[0]
+        earlier = [event for event in failures if event.resource == failure.resource and event.at < failure.at]
+        return Trigger(
+            TriggerKind.STOP_FAILED if stops else TriggerKind.RESOURCE_FAILED,
+            node,
+            failure.at,
+            Confidence.CERTAIN,
+            subject=failure.resource,
+            action=failure.action,
+            detail=failure.detail,
+            evidence=(*earlier[:1], failure),
+        )
+
+    def _has_node_failure(self) -> bool:
+        """True if a node failed, other than by a fencing that the failed stop of a resource explains."""
+        has_failed_stop = any(event.action == "stop" for event in self.episode.of(Signal.RESOURCE))
+        fencing = self.episode.of(Signal.FENCE)
+        is_explained = has_failed_stop and not any(item.reason for item in self.fencings)
+        return bool(self.episode.of(Signal.LOSS, Signal.CRASH) or fencing) and not is_explained
+
+    def _node_failure(self) -> Trigger:
+        suspects = self._suspects()
+        checks: tuple[Callable[[str], Trigger | None], ...] = (
+            self._kernel_failure,
+            self._stop_or_crash,
+            self._sbd_disk,
+            self._pause,
+            self._interface,
+        )
+        others = sorted(self.episode.nodes - set(suspects))
+        for check in checks:
+            found = [trigger for node in suspects if (trigger := check(node))]
+            if not found and check == self._stop_or_crash:  # a node's departure can cost the others their quorum
+                found = [trigger for node in others if (trigger := check(node))]
+            if found:
+                return min(found, key=lambda trigger: trigger.at)
+        return self._quorum_device() or self._unexplained(suspects[0] if suspects else "")
+
+    def _suspects(self) -> list[str]:
+        """Return the nodes on which to look for the cause, the most likely first."""
+        fenced = [fencing.target for fencing in self.fencings if fencing.outcome is FenceOutcome.SUCCEEDED]
+        lost = sorted(self.lost_nodes, key=lambda node: node not in fenced)
+        if lost:
+            return lost
+        own = [event.node for event in self.episode.of(Signal.STOP, Signal.CRASH)]
+        rebooted = [reboot.node for reboot in self.episode.reboots]
+        targets = [fencing.target for fencing in self.fencings]
+        inquorate = [event.node for event in self.episode.of(Signal.LOSS) if event.kind is LogKind.QUORUM_LOST]
+        return list(dict.fromkeys([*own, *fenced, *targets, *rebooted, *inquorate])) or self._token_suspects()
+
+    def _token_suspects(self) -> list[str]:
+        """Return the node that explains a token loss from which all members recovered."""
+        paused = [node for node in self.index.nodes if self._pause(node)]
+        links = [event for event in self._find("", LogKind.LINK_DOWN, after=5) if event.node_id is not None]
+        pairs = {frozenset((event.node, self.index.names.of_id(event.node_id or 0))) for event in links}
+        common = frozenset.intersection(*pairs) if pairs else frozenset()
+        return paused or (list(common) if len(common) == 1 else [])
+
+    def _kernel_failure(self, node: str) -> Trigger | None:
+        for event in self._find(node, LogKind.KERNEL_PANIC, LogKind.OUT_OF_MEMORY):
+            if event.kind is LogKind.KERNEL_PANIC:
+                if not self._find(node, LogKind.SBD_RESET):  # SBD can panic the kernel to get a dump
+                    return _trigger(TriggerKind.KERNEL_PANIC, event, Confidence.CERTAIN)
+            elif _CLUSTER_PROCESS.match(event.unit):
+                return _trigger(TriggerKind.OUT_OF_MEMORY, event, Confidence.CERTAIN)
+        return None
+
+    def _stop_or_crash(self, node: str) -> Trigger | None:
+        events = [
+            event
+            for event in self.episode.of(Signal.STOP, Signal.CRASH)
+            if event.node == node and event.kind not in SELF_RESET_KINDS
+        ]
+        if not events or not self._is_first(events[0], Signal.LOSS, Signal.FENCE):
+            return self._orderly_departure(node, events)
+        if events[0] in self.episode.of(Signal.STOP):
+            return commands.orderly_stop(self.index, self.episode, events[0])
+        # Other daemons can notice a crash before systemd logs it.
+        simultaneous = [event for event in events if event.at <= events[0].at + 3 and event.detail]
+        simultaneous.sort(key=lambda event: event.unit not in ("corosync.service", ""))
+        event = (simultaneous or events)[0]
+        command = commands.kill_command(self.index, event)
+        faults = [fault for fault in self._find(node, LogKind.SEGFAULT) if _CLUSTER_PROCESS.match(fault.unit)]
+        return Trigger(
+            TriggerKind.DAEMON_DIED,
+            node,
+            events[0].at,
+            Confidence.CERTAIN,
+            subject=event.unit.removesuffix(".service") or "corosync",
+            action="killed" if event.kind is LogKind.COROSYNC_KILLED else "",
+            detail=event.detail,
+            user=command.user if command else "",
+            evidence=tuple(filter(None, (command, *faults, event))),
+        )
+
+    def _orderly_departure(self, node: str, own_events: Sequence[LogEvent]) -> Trigger | None:
+        """Return the trigger if the other nodes received the node's leave message."""
+        losses = self.episode.of(Signal.LOSS)
+        if not losses or node not in self._left(losses[:1]) or self.episode.signals[0][1] is not losses[0]:
+            return None
+        if self._find("", LogKind.LEAVE_MISSING) or self._signs_of_life(node):
+            return None
+        if own_events and own_events[0].at - losses[0].at < 2:  # the order of the lines is not exact
+            return commands.orderly_stop(self.index, self.episode, own_events[0])
+        first = losses[0]
+        return Trigger(
+            TriggerKind.ADMINISTRATOR, node, first.at, Confidence.LIKELY, "corosync", "stop", evidence=(first,)
+        )
+
+    def _sbd_disk(self, node: str) -> Trigger | None:
+        lost = self._find(node, LogKind.SBD_DISK_LOST, before=120)
+        is_reset = any(fencing.target == node and fencing.method in WATCHDOG_METHODS for fencing in self.fencings)
+        if not lost or not is_reset or self._signs_of_life(node):
+            return None
+        named = [event for event in lost if event.device]
+        return _trigger(TriggerKind.SBD_DISK_LOST, (named or lost)[0], Confidence.CERTAIN)
+
+    def _pause(self, node: str) -> Trigger | None:
+        tokens = [event.seconds for event in self.episode.of(Signal.LOSS) if event.seconds]
+        shortest = 0.75 * min(tokens, default=1.0)
+        for event in self._find(node, LogKind.LOCKUP, LogKind.PAUSE, after=_AFTERMATH):
+            seconds = event.seconds or 20.0  # the kernel's default threshold for a lockup
+            began = event.at - seconds
+            if seconds >= shortest and began <= self.noticed + 1 and event.at >= self.noticed - max(5.0, shortest):
+                lockups = self.index.find((LogKind.LOCKUP,), began, event.at + 5, node)
+                kind = TriggerKind.KERNEL_LOCKUP if lockups else TriggerKind.PAUSE
+                confidence = Confidence.CERTAIN if event.kind is LogKind.PAUSE else Confidence.LIKELY
+                return Trigger(kind, node, began, confidence, seconds=event.seconds, evidence=(event,))
+        return None
+
+    def _interface(self, node: str) -> Trigger | None:
+        """The logs do not show which interface corosync uses, so this is never certain."""
+        if not self.episode.of(Signal.LOSS):
+            return None
+        events = self._find(node, LogKind.NIC_HANG, LogKind.NIC_DOWN, LogKind.NIC_UP)
+        physical = [event for event in events if not _VIRTUAL_INTERFACE.match(event.device)]
+        hangs = [event for event in physical if event.kind is LogKind.NIC_HANG]
+        if hangs:
+            return _trigger(TriggerKind.NIC_HANG, hangs[0], Confidence.LIKELY)
+        first_sign = min([self.noticed, *(event.at for event in self._find("", LogKind.LINK_DOWN))])
+        latest = {
+            event.device: event for event in physical if event.kind is LogKind.NIC_DOWN or event.at < first_sign - 5
+        }
+        down = [event for event in latest.values() if event.kind is LogKind.NIC_DOWN]
+        return _trigger(TriggerKind.NIC_DOWN, down[0], Confidence.LIKELY) if down else None
+
+    def _quorum_device(self) -> Trigger | None:
+        """Return the trigger if a node lost quorum although no member left."""
+        losses = self.episode.of(Signal.LOSS)
+        if not losses or losses[0].kind is not LogKind.QUORUM_LOST or any(loss.left for loss in losses[:3]):
+            return None
+        lost = self._find(losses[0].node, LogKind.QDEVICE_LOST)
+        return _trigger(TriggerKind.QDEVICE_LOST, lost[0], Confidence.LIKELY) if lost else None
+
+    def _signs_of_life(self, node: str) -> list[LogEvent]:
+        """Return the lines in which the node's corosync noticed the loss itself."""
+        started = self._find(node, LogKind.COROSYNC_STARTED, before=0, after=LOOKBACK)
+        restart = started[0].at if started else self.noticed + LOOKBACK
+        token = max([event.seconds or 0.0 for event in self.episode.of(Signal.LOSS)], default=0.0)
+        events = self._find(node, *_NETWORK_SIGNS, before=token + 2 if token else LOOKBACK, after=LOOKBACK)
+        signs = [event for event in events if event.left or event.kind is not LogKind.MEMBERSHIP]
+        return [event for event in signs if event.at < restart and event.line.program == "corosync"]
+
+    def _unexplained(self, node: str) -> Trigger:
+        """Return the trigger for a node whose log names no cause."""
+        losses = self.episode.of(Signal.LOSS)
+        at = min([self.noticed, *(event.at for event in self._first_symptoms())])
+        signs = self._signs_of_life(node) if node else losses
+        has_lost_peers = any(event.kind is not LogKind.QUORUM_LOST for event in signs)
+        if has_lost_peers and losses:
+            return self._network(node, at, signs)
+        first = tuple(event for _, event in self.episode.signals[:1])
+        reboot = self._reboot(node)
+        own_resets = [event for event in self.episode.of(Signal.CRASH) if event.node == node]
+        is_unrelated_fencing = not losses and self.fencings and not self._is_peer_lost()
+        if signs or is_unrelated_fencing or (own_resets and self._is_first(own_resets[0], Signal.LOSS, Signal.FENCE)):
+            return Trigger(TriggerKind.UNKNOWN, node, self.episode.first, Confidence.UNKNOWN, evidence=first)
+        if reboot and reboot.orderly is False and not self._is_fenced_before(reboot):
+            at = reboot.last_line if not losses and reboot.last_line else min(at, reboot.at)
+            return Trigger(TriggerKind.SILENT, node, at, Confidence.CERTAIN, action="reboot", evidence=(reboot.event,))
+        if not self.index.has_log(node, at):
+            return Trigger(TriggerKind.UNREACHABLE, node, at, Confidence.UNKNOWN, evidence=first)
+        # If other programs continued to log, the machine was running and corosync alone was silent.
+        is_running = reboot is not None and (reboot.last_line or at) > self.noticed + 1
+        subject = "corosync" if is_running and losses else ""
+        return Trigger(TriggerKind.SILENT, node, at, Confidence.LIKELY, subject, evidence=first)
+
+    def _is_peer_lost(self) -> bool:
+        """True if Pacemaker's log alone shows that a node was lost."""
+        return bool(self._find("", LogKind.NODE_LOST, LogKind.PVE_FENCE_DECIDED))
+
+    def _is_fenced_before(self, reboot: Reboot) -> bool:
+        """True if a fencing may have caused the boot."""
+        for fencing in self.fencings:
+            is_assumed = fencing.method in WATCHDOG_METHODS and fencing.confidence is Confidence.UNKNOWN
+            began = min(event.at for event in fencing.evidence)
+            if fencing.target == reboot.node and (is_assumed or began <= reboot.at):
+                return True
+        return False
+
+    def _first_symptoms(self) -> list[LogEvent]:
+        token = max([event.seconds or 0.0 for event in self.episode.of(Signal.LOSS)], default=0.0)
+        return self._find("", LogKind.LINK_DOWN, LogKind.TOKEN_LATE, before=token + 1 if token else 10)
+
+    def _network(self, node: str, at: float, signs: Sequence[LogEvent]) -> Trigger:
+        rejected = self._find("", LogKind.PACKET_REJECTED, after=5)
+        if rejected:
+            return Trigger(TriggerKind.PACKETS_REJECTED, node, at, Confidence.LIKELY, evidence=(rejected[0],))
+        witnesses = [other for other in self.index.nodes if other != node and self._signs_of_life(other)]
+        is_split = any(event.left or event.kind is LogKind.LINK_DOWN for event in signs)
+        command = commands.network_command(self.index, at)
+        return Trigger(
+            TriggerKind.NETWORK,
+            node,
+            at,
+            Confidence.CERTAIN if node and witnesses and is_split else Confidence.LIKELY,
+            detail=command.detail if command else "",
+            user=command.user if command else "",
+            evidence=(command, signs[0]) if command else (signs[0],),
+        )
+
+
+def _trigger(kind: TriggerKind, event: LogEvent, confidence: Confidence) -> Trigger:
+    subject = event.unit or event.device
+    return Trigger(kind, event.node, event.at, confidence, subject, detail=event.detail, evidence=(event,))
