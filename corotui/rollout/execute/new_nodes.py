@@ -145,6 +145,17 @@ async def restore_new_nodes(run: RolloutRun) -> NodeResults[str]:
     return await run.run_on_nodes_quietly(_nodes(run, setups), restore)
 
 
+def unlisted_new_nodes(run: RolloutRun) -> list[str]:
+    """Return the new nodes that Pacemaker must forget after a rollback, or it would fence them at its next start.
+
+    A node that replaces one of the same name is not among them.
+    """
+    members = run.plan.members
+    replaced = (*members.leaving_names, *members.dead)
+    new = (setup for setup in run.plan.additions.setups if setup.clears_cib and not setup.was_listed)
+    return [setup.node for setup in new if setup.node not in replaced]
+
+
 async def discard_backups(run: RolloutRun) -> None:
     """Delete the backups of the new nodes' files. Failures are ignored."""
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 
 from corotui.cluster.limits import joined
@@ -18,14 +18,14 @@ from corotui.ssh.remote_script import RemoteScript
 _MAX_SENTENCES = 8
 
 
-async def remove_from_pacemaker(run: RolloutRun) -> None:
+async def remove_from_pacemaker(run: RolloutRun, names: Sequence[str]) -> None:
     """Delete removed nodes from Pacemaker, which would otherwise list them as offline permanently.
 
     Deleting a node that is still online would prevent its Pacemaker from stopping, so the script waits until the node
     is offline. A failure is only reported, because the cluster itself is healthy.
     """
-    names = (*run.plan.members.leaving_names, *run.plan.members.dead)
-    staying = [name for name in pacemaker_nodes(run) if name in run.shells.ok]
+    new = {setup.node for setup in run.plan.additions.setups}
+    staying = [name for name in pacemaker_nodes(run) if name in run.shells.ok and name not in new]
     if not names or not staying:
         return
     result = await _REMOVE_NODES.run(run.shells.shell(staying[0]), *names)

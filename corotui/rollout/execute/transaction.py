@@ -49,6 +49,7 @@ from corotui.rollout.execute.new_nodes import (
     install_missing_packages,
     restore_new_nodes,
     set_up_new_nodes,
+    unlisted_new_nodes,
 )
 from corotui.rollout.execute.resources import remove_from_pacemaker, with_resources
 from corotui.rollout.execute.run import (
@@ -197,7 +198,9 @@ async def _end_healthy(run: RolloutRun, ring: Ring) -> Outcome:
     count = len(run.plan.nodes)
     await remove_previous_keys(run)
     await discard_backups(run)
-    await remove_from_pacemaker(run)
+    members = run.plan.members
+    removed = [name for name in (*members.leaving_names, *members.dead) if name not in run.plan.names]
+    await remove_from_pacemaker(run, removed)
     run.end(RunState.DONE)
     what = f"The cluster is quorate with {format_count(count, 'node')}."
     return Outcome(RolloutStatus.DONE, what, ring=ring, generation=run.generation, overrun=await _outage_overrun(run))
@@ -327,6 +330,8 @@ async def roll_back_commit(run: RolloutRun) -> NodeResults[str]:
     new = await restore_new_nodes(run)
     daemons = await restore_daemons(run, without={*files.errors, *new.errors})
     left = await restore_leaving_nodes(run)
+    with suppress(CorotuiError):  # a lost node is already in the results above
+        await remove_from_pacemaker(run, unlisted_new_nodes(run))
     remaining = NodeResults[str]({**left.errors, **daemons.errors, **new.errors, **files.errors})
     run.report_step(UNDO, ProgressState.FAILED if remaining.failed else ProgressState.DONE)
     if not remaining.failed:
