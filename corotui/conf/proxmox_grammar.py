@@ -70,10 +70,15 @@ def _link_number(interface: Section) -> str:
     return line.value if line else ""
 
 
+def _links_of(node: Section) -> set[int]:
+    """Return the links on which a node has an address. Unlike corosync, Proxmox VE also counts linkX_addr."""
+    return {link for link in range(MAX_LINKS) if node.option(f"ring{link}_addr") or node.option(f"link{link}_addr")}
+
+
 def links_without_interface(document: Document) -> list[int]:
     """Return the links that lack an `interface` section; empty if the file has no such section at all."""
     numbers = {_link_number(section) for section in document.sections("totem.interface")}
-    used = {link for node in conf_nodes(document) for link in node.addresses if link < MAX_LINKS}
+    used = {link for node in document.sections("nodelist.node") for link in _links_of(node)}
     return sorted(link for link in used if str(link) not in numbers) if numbers else []
 
 
@@ -107,9 +112,10 @@ def _link_errors(document: Document) -> Iterator[Diagnostic]:
         message = f"Proxmox VE requires an interface section with linknumber: {link}."
         yield Place(document, interfaces[-1].head, "key").error("proxmox-interface", message, why, fix=fix)
     nodes = conf_nodes(document)
+    links = [_links_of(section) for section in document.sections("nodelist.node")]
     declared = {_link_number(section) for section in interfaces}
     for link in range(MAX_LINKS):
-        lacking = [node for node in nodes if link not in node.addresses]
+        lacking = [node for node in nodes if link not in links[node.position]]
         is_required = str(link) in declared if interfaces else len(lacking) < len(nodes)
         if lacking and is_required:
             message = f"Proxmox VE requires ring{link}_addr for every node, but {lacking[0].label} has none."

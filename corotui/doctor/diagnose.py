@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from corotui.cluster.finding import (
-    NODE_UNREACHABLE,
     OUTPUT_UNUSABLE,
     PACKET_LOSS,
     SETTLING,
@@ -26,6 +25,7 @@ from corotui.doctor.context import DiagnosisContext, addresses_of, affected_node
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.traffic import has_recent_errors
 from corotui.messages import start_reasons
+from corotui.ring import pmxcfs
 from corotui.ring.links import LINK_DOWN, LINK_MISSING
 from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
 
@@ -99,7 +99,7 @@ _CAUSES: tuple[KnownCause, ...] = (
         network.duplicate_address, explains=(LINK_DOWN, "silent-drop"), explains_everywhere=(SETTLING, PACKET_LOSS)
     ),
     # Root's SSH keys are in /etc/pve, so pmxcfs can explain an unreachable node.
-    KnownCause(proxmox.daemon_faults, explains=(NODE_UNREACHABLE,)),
+    KnownCause(proxmox.daemon_faults),
     # The corosync daemon.
     KnownCause(_per_node(daemon.unreachable, lambda node: not node.reachable)),
     KnownCause(_per_node(daemon.not_installed, lambda node: node.is_down), explains=(_EVERYTHING,)),
@@ -299,6 +299,8 @@ def rule_out(context: DiagnosisContext, finding: Finding) -> tuple[str, ...]:
     """Return the causes that the evidence excludes for an error on a single node, with the reason for each."""
     node = context.node(finding.node) if finding.node else None
     if node is None or not node.facts.taken_at or finding.severity is not Severity.ERROR:
+        return ()
+    if finding.code in pmxcfs.CODES:  # the causes below are about corosync
         return ()
     key = context.authkey(node)
     other_keys = [context.authkey(other) for other in context.nodes if other is not node]

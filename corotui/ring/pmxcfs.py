@@ -207,7 +207,7 @@ def _unreachable_findings(states: Mapping[str, Pmxcfs], views: Sequence[NodeView
         if seen_by and all(view.name in states[peer].offline for peer in seen_by):
             text = f"{view.name} is a corosync member, but its pmxcfs is offline"
             yield _stopped(view.name, Evidence(text, seen_by[0], _MEMBERS))
-        elif view.login_failed:
+        elif view.login_failed and not _nodes_in(states, PmxcfsState.BLOCKED):  # that finding names the node
             suspects.append(view.name)
     if suspects:
         what = f"The login on {joined(suspects)} may have failed because pmxcfs is stopped or frozen there."

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from corotui.cluster.finding import Evidence, Finding, Remedy, RollOut, Severity
+from corotui.cluster.finding import NODE_UNREACHABLE, Evidence, Finding, Remedy, RollOut, Severity
 from corotui.cluster.limits import joined
 from corotui.conf.document import parse, ring_addresses
 from corotui.doctor.context import DiagnosisContext, is_older
@@ -26,10 +26,10 @@ _DAEMON_CODES = (pmxcfs.STOPPED, pmxcfs.FROZEN, pmxcfs.OUT_OF_SYNC)
 _CONSEQUENCES = (pmxcfs.READ_ONLY, pmxcfs.SYNCING)
 
 
-def is_removed(context: DiagnosisContext, name: str) -> bool:
+def _is_removed(context: DiagnosisContext, name: str) -> bool:
     """True if the quorate members' pmxcfs does not list the node, as after `pvecm delnode`."""
     views = [node.view.pmxcfs for node in context.nodes if node.name in context.ring.members]
-    current = [view for view in views if view is not None and view.state is PmxcfsState.OK]
+    current = [view for view in views if view is not None and view.online]
     if name in context.ring.members or not current:
         return False
     node = context.node(name)
@@ -44,7 +44,7 @@ def removed_nodes(context: DiagnosisContext) -> Iterator[Finding]:
     """`proxmox-node-removed`: Proxmox VE no longer lists a node. The node must not be started with its old files."""
     for node in context.nodes:
         is_standalone = node.view.pmxcfs is not None and node.view.pmxcfs.state is PmxcfsState.STANDALONE
-        if is_standalone or not is_removed(context, node.name):
+        if is_standalone or not _is_removed(context, node.name):
             continue
         manual = (
             f"Run `corotui member remove {node.name} --dead` to remove it from the cluster directory. Keep the node "
@@ -65,10 +65,15 @@ def daemon_faults(context: DiagnosisContext) -> Iterator[Finding]:
     """`pmxcfs-stopped`, `pmxcfs-frozen`, `pmxcfs-out-of-sync`: pmxcfs on a node must be started or restarted."""
     for finding in context.ring.findings:
         node = context.node(finding.node) if finding.code in _DAEMON_CODES and finding.node else None
-        if node is not None:
-            verb = "start" if finding.code == pmxcfs.STOPPED else "restart"
-            evidence = (*finding.evidence, *([] if node.reachable else [Evidence(node.error, node.name, "ssh")]))
-            yield replace(finding, evidence=evidence, remedies=(_restart(context, node, verb),))
+        if node is None:
+            continue
+        verb = "start" if finding.code == pmxcfs.STOPPED else "restart"
+        yield replace(finding, remedies=(_restart(context, node, verb),))
+        if node.view.login_failed:
+            # This replaces the general finding and its advice to install a key. The code determines the exit status.
+            what = f"The login on {node.name} failed, probably because root's SSH keys are missing with /etc/pve."
+            evidence = (Evidence(node.error, node.name, "ssh"),)
+            yield Finding(Severity.ERROR, NODE_UNREACHABLE, what, node=node.name, evidence=evidence)
 
 
 def _restart(context: DiagnosisContext, node: NodeEvidence, verb: str) -> Remedy:

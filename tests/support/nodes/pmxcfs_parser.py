@@ -36,11 +36,13 @@ def read_sections(text: str) -> dict[str, Any]:
 def verify_join(text: str) -> None:
     """Raise RejectedError if `pvecm add` would refuse to add a node to a cluster with this file."""
     sections = read_sections(text)
-    nodes = sections.get("nodelist", {}).get("node", [])
-    interfaces = sections.get("totem", {}).get("interface", [])
+    if "nodelist" not in sections or "totem" not in sections:
+        raise RejectedError("the nodelist or totem section is missing")
+    nodes = sections["nodelist"].get("node", [])
+    interfaces = sections["totem"].get("interface", [])
     declared = {interface.get("linknumber", interface.get("ringnumber")) for interface in interfaces}
     for link in map(str, range(8)):
-        has_link = {f"ring{link}_addr" in node for node in nodes}
+        has_link = {f"ring{link}_addr" in node or f"link{link}_addr" in node for node in nodes}
         if interfaces:
             has_link.add(link in declared)
         if len(has_link) > 1:
