@@ -113,7 +113,7 @@ class CibCopy:
     @property
     def has_pending_operations(self) -> bool:
         """True if a resource agent is running an operation. Pacemaker records this by default since 2.0."""
-        return self.root().find("status//lrm_rsc_op[@op-status='-1']") is not None
+        return any(state.find(".//lrm_rsc_op[@op-status='-1']") is not None for state in _online_states(self.root()))
 
     @property
     def operations(self) -> frozenset[RecordedOperation]:

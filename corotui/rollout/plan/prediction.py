@@ -57,7 +57,9 @@ class Predictor:
 
     @cached_property
     def _running(self) -> list[str]:
-        return [name for name, snapshot in self.context.snapshots.items() if snapshot.pacemaker.running]
+        """The members that run Pacemaker. The Pacemaker of a new node belongs to another cluster."""
+        snapshots = self.context.snapshots
+        return [name for name in self.context.members if name in snapshots and snapshots[name].pacemaker.running]
 
     @cached_property
     def source(self) -> str | None:
@@ -84,9 +86,10 @@ class Predictor:
     def _pacemaker_names(self) -> dict[str, str]:
         """Pacemaker's name for each node that it knows. The names differ if the nodelist has only addresses."""
         stack = stack_of(self.context.snapshots)
-        known = stack.cib.node_names if stack.cib else {}
+        cib = stack.of(self.source or "").cib
+        known = cib.node_names if cib else {}
         names = {name: known[node_id] for node_id, name in self.node_names.items() if node_id in known}
-        return names | {name: node.pacemaker_name for name, node in stack.nodes.items() if node.pacemaker_name}
+        return names | {name: own for name in self._running if (own := stack.of(name).pacemaker_name)}
 
     def _named(self, nodes: Sequence[str]) -> tuple[str, ...]:
         return tuple(self._pacemaker_names.get(name, name) for name in nodes)

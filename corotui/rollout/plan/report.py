@@ -22,6 +22,7 @@ from corotui.rollout.impact_text import describe_quorum
 from corotui.rollout.model import (
     ABSENT,
     STARTS,
+    STOPS,
     ConfAction,
     KeyAction,
     LinkMove,
@@ -41,6 +42,7 @@ DIRECTORY = "this directory"
 
 
 _NO_RISK = "none"
+_RESOURCE_RISK = "see the impact on resources"
 _PUBLISH = f"mv {PVE_CONF}.new {PVE_CONF}"
 _RESTART = "Restart corosync"
 _CLUSTER_WIDE = frozenset({RELOAD, MAINTENANCE_ON, _PUBLISH})
@@ -141,6 +143,10 @@ def _service_steps(plan: Plan) -> Iterator[PlanStep]:
             "a resource that fails in maintenance mode is not recovered",
             "end maintenance mode",
         )
+    # A rolling restart stops and starts Pacemaker as part of each node's restart.
+    together = [node for node in plan.nodes if node.pacemaker and node not in plan.rolling_nodes]
+    stopping = tuple(node.name for node in together if node.service_action in STOPS)
+    yield PlanStep("Stop Pacemaker", stopping, manager.command("stop", "pacemaker"), _RESOURCE_RISK, "start Pacemaker")
     undo_restart = "none" if plan.service_change else "restore the previous files and restart again"
     for group in stop_groups(plan.impact.restarted, plan.order):
         yield PlanStep(_RESTART, tuple(group), manager.command("restart"), risk, undo_restart)
@@ -149,6 +155,13 @@ def _service_steps(plan: Plan) -> Iterator[PlanStep]:
     started = _nodes_with(plan, ServiceAction.START)
     yield PlanStep("Start corosync", started, manager.command("start"), _NO_RISK, "stop corosync")
     yield PlanStep("Stop corosync", plan.impact.stopped, manager.command("stop"), risk, "start corosync")
+    yield PlanStep(
+        "Wait for the membership, then start Pacemaker",
+        tuple(node.name for node in together if node.service_action in STARTS),
+        manager.command("start", "pacemaker"),
+        _RESOURCE_RISK,
+        "stop Pacemaker",
+    )
     enabled = tuple(node.name for node in plan.nodes if node.enable)
     yield PlanStep("Enable corosync at boot", enabled, manager.enable_command, _NO_RISK, manager.disable_command)
 
