@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.events import ProgressState
-from corotui.rollout.approval import required_flags
+from corotui.rollout.approval import all_overrides, required_flags
 from corotui.rollout.execute.recovery import plan_recovery
 from corotui.rollout.expectation import DifferenceKind
 from corotui.rollout.history.journal import RESOURCES, START
@@ -72,7 +72,7 @@ async def test_unplanned_action_keeps_maintenance_mode_until_recover_announces_i
     assert required_flags(recovery) == (flag,)
     assert not recovery.inherited.checks
     running.clear_logs()
-    assert (await running.recover()).status is RolloutStatus.DONE
+    assert (await running.recover(allow=all_overrides(recovery).checks)).status is RolloutStatus.DONE
     assert not pacemaker.mode.exists()
     assert "corosync" not in running["node1"].log
 
