@@ -82,6 +82,17 @@ class Risk(StrEnum):
     RING = "ring"  # the cluster may lose quorum
 
 
+class PacemakerChange(StrEnum):
+    """What a remedy changes in Pacemaker. corotui simulates the change before it runs the remedy."""
+
+    START = "start"
+    END_MAINTENANCE = "end-maintenance"
+    END_NODE_MAINTENANCE = "end-node-maintenance"
+    END_STANDBY = "end-standby"
+    CLEAN_UP = "clean-up"
+    ENABLE_RESOURCES = "enable-resources"
+
+
 @dataclass(frozen=True, slots=True)
 class Remedy:
     """A fix for a finding: either an action and commands that corotui runs, or instructions for the operator."""
@@ -110,6 +121,9 @@ class Remedy:
     """True if the commands kill a running corosync without stopping Pacemaker and SBD first."""
     reloads: bool = False
     """True if the commands make all members read their corosync.conf again."""
+    pacemaker_change: PacemakerChange | None = None
+    pacemaker_subject: str = ""
+    """The node or resource that `pacemaker_change` applies to, by its name in Pacemaker."""
 
     @property
     def is_automatic(self) -> bool:

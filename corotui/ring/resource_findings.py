@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.commands import command
-from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.ring.pacemaker import Failure, Pacemaker, Resource, Transition
@@ -71,7 +71,7 @@ def _finding(state: Pacemaker, resource: Resource, severity: Severity) -> Findin
         "resource-failed-once",
         f"{resource.name} failed on {format_list(_failed_nodes(failures))} {outcome}.",
         evidence=failure_evidence(failures),
-        remedies=(command_remedy("clear the failure", "clean up", state, resource.name),),
+        remedies=(command_remedy("clear the failure", PacemakerChange.CLEAN_UP, state, resource.name),),
     )
 
 
@@ -148,7 +148,7 @@ def _not_promoted(state: Pacemaker, resource: Resource, failures: list[Failure])
 
 def _retry_remedy(state: Pacemaker, resource: Resource, failures: list[Failure]) -> Remedy:
     """Return a remedy that retries the resource, or a manual fix if it failed on every node and would fail again."""
-    retry = command_remedy(f"retry {resource.name}", "clean up", state, resource.name)
+    retry = command_remedy(f"retry {resource.name}", PacemakerChange.CLEAN_UP, state, resource.name)
     if {node.name for node in state.nodes if node.state == "online"} - {failure.node for failure in failures}:
         return retry
     manual = (

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.commands import command
-from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
+from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity, by_severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.ring.model import Ring
@@ -83,7 +83,13 @@ def _stopped(severity: Severity, nodes: Sequence[str], why: str) -> Finding:
         node=nodes[0] if len(nodes) == 1 else None,
         why=why,
         remedies=tuple(
-            Remedy(f"start Pacemaker on {node}", node, ("systemctl start pacemaker",), consequence="resources may move")
+            Remedy(
+                f"start Pacemaker on {node}",
+                node,
+                ("systemctl start pacemaker",),
+                consequence="resources may move",
+                pacemaker_change=PacemakerChange.START,
+            )
             for node in nodes
         ),
     )
@@ -105,7 +111,7 @@ def _renamed(stopped: Finding, name: str) -> Finding:
 
 def _cluster(state: Pacemaker) -> Iterator[Finding]:
     if state.maintenance:
-        remedy = command_remedy("end maintenance mode", "end maintenance", state)
+        remedy = command_remedy("end maintenance mode", PacemakerChange.END_MAINTENANCE, state)
         if missing := [node.name for node in state.members if not node.online]:
             names = format_list(missing, most=3)
             manual = f"Bring {names} back online first. A node that is offline when maintenance mode ends is fenced."
@@ -128,7 +134,7 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
             "resources-off",
             "All resources are disabled.",
             why="`stop-all-resources` is set.",
-            remedies=(command_remedy("enable the resources", "enable all resources", state),),
+            remedies=(command_remedy("enable the resources", PacemakerChange.ENABLE_RESOURCES, state),),
         )
     if len(state.members) == 2 and not state.fences:
         yield Finding(
@@ -182,7 +188,9 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                 node=node.name,
                 why="Resources cannot run on this node, so fewer nodes are available for failover.",
                 evidence=_origin(state, f"standby {node.name}"),
-                remedies=(command_remedy(f"take {node.name} out of standby", "end standby", state, node.name),),
+                remedies=(
+                    command_remedy(f"take {node.name} out of standby", PacemakerChange.END_STANDBY, state, node.name),
+                ),
             )
         elif node.maintenance:
             yield Finding(
@@ -193,7 +201,9 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                 why="Failed resources on this node are not restarted or moved.",
                 evidence=_origin(state, f"maintenance {node.name}"),
                 remedies=(
-                    command_remedy(f"end maintenance mode on {node.name}", "end node maintenance", state, node.name),
+                    command_remedy(
+                        f"end maintenance mode on {node.name}", PacemakerChange.END_NODE_MAINTENANCE, state, node.name
+                    ),
                 ),
             )
 

@@ -68,6 +68,8 @@ class Scenario:
     """Nodes that leave standby."""
     cleans_up: tuple[str, ...] = ()
     """Resources whose failures are cleared."""
+    enables_resources: bool = False
+    """Whether stop-all-resources is switched off."""
     loses_tickets: bool = False
     """Whether all tickets are lost, as they are when Pacemaker stops on all nodes."""
     loses_attributes: tuple[NodeAttribute, ...] = ()
@@ -165,6 +167,9 @@ def with_scenario(cib: CibCopy, scenario: Scenario) -> CibCopy:
     if scenario.ends_maintenance:
         for properties in root.iterfind("configuration/crm_config"):
             _remove_pairs(properties, "maintenance-mode")
+    if scenario.enables_resources:
+        for properties in root.iterfind("configuration/crm_config"):
+            _remove_pairs(properties, "stop-all-resources")
     for name in scenario.ends_node_maintenance:
         _remove_node_attribute(root, name, "maintenance")
     for name in scenario.ends_standby:

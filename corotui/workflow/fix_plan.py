@@ -8,17 +8,12 @@ from enum import Enum, auto
 
 from corotui.cluster.finding import Finding, Remedy, RollOut
 from corotui.cluster.model import InstallMethod
-from corotui.conf.version import Version
 from corotui.errors import RefusedError
-from corotui.ring.model import Ring
 from corotui.rollout.approval import Fingerprint
 from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, Rollback
 from corotui.rollout.impact_text import impact_lines
-from corotui.rollout.model import Plan, StartOrder
-from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.rollout.model import Plan
 from corotui.rollout.overrides import Refusal
-from corotui.rollout.plan.forecast import quorum_during_stops, resource_impacts, stop_groups
-from corotui.rollout.plan.resets import ChangeContext, with_resets
 from corotui.workflow.setup_errors import other_installations, remedy_commands
 from corotui.workflow.state import WorkflowState
 
@@ -86,6 +81,7 @@ class FixPlan:
             resets=tuple(dict.fromkeys((*first.resets, *second.resets))),
             resets_all=first.resets_all or second.resets_all,
             resources=tuple(dict.fromkeys((*first.resources, *second.resources))),
+            actions=(*first.actions, *second.actions),
         )
 
     @property
@@ -145,35 +141,6 @@ def runnable_remedies(findings: Sequence[Finding]) -> list[Remedy]:
 def node_remedies(findings: Sequence[Finding]) -> tuple[Remedy, ...]:
     """Return the remedies that corotui can run for these findings, excluding any remedy that is a rollout."""
     return tuple(remedy for remedy in runnable_remedies(findings) if remedy.action != RollOut())
-
-
-def remedy_impact(
-    remedies: Sequence[Remedy], ring: Ring, snapshots: Mapping[str, NodeSnapshot], release: Version
-) -> Impact:
-    """Return the impact of remedies that reload corosync, or start or restart it on one node at a time."""
-    names = list(dict.fromkeys(remedy.node for remedy in remedies if remedy.node and remedy.starts_corosync))
-    restarted = tuple(name for name in names if name in ring.members)
-    started = tuple(name for name in names if name not in ring.members)
-    majority = len(ring.nodes) // 2 + 1
-    required = max((view.quorum for view in ring.nodes if view.quorum is not None), default=majority)
-    is_quorate_after = ring.quorate or len(ring.members) + len(started) >= required
-    groups = stop_groups(restarted, StartOrder.ROLLING)
-    quorum = quorum_during_stops(ring, groups, is_quorate_after=is_quorate_after)
-    states = {name: snapshot.pacemaker for name, snapshot in snapshots.items()}
-    impact = Impact(
-        quorum=quorum,
-        started=started,
-        restarted=restarted,
-        resources=resource_impacts(states, names, StartOrder.ROLLING),
-    )
-    context = ChangeContext(
-        snapshots,
-        tuple(name for name, snapshot in snapshots.items() if snapshot.running),
-        release,
-        pacemaker_starts=tuple(name for name in names if name in states and states[name].follows),
-        killed=tuple(remedy.node for remedy in remedies if remedy.node and remedy.kills_corosync),
-    )
-    return with_resets(impact, context)
 
 
 def _union(first: Sequence[str], second: Sequence[str]) -> tuple[str, ...]:

@@ -23,12 +23,12 @@ from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
 from corotui.workflow.builds import Builds
 from corotui.workflow.edit import Edit
+from corotui.workflow.fix_impact import affects_cluster, predict_remedies
 from corotui.workflow.fix_plan import (
     FixKind,
     FixPlan,
     installation_plan,
     node_remedies,
-    remedy_impact,
     runnable_remedies,
 )
 from corotui.workflow.local_state import LocalState
@@ -106,14 +106,16 @@ class Fixes(Operations):
                 observed[f"the files and services of {name}"] = (snapshot.sums, snapshot.running)
 
             impact = NO_IMPACT
-            if any(remedy.starts_corosync or remedy.reloads for remedy in remedies):
+            warnings: tuple[str, ...] = ()
+            if any(map(affects_cluster, remedies)):
                 all_shells = await self.shells.opening()
                 ring = await ring_query.query_ring(all_shells, self.expected_ring)
                 everywhere = (await on_nodes(all_shells, partial(take_snapshot, key_path=key_path))).ok
                 located = [replace(remedy, node=self._node_of(remedy)) for remedy in remedies]
-                impact = remedy_impact(located, ring, everywhere, self.release)
+                impact, warnings = await predict_remedies(located, ring, everywhere, self.release, all_shells)
 
             summary = [f"Fix on {self._node_of(remedy)}: {remedy.title}." for remedy in remedies]
+            summary += warnings
             rollout = None
             if any(remedy.action == RollOut() for remedy in runnable_remedies(findings)):
                 if self.directory.read_conf() is None:

@@ -169,3 +169,19 @@ def test_pacemaker_is_disabled_on_removed_node_until_readded(db, running):
     assert done.returncode == 0, done.stderr
     assert inside(running, "node3", "systemctl is-enabled pacemaker") == "enabled"
     running_resources(running, "node1", NODES)
+
+
+def test_doctor_fix_that_would_move_a_resource_needs_the_flag(running: PracticeCluster, db: Path) -> None:
+    inside(
+        running, "node1", "crm_standby -N node3 -v on && crm_resource -r db --move --node node3 && crm_resource --wait"
+    )
+    try:
+        refused = corotui("doctor", db, "--fix", "node-standby", "--yes")
+        assert refused.returncode == 4, refused.stderr
+        assert running_resources(running, "node1", NODES)["db"] != "node3"
+        done = corotui("doctor", db, "--fix", "node-standby", "--yes", "--allow-pacemaker")
+        assert done.returncode == 0, done.stderr
+        inside(running, "node1", "crm_resource --wait")
+        assert running_resources(running, "node1", NODES)["db"] == "node3"
+    finally:
+        inside(running, "node1", "crm_standby -N node3 -D; crm_resource -r db --clear")

@@ -17,7 +17,7 @@ from corotui.rollout.plan.situation import Situation
 from corotui.stack.cib import FenceDevice
 from corotui.stack.dlm import Dlm
 from corotui.stack.sbd import Sbd
-from corotui.workflow.fix_plan import remedy_impact
+from corotui.workflow.fix_impact import remedy_impact
 from tests.support.rollout.plan_builder import (
     CONF,
     NAMES,
