@@ -1,8 +1,9 @@
-"""`python3 -m tests [--yes] [--fast | --builds] [PYTEST_ARGUMENTS]`: install the test dependencies and run the tests.
+"""`python3 -m tests [--yes] [--fast | --builds | --vms] [PYTEST_ARGUMENTS]`: install dependencies and run the tests.
 
 --fast skips slow tests and tests that need practice nodes. --builds runs only the tests that build corosync from
-release archives. Without --builds, those tests run only if the build code has changed since they last passed. All other
-arguments are passed to pytest.
+release archives. Without --builds, those tests run only if the build code has changed since they last passed. --vms
+runs only the tests with real SBD and DLM in virtual machines, which no other run includes. All other arguments are
+passed to pytest.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ PACKAGES = (
     "zsh",
     "fish",
 )
+VM_PACKAGES = ("qemu-system-x86", "qemu-utils", "libfaketime", "e2fsprogs")
 WORKERS = 6  # upper limit, because each worker runs three or more nodes
 BUILD_CODE_PATTERNS = (
     "corotui/source",
@@ -46,12 +48,14 @@ def main() -> int:
     arguments = sys.argv[1:]
     fast = "--fast" in arguments
     builds = "--builds" in arguments
+    vms = "--vms" in arguments
     if not bootstrap.is_running_in_venv("dev"):
-        bootstrap.run_in_venv("tests", arguments, extra="dev", packages=() if fast else PACKAGES)
+        packages = (*PACKAGES, *VM_PACKAGES) if vms else PACKAGES
+        bootstrap.run_in_venv("tests", arguments, extra="dev", packages=() if fast else packages)
     import pytest
 
-    pytest_arguments = [argument for argument in arguments if argument not in ("--fast", "--builds", "--yes")]
-    if not any(argument.startswith("-n") for argument in pytest_arguments):
+    pytest_arguments = [argument for argument in arguments if argument not in ("--fast", "--builds", "--vms", "--yes")]
+    if not vms and not any(argument.startswith("-n") for argument in pytest_arguments):
         # Tests spend much time waiting for nodes, so two more workers than CPUs keep the CPUs busy without overload.
         # Each worker has its own practice clusters.
         workers = min((os.cpu_count() or 1) + 2, WORKERS)
@@ -59,6 +63,8 @@ def main() -> int:
     os.chdir(bootstrap.CHECKOUT)
     if fast:
         pytest_arguments += ["-m", "not nodes and not slow"]
+    elif vms:
+        pytest_arguments += ["-m", "vms"]
     elif builds:
         pytest_arguments += ["-m", "builds"]
     elif BUILT.exists() and BUILT.read_text() == build_code_digest():

@@ -53,8 +53,16 @@ LONGEST = (
 FAST_LIMIT = 180  # timeout in seconds for tests without nodes; the slowest takes 30 s under load
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+def _deselect_vm_tests(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Keep the tests in virtual machines only if `-m vms` selects them. They take about an hour."""
+    if config.option.markexpr != "vms":
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("vms")])
+        items[:] = [item for item in items if not item.get_closest_marker("vms")]
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Run long files first, then the other node tests. Give tests without nodes a short timeout."""
+    _deselect_vm_tests(config, items)
     on_nodes = {item.path for item in items if item.get_closest_marker("nodes")}
 
     def rank(item: pytest.Item) -> int:

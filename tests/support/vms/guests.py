@@ -1,0 +1,222 @@
+"""Start, reach and observe qemu guests.
+
+The guests share one network, which consists of Unix sockets in a private directory. This machine reaches each guest
+only through one loopback port for SSH, and `restrict=on` keeps the guests from reaching anything else.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import socket
+import subprocess
+import sys
+import time
+import uuid
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from itertools import pairwise
+from pathlib import Path
+
+from corotui.practice.subprocesses import run
+from tests.support.vms import switch
+from tests.support.vms.image import CACHE, GUESTS, GuestImage, ensure_guest_image
+
+SHARED_DISK = "/dev/vdb"
+LIMIT = 600.0
+"""Seconds to wait for anything in a guest. Emulation on a busy machine is very slow."""
+SLOWDOWN = 2
+"""How much slower than real time the guests' clocks and watchdogs run. At full speed, an emulated CPU is too slow for
+Pacemaker, which kills its own daemons if they take more than about 20 s to start."""
+_SLOW_CLOCK = ("env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME=+0 x{1 / SLOWDOWN}")
+_QEMU = (*_SLOW_CLOCK, "qemu-system-x86_64", "-nodefaults", "-display", "none")
+_KERNEL_OPTIONS = (
+    "root=/dev/vda rw console=ttyS0 quiet panic=1 net.ifnames=0 "
+    # The other options save emulation time. At fixed addresses, qemu can reuse the code that it has translated.
+    "nokaslr norandmaps mitigations=off tsc=reliable lsm=capability audit=0 cryptomgr.notests init_on_alloc=0"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Guest:
+    """One virtual machine, whose sockets, logs and disk overlay are in `folder`."""
+
+    folder: Path
+    number: int
+    port: int
+
+    @property
+    def name(self) -> str:
+        return f"node{self.number}"
+
+    @property
+    def address(self) -> str:
+        """The address on the cluster network."""
+        return f"10.99.0.{self.number}"
+
+    def path(self, suffix: str) -> Path:
+        return self.folder / f"{self.name}.{suffix}"
+
+    def attempt(self, script: str, *, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+        """Run a script as root, whether or not it succeeds."""
+        options = {
+            "IdentityFile": self.folder / "login",
+            "UserKnownHostsFile": self.folder / "known_hosts",
+            "BatchMode": "yes",
+            "ConnectTimeout": 40,
+            "ServerAliveInterval": 20,
+            # A key exchange is slow, so the connection is shared until the next reset.
+            "ControlMaster": "auto",
+            "ControlPersist": "yes",
+            "ControlPath": self.path(f"ssh{len(self.resets())}"),
+        }
+        words = ["ssh", "-F", "none", "-p", str(self.port), *(f"-o{key}={value}" for key, value in options.items())]
+        return run([*words, "root@127.0.0.1", f"set -e\n{script}"], stdin=stdin, timeout=LIMIT, check=False)
+
+    def run(self, script: str, *, stdin: bytes = b"") -> str:
+        """Run a script as root and return its output. Fail the test if the script fails."""
+        done = self.attempt(script, stdin=stdin)
+        assert done.returncode == 0, f"{self.name}: {script}: {(done.stdout + done.stderr).decode(errors='replace')}"
+        return done.stdout.decode(errors="replace")
+
+    def wait_for(self, script: str) -> None:
+        """Wait until a script succeeds."""
+        wait_until(lambda: self.attempt(script).returncode == 0, f"{self.name}: {script}")
+
+    def boot_id(self) -> str:
+        self.wait_for("true")
+        return self.run("cat /proc/sys/kernel/random/boot_id").strip()
+
+    def resets(self) -> list[float]:
+        """Return the guest's clock time at each reset that qemu reported, whether by the watchdog or by the kernel."""
+        lines = self.path("events").read_text().split("\n")[:-1]
+        events = [event for event in map(json.loads, lines) if event.get("event") == "RESET"]
+        times = [event["timestamp"]["seconds"] + event["timestamp"]["microseconds"] / 1e6 for event in events]
+        # After a reset, the firmware immediately resets the machine again.
+        return [at for previous, at in pairwise([0.0, *times]) if at - previous > 3]
+
+    def control(self, command: str, **arguments: object) -> None:
+        """Send a QMP command to qemu, such as `stop`, `cont` or `set_link`."""
+        with _monitor(self.path("control")) as connection, connection.makefile("r") as replies:
+            connection.sendall(json.dumps({"execute": command, "arguments": arguments}).encode())
+            results = (reply for reply in map(json.loads, replies) if "return" in reply or "error" in reply)
+            next(results)  # the reply to qmp_capabilities
+            result = next(results)
+        assert "error" not in result, result
+
+
+class ResetWatch:
+    """Reports the resets that happen after its creation."""
+
+    def __init__(self, guests: Sequence[Guest]) -> None:
+        self._earlier = {guest: len(guest.resets()) for guest in guests}
+
+    def resets(self) -> dict[str, list[float]]:
+        """Return the reset times of each guest that was reset."""
+        return {guest.name: times for guest, count in self._earlier.items() if (times := guest.resets()[count:])}
+
+
+def wait_until(condition: Callable[[], object], description: str) -> None:
+    deadline = time.monotonic() + LIMIT
+    while not condition():
+        assert time.monotonic() < deadline, f"Timed out waiting for {description}"
+        time.sleep(4)  # each attempt takes CPU time from the guests
+
+
+def run_on_all(guests: Sequence[Guest], script: str, *, stdin: bytes = b"") -> list[str]:
+    """Run a script on several guests simultaneously and return their outputs."""
+    with ThreadPoolExecutor(GUESTS) as pool:
+        return list(pool.map(lambda guest: guest.run(script, stdin=stdin), guests))
+
+
+@contextmanager
+def booted_guests() -> Iterator[list[Guest]]:
+    """Boot all guests, and remove them afterwards. If this process is killed, the kernel kills qemu too."""
+    image = ensure_guest_image()
+    _remove_leftovers()
+    folder = CACHE / f"run-{os.getpid()}"
+    folder.mkdir()
+    with ExitStack() as stack:
+        stack.callback(shutil.rmtree, folder)
+        guests = [Guest(folder, number, port) for number, port in enumerate(_free_ports(), 1)]
+        shutil.copy(image.login_key, folder / "login")
+        (folder / "known_hosts").write_text("".join(_known_host(guest, image) for guest in guests))
+        with (folder / "shared.img").open("wb") as shared:
+            shared.truncate(16 * 2**20)
+        _start(
+            stack, [sys.executable, "-I", switch.__file__, folder / "switch", *(guest.path("nic") for guest in guests)]
+        )
+        for guest in guests:
+            run(["qemu-img", "create", "-qf", "qcow2", "-F", "raw", "-b", str(image.disk), str(guest.path("qcow2"))])
+            _start(stack, _guest_command(guest, image))
+        for guest in guests:
+            wait_until(guest.path("monitor").exists, f"qemu to start {guest.name}")
+            stack.enter_context(_monitor(guest.path("monitor")))  # qemu logs events only while a client is connected
+        for guest in guests:
+            guest.wait_for("true")
+        yield guests
+
+
+def _remove_leftovers() -> None:
+    for folder in CACHE.glob("run-*"):
+        if not Path("/proc", folder.name.removeprefix("run-")).exists():
+            shutil.rmtree(folder)
+
+
+def _free_ports() -> list[int]:
+    with ExitStack() as stack:
+        servers = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(GUESTS)]
+        return [server.getsockname()[1] for server in servers]
+
+
+def _known_host(guest: Guest, image: GuestImage) -> str:
+    return f"[127.0.0.1]:{guest.port} {image.host_key(guest.number).with_suffix('.pub').read_text().strip()}\n"
+
+
+def _start(stack: ExitStack, arguments: Sequence[str | Path]) -> None:
+    process = stack.enter_context(
+        subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *arguments], stdin=subprocess.DEVNULL)
+    )
+    stack.callback(process.kill)
+
+
+@contextmanager
+def _monitor(path: Path) -> Iterator[socket.socket]:
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.settimeout(LIMIT)
+        connection.connect(str(path))
+        connection.sendall(b'{"execute": "qmp_capabilities"}\n')
+        yield connection
+
+
+def _guest_command(guest: Guest, image: GuestImage) -> list[str]:
+    identity = f"systemd.hostname={guest.name} systemd.machine_id={uuid.uuid4().hex}"
+    login_network = f"net=10.98.{guest.number}.0/24,ipv6=off,hostfwd=tcp:127.0.0.1:{guest.port}-:22"
+    cable = f"local.path={guest.path('nic')},remote.path={guest.folder / 'switch'}"
+    options = [
+        ("-accel", "tcg,tb-size=512"),
+        ("-m", "768"),
+        ("-kernel", image.kernel),
+        ("-initrd", image.initrd),
+        ("-append", f"{_KERNEL_OPTIONS} {identity}"),
+        ("-drive", f"file={guest.path('qcow2')},if=virtio,cache=unsafe"),
+        ("-drive", f"file={guest.folder / 'shared.img'},if=virtio,format=raw,cache=unsafe,file.locking=off"),
+        ("-netdev", f"dgram,id=cluster,local.type=unix,remote.type=unix,{cable}"),
+        ("-device", f"virtio-net-pci,netdev=cluster,romfile=,mac=52:54:00:99:00:0{guest.number}"),
+        ("-netdev", f"user,id=login,restrict=on,{login_network}"),
+        ("-device", f"virtio-net-pci,netdev=login,romfile=,mac=52:54:00:98:00:0{guest.number}"),
+        ("-device", "i6300esb"),
+        ("-device", "virtio-rng-pci"),
+        ("-action", "watchdog=reset"),
+        ("-serial", f"file:{guest.path('console')}"),
+        (
+            "-chardev",
+            f"socket,id=events,path={guest.path('monitor')},server=on,wait=off,logfile={guest.path('events')}",
+        ),
+        ("-mon", "chardev=events,mode=control"),
+        ("-qmp", f"unix:{guest.path('control')},server=on,wait=off"),
+    ]
+    return [*_QEMU, *(str(word) for option in options for word in option)]
