@@ -26,6 +26,9 @@ _PRINTED = {
 }
 """The values of the `algorithm` and `tls` options as corosync-qdevice-tool prints them."""
 
+_DEFAULT_TIMEOUT = 10_000  # milliseconds (corosync-qdevice(8))
+_DEFAULT_SYNC_TIMEOUT = 30_000
+
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
@@ -59,6 +62,12 @@ class QdeviceStatus:
     """The `tls` setting that corosync-qdevice was started with, in the tool's spelling, such as "Required"."""
     casts_vote: bool = False
     """Whether corosync-qdevice is casting its vote."""
+    timeout: int | None = None
+    """The value of quorum.device.timeout that corosync-qdevice loaded, in milliseconds."""
+    sync_timeout: int | None = None
+    """The value of quorum.device.sync_timeout that corosync-qdevice loaded, in milliseconds."""
+    tie_breaker: str = ""
+    """The tie breaker that corosync-qdevice loaded: "lowest", "highest" or a node ID."""
 
     @property
     def is_connected(self) -> bool:
@@ -104,6 +113,12 @@ class QdeviceReport:
     """The last lines of corosync-qdevice's log, oldest first."""
     error: str = ""
     """Why the node did not respond."""
+    timeout: int = _DEFAULT_TIMEOUT
+    """How long corosync counts a vote, in milliseconds (quorum.device.timeout)."""
+    sync_timeout: int = _DEFAULT_SYNC_TIMEOUT
+    """How long corosync waits for a vote after a membership change, in milliseconds (quorum.device.sync_timeout)."""
+    tie_breaker: str = "lowest"
+    """The configured tie breaker: "lowest", "highest" or a node ID."""
 
     @property
     def configured(self) -> bool:
@@ -116,6 +131,11 @@ class QdeviceReport:
         return self.status is not None and self.status.is_connected and self.status.casts_vote
 
     @property
+    def polls_too_slowly(self) -> bool:
+        """True if the vote expires between polls. corosync-qdevice polls at half the timeout that it loaded."""
+        return self.configured and self.status is not None and (self.status.timeout or 0) / 2 >= self.timeout
+
+    @property
     def outdated_settings(self) -> tuple[str, ...]:
         """A description of each setting whose running value differs from corosync.conf."""
         if self.status is None or not self.configured:
@@ -125,8 +145,14 @@ class QdeviceReport:
             (self.status.algorithm, _PRINTED.get(self.algorithm, "")),
             (self.status.tls_setting, _PRINTED.get(self.tls, "")),
         )
-        return tuple(
-            f"using {used} instead of {written}" for used, written in pairs if used and written and used != written
+        named = (
+            ("timeout", self.status.timeout, self.timeout),
+            ("sync_timeout", self.status.sync_timeout, self.sync_timeout),
+            ("tie_breaker", self.status.tie_breaker, self.tie_breaker),
+        )
+        return (
+            *(f"using {used} instead of {written}" for used, written in pairs if used and written and used != written),
+            *(f"using {key} {used} instead of {written}" for key, used, written in named if used and used != written),
         )
 
     def to_json(self) -> dict[str, object]:
@@ -229,6 +255,9 @@ def parse_report(node: str, sections: Mapping[str, OutputSection]) -> QdeviceRep
         clock=parse_int(text("device-clock").strip()),
         unreachable=_connection_error(reach.text) if failed else "",
         log=tuple(line for line in bounded_lines(text("device-log"), 20) if line.strip()),
+        timeout=parse_int(keys.get("quorum.device.timeout")) or _DEFAULT_TIMEOUT,
+        sync_timeout=parse_int(keys.get("quorum.device.sync_timeout")) or _DEFAULT_SYNC_TIMEOUT,
+        tie_breaker=keys.get("quorum.device.net.tie_breaker", "lowest").lstrip("0"),
     )
 
 
@@ -252,7 +281,16 @@ def parse_status(text: str) -> QdeviceStatus | None:
         tls=fields.get("TLS active", ""),
         tls_setting=fields.get("TLS", ""),
         casts_vote=poll.startswith("Yes") and "cast vote" in poll,
+        timeout=parse_int(fields.get("HB interval", "").removesuffix("ms")),  # the first of two such lines
+        sync_timeout=parse_int(fields.get("Sync HB interval", "").removesuffix("ms")),
+        tie_breaker=_tie_breaker(fields.get("Tie-breaker", "")),
     )
+
+
+def _tie_breaker(printed: str) -> str:
+    """Return the value of the option for the tool's description, such as "Node with node ID 2"; empty if unknown."""
+    found = re.search(r"lowest|highest|\d+$", printed)
+    return found[0] if found else ""
 
 
 def parse_certificate(text: str) -> Certificate | None:
@@ -445,20 +483,21 @@ def _validity(
 
 def _unread(reports: Sequence[QdeviceReport]) -> Finding:
     first = reports[0]
+    lapses = any(report.polls_too_slowly for report in reports)
+    effect = "The current vote relies on the old settings, and the new settings remain untested until the next restart."
+    if lapses:
+        effect = "It polls less often than corosync's new timeout requires, so its vote keeps expiring."
     return Finding(
-        Severity.WARNING,
+        Severity.ERROR if lapses else Severity.WARNING,
         "qdevice-settings-unread",
         f"The running corosync-qdevice settings differ from corosync.conf on {joined([r.node for r in reports])}.",
         node=first.node if len(reports) == 1 else None,
-        why=(
-            "corosync-qdevice reads its settings only at startup. The current vote relies on the old settings, and "
-            "the new settings remain untested until the next restart."
-        ),
+        why=f"corosync-qdevice reads its settings only at startup. {effect}",
         evidence=tuple(Evidence(text, report.node, _TOOL) for report in reports for text in report.outdated_settings),
         remedies=(
             Remedy(
                 title="restart corosync-qdevice with the new settings",
-                manual=f"Run `corotui qdevice add {first.host}`. It rolls back if the device does not vote afterwards.",
+                manual=f"Run `corotui qdevice add {first.host}`, which restarts the service and verifies the vote.",
             ),
         ),
     )

@@ -48,6 +48,7 @@ from corotui.rollout.qdevice.plan import (
     with_device,
     without_device,
 )
+from corotui.rollout.qdevice.vote import query_device
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.ssh.lock import lock_nodes
 from corotui.ssh.shell import Shell
@@ -93,7 +94,7 @@ class Qdevice(Operations):
         """Return each node's quorum device report, and the cluster state."""
         async with self.store.busy("querying the quorum device"):
             shells = await self.shells.open()
-            reports, ring = await asyncio.gather(execute.query_device(shells), query_ring(shells, self.expected_ring))
+            reports, ring = await asyncio.gather(query_device(shells), query_ring(shells, self.expected_ring))
             self.store.update(ring=ring)
         return reports, ring
 
@@ -242,6 +243,8 @@ class Qdevice(Operations):
             if run.journal.step_began(run.run_id, CERTIFICATES):
                 async with self.shells.locked("qdevice"):
                     await execute.end_certificates(run.shells, "put-back")
+                    if approved.plan.replaces and not all(report.votes for report in await query_device(run.shells)):
+                        await execute.start_device(run)  # the daemon reads its certificates only at startup
         except (CorotuiError, ExceptionGroup) as failure:
             problems += [f"{e.node}: {e.what}" if e.node else e.what for e in known_errors(failure)] or [str(failure)]
         run.journal.end(run.run_id, RunState.OPEN if problems else RunState.UNDONE)
@@ -299,7 +302,7 @@ class Qdevice(Operations):
             reason=reason,
             packages_missing=tuple(report.node for report in snapshot.reports if not report.installed),
             is_done=snapshot.running_conf == new.data
-            and all(report.votes and report.enabled for report in snapshot.reports),
+            and all(report.votes and report.enabled and not report.outdated_settings for report in snapshot.reports),
             replaces=bool(device_host(snapshot.running_conf)),
         )
         plan = replace(plan, steps=tuple(steps_to_add(found, plan, after)), request=DeviceRequest(host, algorithm))
@@ -338,6 +341,9 @@ class Qdevice(Operations):
         after = quorum_of(new.data, self.release, len(names))
         quorum = describe_quorum(before, after, count_votes(snapshot.ring), snapshot.ring)
         plan = QdevicePlan(action, snapshot.cluster_name, host, names, new.data, quorum=quorum, notes=new.notes)
+        running_name = cluster_name(parse(snapshot.running_conf)) or ""
+        if running_name != snapshot.cluster_name:
+            plan = replace(plan, previous_name=running_name)
         return plan, before, after
 
     async def _take_snapshot(self) -> _Snapshot:

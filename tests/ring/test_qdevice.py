@@ -54,6 +54,9 @@ def test_status_of_healthy_quorum_device_is_parsed() -> None:
         ("quorum.device.net.host", "10.77.1.9", "using 10.77.1.4:5403 instead of 10.77.1.9:5403"),
         ("quorum.device.net.algorithm", "ffsplit", "using LMS instead of Fifty-Fifty split"),
         ("quorum.device.net.tls", "off", "using Supported instead of Unsupported"),
+        ("quorum.device.timeout", "20000", "using timeout 10000 instead of 20000"),
+        ("quorum.device.sync_timeout", "5000", "using sync_timeout 30000 instead of 5000"),
+        ("quorum.device.net.tie_breaker", "2", "using tie_breaker lowest instead of 2"),
     ],
 )
 def test_qdevice_setting_changed_without_restart_is_a_warning(key: str, value: str, evidence: str) -> None:
@@ -65,6 +68,13 @@ def test_qdevice_setting_changed_without_restart_is_a_warning(key: str, value: s
     (finding,) = findings_for(report)
     assert (finding.code, finding.severity) == ("qdevice-settings-unread", Severity.WARNING)
     assert [item.text for item in finding.evidence] == [evidence]
+
+
+def test_timeout_below_the_polling_interval_is_an_error_although_the_daemon_casts_its_vote() -> None:
+    report = replace(HEALTHY, timeout=2000)
+    assert report.votes
+    (finding,) = findings_for(report)
+    assert (finding.code, finding.severity) == ("qdevice-settings-unread", Severity.ERROR)
 
 
 def test_node_without_quorum_device_has_no_findings() -> None:

@@ -10,6 +10,8 @@ from typing import Any
 import pytest
 
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
+from corotui.conf.document import parse
+from corotui.conf.edit import set_option
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.summary import summarize
 from corotui.facts.daemons import Service
@@ -20,6 +22,7 @@ from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.members import name_warnings
+from corotui.rollout.qdevice.changes import needs_device_restart
 from corotui.ssh.file_scripts import sha256_of
 from corotui.stack.model import NodeStack
 from corotui.stack.proxmox import ProxmoxHa
@@ -360,12 +363,31 @@ def test_full_restart_is_refused_with_proxmox_ha_resources() -> None:
     assert not proxmox_refusals(plan(changed, ring(), other=managed("proxmox")))
 
 
-def test_changed_quorum_device_settings_are_refused() -> None:
+@pytest.mark.parametrize(
+    ("key", "value", "refusals", "restarts"),
+    [
+        ("totem.config_version", "2", [], False),
+        ("totem.token", "5000", [], False),
+        ("quorum.device.heuristics.mode", "off", [], False),
+        ("quorum.device.timeout", "2000", [], True),
+        ("quorum.device.sync_timeout", "20000", [], True),
+        ("quorum.device.net.tie_breaker", "2", [], True),
+        ("quorum.device.net.tie_breaker", "9", ["qdevice-tie-breaker"], True),
+        ("quorum.device.net.host", "other", ["qdevice-settings-unread"], True),
+        ("totem.cluster_name", "other", ["qdevice-cluster-name"], True),
+    ],
+)
+def test_change_of_quorum_device_restarts_it_or_is_refused(
+    key: str, value: str, refusals: list[str], restarts: bool
+) -> None:
     running = with_device(CONF)
-    snapshots = everywhere(running)
-    result = plan(running.replace(b"host: arbiter", b"host: other"), snapshots)
-    assert codes(result) == ["qdevice-settings-unread"]
-    assert "quorum.device.net.host arbiter -> other" in result.refusals[0].what
-    assert "`corotui qdevice add other`" in result.refusals[0].next_step
-    assert codes(plan(running.replace(b"config_version: 1", b"config_version: 2"), snapshots)) == []
-    assert codes(plan(CONF, snapshots)) == []
+    result = plan(set_option(parse(running), key, value).document.data, everywhere(running))
+    assert [code for code in codes(result) if code.startswith("qdevice-")] == refusals
+    assert needs_device_restart(result) is restarts
+    assert any("corosync-qdevice" in step.command for step in result.report.steps) is restarts
+
+
+def test_adding_or_removing_quorum_device_by_editing_the_file_is_refused() -> None:
+    snapshots = everywhere(with_device(CONF))
+    assert codes(plan(with_device(CONF), everywhere(CONF))) == ["qdevice-not-set-up"]
+    assert codes(plan(CONF, snapshots)) == ["qdevice-left-running"]

@@ -294,7 +294,8 @@ def qdevice(parser: Parser) -> None:
 rolls out corosync.conf with a reload, starts the service, and verifies that every node counts the device's vote. If a
 step fails, the change is rolled back.
 
-After `corotui member add`, run this command again with the same host to set up the device on the new node.
+Run it again to repair the device, or after editing cluster_name or the qnetd host in corosync.conf. It then creates new
+certificates and applies the edit.
 
 {APPROVAL}""",
         examples={"corotui qdevice add db root@arbiter": "Add a quorum device on the host arbiter"},

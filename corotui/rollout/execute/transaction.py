@@ -78,6 +78,7 @@ from corotui.rollout.model import (
 from corotui.rollout.node import service
 from corotui.rollout.plan.members import with_member_changes
 from corotui.rollout.plan.report import revert_sentence
+from corotui.rollout.qdevice.vote import device_problems, failed_device_change, restart_device, with_device_problems
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each, run_to_safe_point
 from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.lock import lock_nodes
@@ -128,13 +129,17 @@ async def end_with_ring(run: RolloutRun, lost: NodeResults[str]) -> Outcome:
 
     `lost` has the errors of nodes whose connection failed during the start step.
     """
+    await restart_device(run)
     ring = await confirm_ring(run, run.plan.expected_ring)
     names = run.plan.names
     if ring.healthy and not lost.failed:
         unapplied = await unapplied_reloads(run)
         if unapplied.failed:
             return await end_failed_start(run, unapplied)
-        return await _end_healthy(run, ring)
+        not_voting = await device_problems(run, ring, run.plan.conf)
+        if failure := failed_device_change(run, not_voting):
+            return await _roll_back_failure(run, failure)
+        return with_device_problems(await _end_healthy(run, ring), not_voting)
     if lost.failed or any(not view.reachable for view in ring.nodes):
         return await _end_with_lost_nodes(run, ring, lost)
     problems = problems_by_node(ring, names)
@@ -299,9 +304,11 @@ async def roll_back(run: RolloutRun) -> tuple[Outcome, NodeResults[str]]:
     if not restored:
         return Outcome(RolloutStatus.UNDONE, result_text), remaining
     expected = ExpectedRing(restored, run.plan.node_names, absent=run.plan.members.absent)
+    await restart_device(run)
     ring = await confirm_ring(run, expected, is_part=remaining.failed)
     result_text = f"{result_text} {_describe_restored_cluster(ring, len(before))}"
-    return Outcome(RolloutStatus.UNDONE, result_text, ring=ring, problems=problems_by_node(ring, before)), remaining
+    undone = Outcome(RolloutStatus.UNDONE, result_text, ring=ring, problems=problems_by_node(ring, before))
+    return with_device_problems(undone, await device_problems(run, ring, run.plan.current_conf)), remaining
 
 
 UNCHANGED = "No node was changed."
@@ -399,7 +406,8 @@ async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
             next_step=RUN_DOCTOR,
         )
     state = f"The cluster has {count} and {quorum}." if present else "corosync is stopped on all nodes."
-    return Outcome(RolloutStatus.DONE, f"{change.title} completed. {state}", ring=ring if is_complete else None)
+    done = Outcome(RolloutStatus.DONE, f"{change.title} completed. {state}", ring=ring if is_complete else None)
+    return with_device_problems(done, await device_problems(run, ring, run.plan.conf), ring)
 
 
 async def apply(

@@ -11,7 +11,7 @@ from functools import partial
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.text import lines_of
-from corotui.conf.constants import CONF_DIR
+from corotui.conf.constants import CONF_DIR, CONF_PATH
 from corotui.errors import CorotuiError, WorkError
 from corotui.facts import daemons
 from corotui.ring import tools
@@ -179,8 +179,8 @@ _TRY_AGAIN_CODE = 6  # the exit code of corosync-cfgtool for this error before 3
 _BUSY_LIMIT = 40.0
 # corosync-qdevice requires corosync.service and stops with it, but does not start with it (systemd 252). If the device
 # fails to start, corosync keeps running and the cluster check reports the missing vote.
-START_DEVICE = "! systemctl -q is-enabled corosync-qdevice 2>/dev/null || systemctl start corosync-qdevice"
-"""The command that starts corosync-qdevice if it is enabled at boot."""
+START_DEVICE = f"! grep -Eqs '^[[:space:]]*model[[:space:]]*:' {CONF_PATH} || systemctl start corosync-qdevice"
+"""The command that starts corosync-qdevice if corosync.conf has a quorum device. pcs does not enable it at boot."""
 
 # A manually started corosync is unknown to the service manager but holds the lock and the ports, so it gets a signal.
 # The 1.4 init script returns 1 even on success, so the process list determines whether the stop worked.

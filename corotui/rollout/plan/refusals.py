@@ -22,6 +22,7 @@ from corotui.rollout.model import (
 from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.proxmox_refusals import find_proxmox_refusals
+from corotui.rollout.qdevice.changes import find_device_refusals
 
 
 def find_refusals(inputs: PlanInputs, plan: Plan) -> tuple[Refusal, ...]:
@@ -38,7 +39,7 @@ def find_refusals(inputs: PlanInputs, plan: Plan) -> tuple[Refusal, ...]:
         *_refuse_foreign_cluster(inputs),
         *_refuse_renaming(inputs),
         *find_absent_addresses(inputs, nodes),
-        *_refuse_device_settings(inputs),
+        *find_device_refusals(inputs, plan),
         *_refuse_slow_nodes(inputs, nodes),
     )
 
@@ -171,29 +172,6 @@ def _node_identities(conf: bytes) -> list[set[str]]:
 def _contains_all(nodelist: Sequence[set[str]], nodes: Sequence[set[str]]) -> bool:
     """True if each of `nodes` shares a name or an address with an entry of `nodelist`."""
     return all(any(node & entry for entry in nodelist) for node in nodes)
-
-
-def _refuse_device_settings(inputs: PlanInputs) -> Iterator[Refusal]:
-    """Refuse changed settings for an active quorum device, because a reload does not reach corosync-qdevice."""
-    target = inputs.target_summary.cmap
-    for name in sorted(inputs.main_ring):
-        running = inputs.snapshots[name].cmap
-        difference = inputs.running_diff(name)
-        if difference is None or "quorum.device.model" not in running.keys() & target.keys():
-            continue
-        changes = [change.phrase for change in difference.changes if change.what.startswith("quorum.device.net.")]
-        if changes:
-            yield Refusal(
-                "qdevice-settings-unread",
-                "corosync-qdevice reads its settings only at startup, so a reload does not apply this change "
-                f"({', '.join(changes)}). The device would keep voting with the old settings, and might stop voting "
-                "after its next restart.",
-                next_step=f"Run `corotui qdevice add {target.get('quorum.device.net.host', 'HOST')}`, which applies "
-                "the change and rolls it back if the device does not vote. To proceed anyway, use --allow-finding "
-                "qdevice-settings-unread.",
-                override=Override.FINDING,
-            )
-            return
 
 
 _SLOW_SECONDS = 4.0

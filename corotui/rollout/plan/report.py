@@ -36,6 +36,7 @@ from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, running_diff
 from corotui.rollout.plan.new_node_steps import installation_steps, setup_steps, start_steps
 from corotui.rollout.plan.proxmox_refusals import PVE_CONF
 from corotui.rollout.plan.refusals import format_nodes_by_value
+from corotui.rollout.qdevice.changes import device_steps
 
 DIRECTORY = "this directory"
 """Placeholder for the node name in a step that runs on the operator's machine."""
@@ -58,6 +59,7 @@ def plan_steps(plan: Plan) -> tuple[PlanStep, ...]:
         steps += _file_steps(plan)
         steps += _service_steps(plan)
         steps += start_steps(plan)
+    steps += device_steps(plan)
     return tuple(step for step in steps if step.nodes)
 
 

@@ -16,14 +16,14 @@ from corotui.cluster.model import Node, Ssh
 from corotui.conf.constants import QNETD_PORT
 from corotui.directory import Directory
 from corotui.directory.lock import LockHolder, boot_id
-from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
+from corotui.errors import RefusedError, WorkError, known_errors
 from corotui.facts import daemons
 from corotui.facts.gather import gather_facts
 from corotui.facts.model import NodeFacts
 from corotui.prerequisites.packages import install_packages
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
-from corotui.ring.qdevice import SCRIPT, QdeviceReport, find_qdevice_faults, parse_certificate, parse_report
+from corotui.ring.qdevice import parse_certificate
 from corotui.ring.query import query_ring
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import UNDO, Journal, RunRecord, RunState, RunSubject
@@ -37,7 +37,8 @@ from corotui.rollout.qdevice.plan import (
     QdevicePlan,
     QnetdHost,
 )
-from corotui.ssh.fanout import Shells, attempts, on_each, on_nodes
+from corotui.rollout.qdevice.vote import VOTE_LIMIT, missing_votes
+from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript, RemoteScript, text_of
 from corotui.ssh.shell import Shell
 
@@ -280,12 +281,6 @@ async def prepare_host(shell: Shell, host: QnetdHost) -> str:
     return ", ".join(done) or "ready"
 
 
-VOTE_LIMIT = 40.0
-"""The timeout for all nodes to count the quorum device's vote, in seconds.
-
-A node retries a failed connection to qnetd after 8 s.
-"""
-_PAUSE = 1.0
 _LIMIT = 60.0  # seconds for systemctl
 
 # Only bash can open a TCP connection without extra tools. Without bash, the vote check detects a blocked port later.
@@ -303,19 +298,6 @@ def describe_rollback(error: BaseException, problems: Sequence[str]) -> None:
             known.next_step = known.next_step or "Run `corotui qdevice remove` to clean up."
         elif not isinstance(known, RefusedError):
             known.changed = "The change was rolled back. Installed packages were not removed."
-
-
-async def query_device(shells: Shells) -> list[QdeviceReport]:
-    """Return each node's quorum device report. If a query fails, the report contains the error."""
-
-    async def query(name: str) -> QdeviceReport:
-        return parse_report(name, await SCRIPT.run(shells.shell(name)))
-
-    results = await on_each(shells.by_node, query)
-    return [
-        QdeviceReport(name, error=result.what) if isinstance(result, CorotuiError) else result
-        for name, result in results.by_node.items()
-    ]
 
 
 async def prepare(
@@ -365,22 +347,20 @@ async def _change_service(run: JournaledRun, line: str, done: str) -> None:
 
 
 async def wait_for_vote(run: JournaledRun, expected: ExpectedRing, cluster_name: str) -> Ring:
-    """Wait until every node is connected to qnetd and counts the device's vote, and return the cluster state.
+    """Wait until every node counts the device's vote steadily, and return the cluster state.
 
     Raises WorkError with the problems found if that takes more than VOTE_LIMIT seconds.
     """
     names = list(run.shells.by_node)
     run.report_step(VOTE, ProgressState.RUNNING, names)
-    async for _ in attempts(VOTE_LIMIT, _PAUSE):
-        ring = await query_ring(run.shells, expected, purpose=Purpose.POLL)
-        reports = await query_device(run.shells)
-        if ring.healthy and all(report.votes for report in reports):
-            run.report_step(VOTE, ProgressState.DONE, names, f"device votes: {expected.device_votes}")
-            return ring
-    faults = find_qdevice_faults(reports, cluster_name, ring.members) or ring.findings
-    not_voting = [report.node for report in reports if not report.votes]
-    detail = " ".join(finding.what for finding in faults[:3]) or "The cluster is not healthy."
-    run.report_step(VOTE, ProgressState.FAILED, not_voting or names, detail)
+    problems = await missing_votes(run.shells, expected, cluster_name, VOTE_LIMIT)
+    ring = await query_ring(run.shells, expected, purpose=Purpose.POLL)
+    if ring.healthy and not problems:
+        run.report_step(VOTE, ProgressState.DONE, names, f"device votes: {expected.device_votes}")
+        return ring
+    reasons = list(dict.fromkeys(problems.values())) or [finding.what for finding in ring.findings]
+    detail = " ".join(reasons[:3]) or "The cluster is not healthy."
+    run.report_step(VOTE, ProgressState.FAILED, list(problems) or names, detail)
     raise WorkError(f"The quorum device did not vote within {VOTE_LIMIT:g} s. {detail}", changed="")
 
 

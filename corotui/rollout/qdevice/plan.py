@@ -99,6 +99,8 @@ class QdevicePlan:
     """True if corosync-qdevice is stopped before the reload, which is safe if the nodes have quorum without it."""
     replaces: bool = False
     """True if corosync.conf already has this device, so that the plan only completes its setup."""
+    previous_name: str = ""
+    """The cluster's current name if the plan renames the cluster; otherwise empty."""
     request: DeviceRequest = DeviceRequest()
     rollout: Plan | None = None
     """The plan of the step that rolls out `conf`, or None if nothing has to be done."""
@@ -200,7 +202,7 @@ def steps_to_add(host: QnetdHost, plan: QdevicePlan, after: QuorumConfig) -> Ite
         "none (corosync does not read the certificates)",
         "restore the previous certificates",
     )
-    yield QdeviceStep(
+    configuration = QdeviceStep(
         CONFIGURATION,
         everywhere,
         f"Add the device ({plan.algorithm} on {plan.host}) to corosync.conf and reload corosync.",
@@ -208,6 +210,7 @@ def steps_to_add(host: QnetdHost, plan: QdevicePlan, after: QuorumConfig) -> Ite
         f"quorum is kept as long as {after.quorum} votes are present",
         "restore the previous file and reload",
     )
+    yield _renaming_step(plan) if plan.previous_name else configuration
     yield QdeviceStep(
         SERVICE,
         everywhere,
@@ -226,6 +229,18 @@ def steps_to_add(host: QnetdHost, plan: QdevicePlan, after: QuorumConfig) -> Ite
     )
 
 
+def _renaming_step(plan: QdevicePlan) -> QdeviceStep:
+    return QdeviceStep(
+        CONFIGURATION,
+        joined(plan.nodes),
+        f"Write corosync.conf, which renames the cluster from {plan.previous_name} to {plan.cluster_name}, and restart "
+        "corosync.",
+        "systemctl restart corosync",
+        "quorum is lost while the nodes restart",
+        "restore the previous file and restart corosync",
+    )
+
+
 def steps_to_remove(plan: QdevicePlan, after: QuorumConfig) -> Iterator[QdeviceStep]:
     """Yield the steps that remove the quorum device.
 
@@ -241,6 +256,8 @@ def steps_to_remove(plan: QdevicePlan, after: QuorumConfig) -> Iterator[QdeviceS
         f"quorum is kept as long as {after.quorum} of {after.expected} votes are present",
         "restore the previous file and reload",
     )
+    if plan.previous_name:
+        configuration = _renaming_step(plan)
     service = QdeviceStep(
         SERVICE,
         everywhere,
@@ -345,11 +362,14 @@ def device_host(conf: bytes) -> str:
 
 
 def only_device_differs(conf: bytes, other: bytes) -> bool:
-    """True if two corosync.conf files differ only in the quorum device, the options it replaces, and config_version."""
+    """True if two corosync.conf files differ only in the quorum device and in the options that change along with it.
+
+    The cluster name is one of them, because a new name needs new certificates.
+    """
 
     def without_device_settings(data: bytes) -> bytes:
         document = edit.remove_sections(parse(data), "quorum.device").document
-        for key in ("quorum.two_node", "quorum.expected_votes", "totem.config_version"):
+        for key in ("quorum.two_node", "quorum.expected_votes", "totem.config_version", "totem.cluster_name"):
             document = edit.remove_option(document, key).document
         return document.data
 
@@ -448,6 +468,11 @@ def raise_if_host_refused(host: QnetdHost, facts: Mapping[str, NodeFacts], clust
     if host.facts.service_manager is not ServiceManager.SYSTEMD:
         raise RefusedError(
             f"corotui needs systemd to manage corosync-qnetd, but systemd is not running on {host.name}."
+        )
+    if not host.facts.root:
+        raise RefusedError(
+            f"The SSH user on {host.name} is not root, and setting up qnetd requires root.",
+            next_step="Use --sudo, or log in as root.",
         )
     addresses = {str(item.ip) for node_facts in facts.values() for _, item in node_facts.addresses()}
     foreign_clients = sorted(set(host.clients) - addresses)
