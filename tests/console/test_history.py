@@ -96,6 +96,15 @@ def test_header_ignores_disabled_resources() -> None:
     assert "✗" not in header(80, running("db"), Resource("vip", is_off=True))
 
 
+@pytest.mark.parametrize(
+    "changes", [{"needs_promotion": True}, {"nodes": (), "is_probed": False}, {"is_stranded": True}, {"managed": False}]
+)
+def test_header_shows_a_doubtful_resource_instead_of_the_running_ones(changes: dict[str, object]) -> None:
+    line = header(80, running("web"), replace(running("pgsql"), **changes))
+    assert line.index("pgsql") < line.index("quorate")
+    assert "web" not in line
+
+
 def test_header_shows_lost_quorum_first() -> None:
     line = header(80, Resource("vip"), quorate=False)
     assert line.index("members") < line.index("vip stopped")

@@ -12,6 +12,8 @@ from pathlib import Path
 import pytest
 
 from corotui import practice as practice_clusters
+from corotui.conf.document import parse
+from corotui.conf.edit import set_option
 from corotui.practice import PracticeCluster, Shape
 from tests.support.nodes.cli_runner import (
     assert_plan_keeps_quorum,
@@ -178,6 +180,29 @@ def test_qdevice_add_makes_ca_owned_by_root_readable_by_qnetd(three_nodes: Pract
     inside(three_nodes, "qnetd", "systemctl stop corosync-qnetd; chgrp -R root /etc/corosync/qnetd/nssdb")
     done = corotui("qdevice", "add", "--yes", host, directory)
     assert done.returncode == 0, done.stderr
+
+
+def test_quorum_device_keeps_voting_after_its_settings_or_the_cluster_name_change(
+    three_nodes: PracticeCluster, tmp_path: Path
+) -> None:
+    directory, host = start(three_nodes, tmp_path)
+    conf = Path(directory, "corosync.conf")
+    sample = "for i in $(seq 12); do corosync-quorumtool -s | sed -n 's/^Total votes: *//p'; sleep .25; done"
+
+    def run(*words: str, edits: dict[str, str]) -> int:
+        document = parse(conf.read_bytes())
+        for key, value in edits.items():
+            document = set_option(document, key, value).document
+        conf.write_bytes(document.data)
+        code = corotui(*words, directory, "--yes").returncode
+        assert set(inside(three_nodes, "node1", sample).split()) == {"5"}
+        return code
+
+    assert run("qdevice", "add", host, edits={}) == 0
+    with quorum_watched(three_nodes):
+        assert run("apply", edits={"quorum.device.timeout": "2000", "quorum.device.net.tie_breaker": "2"}) == 0
+    assert run("apply", "--allow-quorum-loss", edits={"totem.cluster_name": "renamed"}) == 4
+    assert run("qdevice", "add", "--allow-quorum-loss", host, edits={}) == 0
 
 
 def test_failed_qdevice_add_is_rolled_back(three_nodes: PracticeCluster, tmp_path: Path) -> None:

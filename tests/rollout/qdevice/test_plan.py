@@ -56,7 +56,8 @@ def ring_of(nodes: int, members: int) -> Ring:
 
 
 def host(name: str = "arbiter", address: str = "10.9.9.9/24", **changes: Any) -> QnetdHost:
-    result = QnetdHost(name, facts(name, interface("eth0", address)), installed=True, active=True, enabled=True)
+    own = replace(facts(name, interface("eth0", address)), root=True)
+    result = QnetdHost(name, own, installed=True, active=True, enabled=True)
     return replace(result, **changes)
 
 
@@ -174,6 +175,9 @@ def test_unsuitable_qnetd_host_is_refused() -> None:
     raise_if_host_refused(host(clients=("10.0.0.1",)), cluster_facts(), "db")
     with pytest.raises(RefusedError, match="TLS"):
         raise_if_host_refused(host(tls="Unsupported"), cluster_facts(), "db")
+    with pytest.raises(RefusedError) as refusal:
+        raise_if_host_refused(replace(host(), facts=replace(host().facts, root=False)), cluster_facts(), "db")
+    assert "--sudo" in refusal.value.next_step
 
 
 def test_qnetd_host_is_not_mistaken_for_a_node_with_the_same_docker_or_nat_address() -> None:

@@ -41,7 +41,7 @@ def missing(monkeypatch: pytest.MonkeyPatch, samples: Sequence[int], timeout: in
     for function in (attempts, query_ring, query_device):
         monkeypatch.setattr(vote, function.__name__, function)
     monkeypatch.setattr(vote, "_STEADY_SECONDS", 0.0)
-    shells = Shells({name: FakeShell(name) for name in NAMES})
+    shells = Shells({name: FakeShell(lambda _: pytest.fail("no command is expected"), name) for name in NAMES})
     return list(asyncio.run(vote.missing_votes(shells, ExpectedRing(tuple(NAMES)), "qdev", 1.0)))
 
 
