@@ -122,7 +122,8 @@ def test_adding_then_removing_quorum_device_restores_original_conf(
     removed = without_device(added).data
     assert only_device_differs(before, added)
     assert only_device_differs(added, removed)
-    assert not only_device_differs(before.replace(b"name: db", b"name: xy"), added)
+    assert only_device_differs(before.replace(b"name: db", b"name: xy"), added)
+    assert not only_device_differs(before.replace(b"name: node1", b"name: other"), added)
     assert device_host(removed) == ""
     if nodes == 2:
         assert option_value(parse(removed), "quorum.two_node") == "1"
