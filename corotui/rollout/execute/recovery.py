@@ -165,6 +165,7 @@ async def recover(
             # The outage is left out, because the log also covers the time since the interruption.
             impact = replace(recovery.impact, quorum=replace(recovery.impact.quorum, outage=None))
             plan = replace(plan, impact=impact, expectation=recovery.expectation)
+            plan = replace(plan, current_conf=_previous_conf(plan, generations))  # for the quorum device
             if recovery.impact.quorum.is_lost:
                 plan = replace(plan, keeps_quorum=False, may_lose_quorum=True)
             run = RolloutRun(
