@@ -56,7 +56,7 @@ done
 read -r name </proc/sys/kernel/hostname
 echo "node $id $name"
 held= last=
-announce() {{ logger -t corotui "corotui change: $1, user ${{SUDO_USER:-root}}" >/dev/null 2>&1 </dev/null 9>&- & }}
+announce() (exec 9>&- >/dev/null 2>&1; logger -t corotui "corotui change: $1, user ${{SUDO_USER:-root}}" &)
 save() {{
   [ "$1" = "$last" ] && return
   last=$1
