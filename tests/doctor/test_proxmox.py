@@ -90,3 +90,12 @@ async def test_lone_survivor_is_told_how_to_force_quorum(nodes: Nodes) -> None:
         nodes[name].error = NodeUnreachableError("no route", node=name, stage="connect")
     advice = [remedy for finding in await findings(nodes) for remedy in finding.remedies]
     assert [remedy.node for remedy in advice if "pvecm expected 1" in remedy.manual] == ["node1"]
+
+
+async def test_forcing_quorum_is_offered_although_the_unreachable_nodes_have_no_majority(nodes: Nodes) -> None:
+    nodes["node1"].alone()
+    nodes["node2"].stopped()
+    set_pmxcfs(nodes, mounted(quorate=False, offline=["node2", "node3"]), STOPPED)
+    nodes["node3"].error = NodeUnreachableError("no route", node="node3", stage="connect")
+    advice = [remedy for finding in await findings(nodes) for remedy in finding.remedies]
+    assert [remedy.node for remedy in advice if "pvecm expected 1" in remedy.manual] == ["node1"]

@@ -8,6 +8,7 @@ from dataclasses import replace
 from itertools import takewhile
 
 from corotui.cluster.finding import (
+    NODE_UNREACHABLE,
     OUTPUT_TOO_LARGE,
     OUTPUT_UNUSABLE,
     SETTLING,
@@ -28,6 +29,7 @@ from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.remedies import WAIT_FOR_PACEMAKER, enable_pacemaker, reload_remedy
 from corotui.doctor.traffic import exited_recently, is_accounted_for
 from corotui.messages import last_line, matches_entry
+from corotui.ring import pmxcfs
 from corotui.ring.membership import (
     DEVICE_NOT_VOTING,
     MAJORITY_LOST,
@@ -161,16 +163,15 @@ def unhealthy_without_cause(context: DiagnosisContext) -> Iterator[Finding]:
     ring = context.ring
     if ring.healthy or not ring.quorate or context.has_error:
         return
-    errors = [
-        finding for finding in ring.findings if finding.severity is Severity.ERROR and finding.code != "daemon-hung"
-    ]
+    findings = [finding for finding in ring.findings if finding.code not in pmxcfs.CODES]  # see proxmox.py
+    errors = [finding for finding in findings if finding.severity is Severity.ERROR and finding.code != "daemon-hung"]
     incomplete = (TOOL_HUNG, OUTPUT_TOO_LARGE)  # these report missing data, not a cause
     if errors or any(
         finding.severity is Severity.WARNING and finding.code not in incomplete for finding in context.found
     ):
         yield from errors
         return
-    yield from (replace(finding, severity=Severity.ERROR) for finding in ring.findings)
+    yield from (replace(finding, severity=Severity.ERROR) for finding in findings)
 
 
 def _describe_own_view(node: NodeEvidence) -> str:
@@ -399,6 +400,8 @@ def with_quorum_loss(context: DiagnosisContext, findings: Sequence[Finding]) -> 
         if cause.severity is Severity.ERROR and cause.code not in TRANSIENT_CODES:
             explanation = " ".join(filter(None, (cause.why, lost.what, why)))
             merged = replace(cause, why=explanation, evidence=(*cause.evidence, *lost.evidence[:2]))
+            if cause.code == NODE_UNREACHABLE:  # forcing quorum is an option only if the missing nodes may be dead
+                merged = replace(merged, remedies=(*cause.remedies, *lost.remedies))
             return [*findings[:index], merged, *findings[index + 1 :]]
     return [replace(lost, why=why), *findings]
 
