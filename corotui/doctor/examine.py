@@ -18,6 +18,7 @@ from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.gather import INTERVAL, Sleep, gather, sample_again, try_large_packets
 from corotui.doctor.traffic import suspects_packet_loss
 from corotui.ring.expected import names_from_conf
+from corotui.ring.membership import SPLIT_BRAIN
 from corotui.ring.query import query_pacemaker
 from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes, prevailing
 from corotui.ssh.fanout import Shells
@@ -62,8 +63,8 @@ async def examine(
     corosync.conf. `sleep` waits between samples. `early` receives preliminary results: before the second sample, and
     while a slow node has not responded.
 
-    If `baseline` shows that another tool added or removed nodes, that is the first finding. The cluster is then
-    diagnosed as the nodes define it, without the removed nodes.
+    If `baseline` shows that another tool added or removed nodes, that finding is second only to a split brain. The
+    cluster is then diagnosed as the nodes define it, without the removed nodes.
     """
     names = names_from_conf(conf, cluster.nodes)
 
@@ -121,7 +122,8 @@ def diagnose_against(context: DiagnosisContext, baseline: Baseline | None) -> tu
     cluster = replace(context.cluster, nodes=tuple(node for node in context.cluster.nodes if node.name not in retired))
     nodes = [node for node in context.nodes if node.name not in retired]
     findings = diagnose(build_context(cluster, nodes, on_nodes))
-    return (changes.finding(), *(finding for finding in findings if not changes.explains(finding, retired)))
+    others = (finding for finding in findings if not changes.explains(finding, retired))
+    return tuple(sorted((changes.finding(), *others), key=lambda finding: finding.code != SPLIT_BRAIN))
 
 
 def _early_findings(context: DiagnosisContext, findings: Sequence[Finding]) -> tuple[Finding, ...]:

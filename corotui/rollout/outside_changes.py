@@ -110,7 +110,7 @@ class OutsideChanges:
 
     def explains(self, finding: Finding, retired: Collection[str]) -> bool:
         """True if a finding is only a consequence of these changes. `retired` is the result of `retired`."""
-        return finding.node in retired or finding.code in _CONSEQUENCES
+        return finding.node in retired or finding.place in retired or finding.code in _CONSEQUENCES
 
     def refusal(self) -> Refusal:
         """Return the refusal of a plan that would revert these changes."""
@@ -124,7 +124,7 @@ class OutsideChanges:
         """Return the finding that advises `corotui pull`."""
         source = "nodelist"
         return Finding(
-            Severity.WARNING,
+            Severity.ERROR,
             CHANGED_ON_NODES,
             f"{self.sentence} Run `corotui pull` to import the change.",
             place="corosync.conf",
