@@ -140,7 +140,7 @@ def options_from(args: argparse.Namespace) -> PlanOptions:
     """Return the plan options that the command's flags select."""
     given = vars(args)
     key = KeyChoice(given.get("key_from", ""), given.get("accept_key_file", ""))
-    return PlanOptions(key, given.get("move_resources", False), given.get("keep", False))
+    return PlanOptions(key, given.get("move_resources", False), given.get("keep", False), given.get("pause_ha", False))
 
 
 async def run_command(args: argparse.Namespace, out: Output, work: Callable[[Gate], Awaitable[Outcome]]) -> int:

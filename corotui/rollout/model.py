@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
@@ -16,9 +16,11 @@ from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.expectation import Difference, Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import describe_quorum, describe_rollback, impact_lines
+from corotui.rollout.link_detour import LinkDetour, format_links
 from corotui.rollout.members import NO_MEMBER_CHANGES, MemberChanges
 from corotui.rollout.new_nodes import NO_ADDITIONS, Additions, ManualStep
 from corotui.rollout.overrides import Refusal
+from corotui.rollout.proxmox_steps import ProxmoxSteps
 from corotui.ssh.file_scripts import FileOwner
 from corotui.stack.simulation import Action
 
@@ -46,6 +48,10 @@ class PlanOptions:
     """Move Pacemaker resources off a node before it restarts, instead of using maintenance mode."""
     keep_failed: bool = False
     """Leave a failed change in place instead of rolling it back."""
+    pause_ha: bool = True
+    """Pause Proxmox VE HA during the change if it would otherwise reset a node. Commands require a flag for this."""
+    temporary_link: bool = False
+    """Move links through a temporary link instead of restarting corosync. This is always done on Proxmox VE."""
 
 
 DEFAULT_OPTIONS = PlanOptions()
@@ -275,13 +281,6 @@ class VersionRaise:
         return f"Increase config_version{old} to {self.new} in the local corosync.conf, because {self.why}."
 
 
-def format_links(links: Collection[int]) -> str:
-    """Format link numbers as "link 1" or "links 1, 2"."""
-    noun = "links" if len(links) > 1 else "link"
-    numbers = ", ".join(map(str, sorted(links)))
-    return f"{noun} {numbers}"
-
-
 @dataclass(frozen=True, slots=True)
 class LinkMove:
     """A change of link settings without downtime: one reload removes the links, and a second adds them again."""
@@ -374,6 +373,10 @@ class Plan:
     publisher: str = ""
     """The node on which /etc/pve/corosync.conf is replaced so that Proxmox VE distributes it, or "" if corotui writes
     the file on each node."""
+    proxmox: ProxmoxSteps | None = None
+    """The steps for pmxcfs and HA, or None if the cluster does not run Proxmox VE."""
+    link_detour: LinkDetour | None = None
+    """The links that move to new addresses through temporary links, or None."""
     kept_resources: tuple[str, ...] = ()
     """Resources that keep running in Pacemaker's maintenance mode while corosync restarts."""
     expectation: Expectation | None = None
@@ -424,6 +427,8 @@ class Plan:
             "the new configuration": self.conf_sha256,
             "the authkey": (self.key_source, self.key_path, key),
             "the steps": (*steps, self.service_change, self.link_move, self.publisher, self.kept_resources),
+            "the Proxmox VE state": self.proxmox,
+            "the temporary links": self.link_detour,
             "the impact": replace(self.impact, quorum=replace(self.impact.quorum, votes=None)),
         }
 
@@ -467,7 +472,8 @@ class Plan:
     @property
     def changes_nothing(self) -> bool:
         """True if there is nothing to change on any node."""
-        return all(node.is_noop for node in self.nodes) and not self.members.leaving
+        changes_proxmox = self.publisher or (self.proxmox and self.proxmox.ha_pause)
+        return all(node.is_noop for node in self.nodes) and not self.members.leaving and not changes_proxmox
 
     def node(self, name: str) -> NodePlan:
         """Return the plan for one node. Raises KeyError for an unknown name."""
@@ -514,6 +520,7 @@ class Plan:
 
     def to_json(self) -> dict[str, object]:
         """Return the plan as a JSON object, without the file contents."""
+        move = self.link_move or self.link_detour
         return {
             "cluster": self.cluster,
             "empty": self.is_empty,
@@ -531,7 +538,7 @@ class Plan:
             "ring_limit": self.ring_limit,
             "conf_sha256": self.conf_sha256,
             "config_version": encode(self.version_raise),
-            "moved_links": list(self.link_move.links) if self.link_move else [],
+            "moved_links": list(move.links) if move else [],
             "found": list(self.report.found),
             "settings": list(self.report.settings),
             "steps": encode(self.report.steps),

@@ -68,7 +68,11 @@ _PROCEDURES = {
         "Start all nodes together. You can then stop a node with `corotui stop`, which does not fence it."
     ),
     ResetReason.SCHEDULED: "Run `crm_simulate -SL` on a node to see why.",
-    ResetReason.PROXMOX_HA: "Disarm HA first with `ha-manager crm-command disarm-ha freeze`.",
+    ResetReason.PROXMOX_HA: (
+        "Use --pause-ha, or pause HA yourself first: `ha-manager crm-command disarm-ha freeze` for the cluster (later "
+        "`arm-ha`), or `ha-manager crm-command node-maintenance enable NODE` for a node that stops. Before "
+        "pve-ha-manager 5.1.3, stop pve-ha-lrm on all nodes and then pve-ha-crm instead of disarming."
+    ),
 }
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from corotui.stack.model import NodeStack, Stack
+from corotui.stack.proxmox import WATCHDOG_TIMEOUT
 from corotui.stack.sbd import Sbd
 from corotui.stack.transition import CorosyncSettings, Stop, Transition
 
@@ -144,12 +145,18 @@ def _is_left_alone(transition: Transition, stop: Stop) -> bool:
 
 
 def _proxmox_resets(stack: Stack, transition: Transition, stop: Stop) -> Iterator[Reset]:
-    """pve-ha-lrm stops feeding the watchdog while there is no quorum."""
-    if stop.loses_quorum or not (stop.staying and transition.was_quorate):
-        for name in (*stop.nodes, *stop.staying):
-            proxmox = stack.of(name).proxmox
-            if proxmox is not None and proxmox.is_armed:
-                yield Reset(name, ResetReason.PROXMOX_HA, 60)
+    """pve-ha-lrm stops feeding the watchdog while its node has no quorum. A rolling restart is over in time."""
+    if not transition.was_quorate:
+        # The watchdogs are already running out. Restoring quorum is the only way to prevent the resets.
+        affected = () if transition.is_quorate_after else stop.nodes
+    elif stop.loses_quorum or not stop.staying:
+        affected = (*stop.nodes, *stop.staying)
+    else:
+        affected = tuple(name for name in stop.nodes if name not in transition.present)
+    for name in affected:
+        proxmox = stack.of(name).proxmox
+        if proxmox is not None and proxmox.is_armed:
+            yield Reset(name, ResetReason.PROXMOX_HA, WATCHDOG_TIMEOUT)
 
 
 def _startup_fencing(stack: Stack, transition: Transition) -> Iterator[Reset]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_duration, format_list
+from corotui.facts.pmxcfs import PmxcfsState
 from corotui.stack.model import Stack
 from corotui.stack.resets import ResetReason, device_outlasts_watchdog, pacemaker_name, predict_resets, unclean_nodes
 from corotui.stack.sbd import Sbd
@@ -42,6 +43,7 @@ def transition_risks(stack: Stack, transition: Transition) -> tuple[Risk, ...]:
         *_changed_timeouts(stack, transition),
         *_blocked_services(stack, transition),
         *_unreadable_layers(stack, transition),
+        *_pmxcfs_risks(stack, transition),
     )
 
 
@@ -147,6 +149,26 @@ def _blocked_services(stack: Stack, transition: Transition) -> Iterator[Risk]:
             f"Without quorum, DLM will block the shared file systems on {format_list(names)}.",
             "Stop all nodes together instead.",
         )
+
+
+def _pmxcfs_risks(stack: Stack, transition: Transition) -> Iterator[Risk]:
+    """After a change of members, writes to /etc/pve hang on all nodes until every pmxcfs has answered."""
+    restarted = [name for name in transition.stopping if name in transition.present]
+    if not restarted and set(transition.members) == set(transition.present):
+        return
+    for name in transition.present:
+        ha = stack.of(name).proxmox
+        state = ha.pmxcfs.state if ha and ha.pmxcfs else None
+        restart = f"Run `systemctl restart pve-cluster` on {name} first."
+        if state is PmxcfsState.FROZEN:
+            message = f"pmxcfs on {name} does not respond, so this change would make /etc/pve hang on all nodes."
+            yield Risk("pmxcfs-unhealthy", Severity.ERROR, message, restart)
+        elif state is PmxcfsState.BLOCKED:
+            message = f"Writes to /etc/pve hang on {name}, because a pmxcfs has not answered."
+            yield Risk("pmxcfs-unhealthy", Severity.ERROR, message, "Run `corotui doctor` to find that node.")
+        elif restarted and state in (PmxcfsState.STOPPED, PmxcfsState.FAILED, PmxcfsState.LOCAL):
+            message = f"pmxcfs on {name} is not connected, so Proxmox VE already counts the node as offline."
+            yield Risk("pmxcfs-unhealthy", Severity.ERROR, message, restart)
 
 
 def _unreadable_layers(stack: Stack, transition: Transition) -> Iterator[Risk]:

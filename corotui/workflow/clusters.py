@@ -27,7 +27,7 @@ from corotui.source.upgrade import query_upgrade_offer
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.prompts import Prompter
-from corotui.workflow.imported_nodes import is_machine_of
+from corotui.workflow.imported_nodes import is_machine_of, management_address
 from corotui.workflow.members import with_absolute_key
 from corotui.workflow.pull import complete_conf, record_found_conf
 from corotui.workflow.workflow import Workflow
@@ -232,13 +232,14 @@ def _adopted(seed: Node, facts: NodeFacts, *, fallback_name: str) -> tuple[str, 
             next_step="List the nodes with `corotui new DIR NAME=HOST …`.",
         )
     # sshd may listen on only one network, so prefer the link of the address that the operator used.
-    link = next((link for node in listed for link, address in node.addresses.items() if address == seed.host), 0)
+    link = next((link for node in listed for link, address in node.addresses.items() if address == seed.host), None)
     nodes = []
     for node in listed:
         first = next(iter(node.addresses.values()), "")
         name = _usable_name(node.name or first, f"node{node.nodeid or node.position + 1}")
         # The operator may reach the seed node by an address that corosync does not use, such as a public name.
-        host = seed.host if is_machine_of(node, facts) else node.addresses.get(link, first or name)
+        managed = management_address(node, facts) if link is None else ""
+        host = seed.host if is_machine_of(node, facts) else managed or node.addresses.get(link or 0, first or name)
         nodes.append(replace(seed, name=name, host=host))
     return _usable_name(cluster_name(document) or "", fallback_name), nodes, conf
 

@@ -51,9 +51,11 @@ def settle(directory: Directory) -> str:
     with Journal(directory) as journal:
         if journal.unfinished_run() is not None:
             return ""
-        is_rolled_out = GenerationStore(directory, journal).is_newest(now[1])
-    cluster_toml, conf = saved["files"]
-    earlier = cluster_toml.encode("latin-1"), None if conf is None else conf.encode("latin-1")
+        generations = GenerationStore(directory, journal)
+        is_rolled_out = generations.is_newest(now[1])
+        cluster_toml, conf = saved["files"]
+        earlier_conf = generations.rolled_back_form(None if conf is None else conf.encode("latin-1"))
+    earlier = cluster_toml.encode("latin-1"), earlier_conf
     message = ""
     if now != earlier and not is_rolled_out:
         digests = zip(_digests(now), _digests(earlier), saved["written"], strict=True)

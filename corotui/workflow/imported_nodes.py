@@ -22,6 +22,11 @@ def is_machine_of(entry: ConfNode, facts: NodeFacts) -> bool:
     return not own.isdisjoint({entry.name, *entry.addresses.values()})
 
 
+def management_address(entry: ConfNode, facts: NodeFacts) -> str:
+    """Return the address at which Proxmox VE logs in to a node, according to another node's facts, or ""."""
+    return facts.pmxcfs.addresses.get(entry.name, "") if facts.pmxcfs else ""
+
+
 def find_entry(node: Node, nodelist: Nodelist, facts: NodeFacts | None) -> ConfNode | None:
     """Return the nodelist entry of a node in cluster.toml, or None. `facts` is None if the node was not queried."""
     by_facts = (entry for entry in nodelist.entries if facts is not None and is_machine_of(entry, facts))
@@ -47,7 +52,9 @@ def candidate_nodes(
     name = next(usable, None) or next(name for name in numbered if name not in taken)
 
     settings = next((peer.ssh for peer in peers if not peer.local), peers[0].ssh)
-    hosts = [*_hosts_like_peers(entry, peers, nodelist, facts), entry.name, *entry.addresses.values()]
+    like_peers = _hosts_like_peers(entry, peers, nodelist, facts)
+    managed = (management_address(entry, known) for known in facts.values())
+    hosts = [*like_peers, *managed, entry.name, *entry.addresses.values()]
     nodes = [replace(node, name=name) for node in former if node.name == name]
     nodes += [Node(name, host, settings) for host in hosts if host and not host_fault(host)]
     return list(dict.fromkeys(nodes))[:_MAX_CANDIDATES] or [Node(name, name, settings)]

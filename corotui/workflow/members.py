@@ -25,7 +25,7 @@ from corotui.conf.edit import (
 )
 from corotui.directory import Directory
 from corotui.errors import UsageError
-from corotui.facts.model import NodeFacts
+from corotui.facts.model import IpNetwork, NodeFacts
 from corotui.rollout.members import (
     MemberRecord,
     MemberRegistry,
@@ -157,24 +157,41 @@ class Members(Operations):
 
         `link` is a network, or a link number in corosync.conf. Raises UsageError if it cannot be added or removed.
         """
-        async with self.store.busy("reading the nodes' networks"):
-            await self.nodes.refresh_facts()
-        present = {number: proposal.network for number, proposal in self.state.conf_links.items()}
-        try:
-            network = present[int(link)] if link.isdecimal() else ip_network(link, strict=False)
-        except (KeyError, ValueError) as error:
-            raise UsageError(
-                f"{link} is not a network or the number of an existing link.",
-                next_step="Specify a network such as 10.0.0.0/24.",
-            ) from error
+        present = await self._link_networks()
+        network = _network_of(link, present)
         links = [other for other in present.values() if other != network]
         is_present = len(links) < len(present)
         if is_present != remove:
             raise UsageError(f"{network} is {'not' if remove else 'already'} a link in corosync.conf.", changed="")
         if not links:
-            raise UsageError("The last link of a cluster cannot be removed.", changed="")
+            raise UsageError(
+                "The last link of a cluster cannot be removed.",
+                changed="",
+                next_step="To use another network instead, run `corotui link move`.",
+            )
         edit = self._empty_edit(f"{'Removal' if remove else 'Addition'} of link {network}")
-        self.edit.choose_links(links if remove else [*links, network])
+        self._propose_networks(edit, links if remove else [*links, network])
+
+    async def propose_link_move(self, link: str, destination: str) -> None:
+        """Propose moving a link, given by its number or network, to the network `destination`. Raises UsageError."""
+        present = await self._link_networks()
+        old = _network_of(link, present)
+        new = _network_of(destination, present)
+        if old not in present.values():
+            raise UsageError(f"{old} is not a link in corosync.conf.", changed="")
+        if new in present.values():
+            raise UsageError(f"{new} is already a link in corosync.conf.", changed="")
+        edit = replace(self._empty_edit(f"Move of link {old} to {new}"), moves_link=True)
+        self._propose_networks(edit, [new if network == old else network for network in present.values()])
+
+    async def _link_networks(self) -> dict[int, IpNetwork]:
+        """Refresh the facts, and return the network of each link in corosync.conf."""
+        async with self.store.busy("reading the nodes' networks"):
+            await self.nodes.refresh_facts()
+        return {number: proposal.network for number, proposal in self.state.conf_links.items()}
+
+    def _propose_networks(self, edit: MemberEdit, networks: Sequence[IpNetwork]) -> None:
+        self.edit.choose_links(networks)
         conf = self.edit.propose_conf()
         self.edit.choose_links(())  # the proposed corosync.conf now contains the choice
         self.store.update(proposed_conf=None)
@@ -256,6 +273,17 @@ class Members(Operations):
 
         # Use a thread, because writing state.db can take up to a second on a busy disk.
         self.store.update(pending_changes=await asyncio.to_thread(save))
+
+
+def _network_of(link: str, present: Mapping[int, IpNetwork]) -> IpNetwork:
+    """Return the network that a command-line argument gives directly or by link number. Raises UsageError."""
+    try:
+        return present[int(link)] if link.isdecimal() else ip_network(link, strict=False)
+    except (KeyError, ValueError) as error:
+        raise UsageError(
+            f"{link} is not a network or the number of an existing link.",
+            next_step="Specify a network such as 10.0.0.0/24.",
+        ) from error
 
 
 def with_absolute_key(node: Node) -> Node:

@@ -17,6 +17,7 @@ from corotui.errors import CorotuiError, PlanChangedError, RefusedError
 from corotui.rollout.approval import Approved, approve, raise_if_changed, raise_new_refusals
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
 from corotui.rollout.execute import transaction
+from corotui.rollout.execute.proxmox import completed_steps
 from corotui.rollout.execute.run import steps_of
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
@@ -36,6 +37,8 @@ from corotui.rollout.model import (
 from corotui.rollout.outside_changes import read_baseline
 from corotui.rollout.plan.key_rotation import plan_key_rotation
 from corotui.rollout.plan.planner import plan_rollout
+from corotui.rollout.plan.proxmox import with_ha_resume
+from corotui.rollout.plan.proxmox_refusals import with_outdated_directory
 from corotui.rollout.plan.services import plan_service_change
 from corotui.rollout.plan.upgrade import plan_upgrade
 from corotui.source.pipeline import baselines_recorded
@@ -158,10 +161,13 @@ class Rollout(Operations):
         with Journal(self.directory) as journal:
             known_digests = GenerationStore(self.directory, journal).digests()
         others = self.members.request()
+        if self.state.member_edit is not None and self.state.member_edit.moves_link:
+            options = replace(options, temporary_link=True)
         shells = await self.shells.open([*self.state.node_names, *(record.node.name for record in others.former)])
         state = self.state
         baseline = read_baseline(self.directory)
-        return await plan_rollout(shells, state.cluster, conf, state.facts, known_digests, others, options, baseline)
+        plan = await plan_rollout(shells, state.cluster, conf, state.facts, known_digests, others, options, baseline)
+        return with_outdated_directory(plan, self.directory.read_conf(), known_digests)
 
     async def _plan_services(
         self, request: ServiceRequest | UpgradeRequest | KeyRotationRequest, options: PlanOptions
@@ -173,7 +179,9 @@ class Rollout(Operations):
         state = self.state
         match request:
             case ServiceRequest():
-                return await plan_service_change(shells, state.cluster, state.conf, state.facts, request, options)
+                plan = await plan_service_change(shells, state.cluster, state.conf, state.facts, request, options)
+                with Journal(self.directory) as journal:
+                    return with_ha_resume(plan, completed_steps(journal))
             case UpgradeRequest():
                 return await plan_upgrade(
                     shells, self.directory, state.cluster, state.conf, state.facts, request, options
@@ -285,8 +293,9 @@ class Rollout(Operations):
             if outcome.status in (RolloutStatus.NOTHING, RolloutStatus.FORGOTTEN):
                 store.update(progress=None)
             if outcome.status is RolloutStatus.DONE:
-                keep_failed = self.state.plan_options.keep_failed
-                store.update(plan_options=replace(DEFAULT_OPTIONS, keep_failed=keep_failed))
+                options = self.state.plan_options
+                kept = replace(DEFAULT_OPTIONS, keep_failed=options.keep_failed, pause_ha=options.pause_ha)
+                store.update(plan_options=kept)
             return outcome
         except PlanChangedError:
             store.update(progress=None)  # no step has run

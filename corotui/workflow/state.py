@@ -178,6 +178,8 @@ class MemberEdit:
     """Messages about other changes to corosync.conf that the membership change involves."""
     removed: tuple[MemberRecord, ...] = ()
     """The nodes to remove: members, on which corosync is stopped first, or permanently dead nodes."""
+    moves_link: bool = False
+    """True if a link gets new addresses, and should do so through a temporary link."""
 
 
 @dataclass(frozen=True, slots=True)

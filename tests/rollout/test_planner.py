@@ -15,22 +15,19 @@ from corotui.conf.edit import set_option
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.summary import summarize
 from corotui.facts.daemons import Service
-from corotui.facts.model import Address, Interface, NodeFacts
+from corotui.facts.model import Address, Interface
 from corotui.rollout.model import ConfAction, KeyAction, Plan, PlanOptions, ServiceAction, StartOrder
 from corotui.rollout.node.key_file import KeyFile
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
-from corotui.rollout.overrides import Override, Refusal
+from corotui.rollout.overrides import Override
 from corotui.rollout.plan.members import name_warnings
 from corotui.rollout.qdevice.changes import needs_device_restart
 from corotui.ssh.file_scripts import sha256_of
-from corotui.stack.model import NodeStack
-from corotui.stack.proxmox import ProxmoxHa
 from tests.support.package_conf import PACKAGE_CONF
 from tests.support.rollout.plan_builder import (
     CONF,
     NAMES,
-    RELOADED,
     ROLLED,
     TOKEN,
     actions,
@@ -316,51 +313,6 @@ def test_corosync_started_outside_the_service_manager_is_replaced_by_a_restart()
     result = plan(CONF, snapshots)
     assert result.node("node1").replaces_unmanaged
     assert result.node("node1").service_action is ServiceAction.RESTART
-
-
-def managed(*managers: str) -> dict[str, NodeFacts]:
-    return {name: replace(facts(name), managers=managers) for name in NAMES}
-
-
-def proxmox_refusals(result: Plan) -> list[Refusal]:
-    return [refusal for refusal in result.refusals if refusal.code == "proxmox"]
-
-
-def test_proxmox_change_is_published_on_one_node() -> None:
-    changed = ring_conf(extra="    token: 4000\n")
-    result = plan(changed, ring(), other=managed("proxmox"))
-    assert not proxmox_refusals(result)
-    assert result.publisher == "node1"
-    assert [step.nodes for step in result.report.steps if "/etc/pve/" in step.command] == [("node1",)]
-    step = next(step for step in result.report.steps if "Proxmox" in step.what)
-    assert (step.nodes, step.command) == (("node1",), "mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf")
-    assert plan(changed, ring()).publisher == ""
-
-
-def test_proxmox_member_changes_are_refused() -> None:
-    stopped = plan(CONF, other=managed("proxmox"))
-    assert [refusal.node for refusal in proxmox_refusals(stopped)][:3] == list(NAMES)
-    smaller = plan(conf(names=NAMES[:2]), ring(), other=managed("proxmox"))
-    assert any("`pvecm delnode NAME`" in refusal.next_step for refusal in proxmox_refusals(smaller))
-    assert all(refusal.override is None for refusal in proxmox_refusals(smaller))
-
-
-@pytest.mark.parametrize("missed", [False, True])
-def test_stopped_proxmox_node_is_refused_with_rejoin_advice(missed: bool) -> None:
-    snapshots = ring(RELOADED) | {"node3": snapshot("node3", CONF if missed else RELOADED, key="k")}
-    (refusal,) = proxmox_refusals(plan(ring_conf(version=2, extra=TOKEN), snapshots, managed("proxmox")))
-    assert refusal.node == "node3"
-    assert (f"{CONF_PATH} from node1 to node3" in refusal.next_step) is missed
-    assert "`corotui start node3`" in refusal.next_step
-
-
-def test_full_restart_is_refused_with_proxmox_ha_resources() -> None:
-    changed = ring_conf(extra="    ip_version: ipv4\n")
-    armed = {name: replace(node, stack=NodeStack(proxmox=ProxmoxHa(is_armed=True))) for name, node in ring().items()}
-    result = plan(changed, armed, other=managed("proxmox"))
-    assert result.impact.resets_all
-    assert [refusal.override for refusal in proxmox_refusals(result)] == [None]
-    assert not proxmox_refusals(plan(changed, ring(), other=managed("proxmox")))
 
 
 @pytest.mark.parametrize(

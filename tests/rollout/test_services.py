@@ -154,7 +154,7 @@ async def test_start_is_refused_if_config_version_is_outdated(running: Machines)
     known = {name: replace(facts(name), managers=(PROXMOX,)) for name in running}
     situation = await take_situation(Shells(running), CLUSTER, CONF, known)
     result = make_service_plan(situation, NAMES, ServiceRequest("start"))
-    assert "/etc/corosync/corosync.conf from node1 to node3" in result.refusals[0].next_step
+    assert [(refusal.node, refusal.code) for refusal in result.refusals] == [("node3", "config-version")]
 
 
 async def test_stop_is_refused_if_quorum_was_regained_after_planning(running: Machines) -> None:

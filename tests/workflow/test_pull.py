@@ -8,7 +8,10 @@ import pytest
 
 from corotui.cluster.model import Node
 from corotui.directory import Directory
+from corotui.facts.model import Corosync, File, NodeFacts
+from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes, read_baseline
+from corotui.workflow.clusters import _adopted
 from corotui.workflow.earlier_files import read_files
 from corotui.workflow.imported_nodes import candidate_nodes
 from corotui.workflow.pull import record_found_conf
@@ -156,3 +159,17 @@ def test_changes_on_nodes_are_told_apart_from_local_edits(
     baseline = Baseline(Nodelist.of(listing(*local)), synced and Nodelist.of(listing(*synced)))
     changes = find_outside_changes(Nodelist.of(on_nodes), baseline)
     assert ([entry.name for entry in changes.added], [entry.name for entry in changes.removed]) == (added, removed)
+
+
+def test_proxmox_nodes_are_reached_at_their_management_addresses() -> None:
+    conf = listing(1, 4)
+    corosync = Corosync(conf=conf.decode(), conf_file=File("", len(conf), 0o644, "root", "root"))
+    pmxcfs = Pmxcfs(PmxcfsState.OK, addresses={"node1": "192.0.2.1", "node4": "192.0.2.4"})
+    facts = NodeFacts("node1", 1.0, hostname="node1", corosync=corosync, pmxcfs=pmxcfs)
+    seed = Node("node1", "192.0.2.1")
+    nodelist = Nodelist.of(conf)
+    assert (
+        candidate_nodes(nodelist.entries[1], [seed], nodelist, {"node1": facts}, [], {"node1"})[0].host == "192.0.2.4"
+    )
+    _, nodes, _ = _adopted(seed, facts, fallback_name="pve")
+    assert [node.host for node in nodes] == ["192.0.2.1", "192.0.2.4"]

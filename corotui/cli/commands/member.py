@@ -42,7 +42,9 @@ async def member(args: argparse.Namespace, out: Output) -> int:
 
 
 async def link(args: argparse.Namespace, out: Output) -> int:
-    """Add or remove a link on all nodes."""
+    """Add, move or remove a link on all nodes."""
+    if args.what == "move":
+        return await _change(args, out, lambda workflow: workflow.members.propose_link_move(args.link, args.network))
     return await _change(
         args, out, lambda workflow: workflow.members.propose_links(args.link, remove=args.what == "remove")
     )

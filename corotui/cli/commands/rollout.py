@@ -83,6 +83,9 @@ def _show(args: argparse.Namespace, out: Output, shown: FixPlan) -> None:
         out.document(plan_document(shown))
     if args.dry_run or not (args.yes or shown.is_empty):
         print_plan(out, shown)
+    elif shown.rollout is not None and shown.rollout.proxmox is not None and not shown.is_empty:
+        for warning in shown.rollout.warnings:  # these can mean that /etc/pve hangs or nodes are reset later
+            out.info(f"{out.mark('warning')} {warning}")
 
 
 async def pull(args: argparse.Namespace, out: Output) -> int:

@@ -112,6 +112,12 @@ def add_stop_options(parser: Parser) -> None:
         help="move Pacemaker resources off each node before restarting it (default: use maintenance mode if "
         "possible); implies --allow-pacemaker",
     )
+    add_flag(
+        parser,
+        "--pause-ha",
+        help="if Proxmox VE HA would reset a node, disarm HA during the change, or put a node that stops in "
+        "maintenance mode",
+    )
 
 
 def add_rollout_overrides(parser: Parser) -> None:

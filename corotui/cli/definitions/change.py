@@ -244,7 +244,7 @@ def _add_new_node_arguments(parser: Parser) -> None:
 
 @GROUP.command(
     module="member",
-    summary="Add or remove a network link",
+    summary="Add, move or remove a network link",
     description=f"""Changes the links on all nodes in one transaction, by a reload if corosync supports that. Nothing is
 written until the plan is approved, and corosync.conf is restored if the rollout is rolled back.
 
@@ -262,6 +262,22 @@ def link(parser: Parser) -> None:
     add_directory(add)
     add.add_argument("link", metavar="NETWORK", help="network of the new link, such as 10.1.0.0/24")
     add_change_options(add)
+    move = parser.add_subcommand(
+        "move",
+        summary="Move a link to another network without downtime",
+        description=f"""Adds a temporary link on NETWORK, replaces the old link, and removes the temporary link. Each
+stage is a reload, and a link is removed only after its replacement has connected all nodes. If a stage fails, the
+stages are reverted in reverse order. Every node must have its old and its new address until the move has ended.
+
+This requires corosync 3 with knet, and all nodes must be members. Otherwise the plan restarts corosync instead.
+
+{APPROVAL}""",
+        examples={"corotui link move db 0 10.1.0.0/24": "Move link 0 to the network 10.1.0.0/24"},
+    )
+    add_directory(move)
+    move.add_argument("link", metavar="LINK", help="number or current network of the link")
+    move.add_argument("network", metavar="NETWORK", help="new network of the link, such as 10.1.0.0/24")
+    add_change_options(move)
     remove = parser.add_subcommand(
         "remove",
         summary="Remove a link",

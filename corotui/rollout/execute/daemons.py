@@ -21,6 +21,7 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import describe_membership_problem, forecast_stop
 from corotui.ring.model import NodeView, Ring
 from corotui.rollout.execute.phases import change_in_phases, finish_start, release_corosync, start_pacemakers
+from corotui.rollout.execute.proxmox_conf import wait_until_writable
 from corotui.rollout.execute.run import NodeOperation, RolloutRun
 from corotui.rollout.execute.settling import refuse_unplanned_stop
 from corotui.rollout.history.journal import LEAVE, RING, SET_UP, START, TEST, UNDO, JournalEntry
@@ -393,7 +394,8 @@ async def _restart_and_rejoin(run: RolloutRun, before: Ring, node: NodePlan, she
     try:
         done = await service.change_corosync(node, shell)
         (await start_pacemakers(run, UNDO if run.is_rolling_back else START, [node])).raise_first()
-        await wait_until_rejoined(run, before, [node.name])
+        if (await wait_until_rejoined(run, before, [node.name])).quorate:
+            await wait_until_writable(run, node.name)
     except CorotuiError as error:
         if node.packages is None or node.is_rollback:
             raise

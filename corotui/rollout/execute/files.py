@@ -268,8 +268,11 @@ async def commit(run: RolloutRun) -> NodeResults[str]:
     """Rename the staged files into place on all nodes, then verify their checksums."""
     run.commit_began = True
     if run.plan.publisher:
-        return await publish(run)
+        return await publish(run, _commit_locally)
+    return await _commit_locally(run)
 
+
+async def _commit_locally(run: RolloutRun) -> NodeResults[str]:
     async def commit_node(node: NodePlan, shell: Shell) -> str:
         result = file_scripts.expect_done(await file_scripts.COMMIT.run(shell, *_arguments(run, node)))
         sums = file_scripts.parse_sums(result.text)
@@ -290,8 +293,11 @@ def _arguments(run: RolloutRun, node: NodePlan) -> tuple[str, ...]:
 async def restore_files(run: RolloutRun) -> NodeResults[str]:
     """Restore the previous files on all changed nodes, and delete the staged files."""
     if run.plan.publisher:
-        return await publish_previous(run)
+        return await publish_previous(run, _restore_locally)
+    return await _restore_locally(run)
 
+
+async def _restore_locally(run: RolloutRun) -> NodeResults[str]:
     async def restore_node(node: NodePlan, shell: Shell) -> str:
         file_scripts.expect_done(await file_scripts.ROLL_BACK.run(shell, *_arguments(run, node)))
         if node.missing_directories:

@@ -10,6 +10,7 @@ from corotui.errors import RefusedError
 from corotui.rollout.approval import Approved, Fingerprint, raise_if_changed
 from corotui.rollout.execute.recovery import describe_files
 from corotui.rollout.history.journal import (
+    HA,
     SEE_DIFFERENCES,
     Journal,
     RunRecord,
@@ -87,6 +88,8 @@ async def _preview(shells: Shells, record: RunRecord, journal: Journal) -> Forge
         for name, found in results.by_node.items()
     ]
     left += [(name, _LEAVING) for name in plan.members.leaving_names]
+    if plan.proxmox and (pause := plan.proxmox.ha_pause) and journal.step_began(record.id, HA):
+        left.append(("Proxmox HA", f"may still be paused; resume it with `{'; '.join(pause.resume_commands)}`"))
     return ForgetPlan(record.title, tuple(left), record.id)
 
 

@@ -1,186 +1,235 @@
-"""Replaces /etc/pve/corosync.conf on one node. pmxcfs then copies it to /etc/corosync on every quorate node.
+"""Commits and rolls back corosync.conf on a Proxmox VE cluster.
 
-A node copies the file when it is renamed or written, unless the local file has a higher config_version. The node that
-wrote the file reloads corosync one second later (pve-cluster 9.1, src/pmxcfs/dcdb.c, dcdb_sync_corosync_conf).
+Quorate members receive the file from pmxcfs. All other nodes get it directly, as pvecm(1) advises, because pmxcfs does
+not reach them. If no node is quorate, /etc/pve is updated last, after the cluster has formed with the new file.
 """
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
+
 from corotui.cluster.commands import command
+from corotui.cluster.dataclass_json import decode
 from corotui.cluster.events import ProgressState
 from corotui.conf import edit
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import config_version, parse
 from corotui.errors import CorotuiError, WorkError
+from corotui.rollout.execute.proxmox_conf import read_published_sums, replace_published, wait_until_writable
 from corotui.rollout.execute.run import RolloutRun, read_sum
-from corotui.rollout.history.journal import COMMIT, UNDO
-from corotui.rollout.model import NodePlan
-from corotui.rollout.node.snapshot import take_snapshot
-from corotui.rollout.plan.proxmox_refusals import PVE_CONF
+from corotui.rollout.history.journal import COMMIT, PROXMOX, UNDO, Journal, RunState
+from corotui.rollout.model import ABSENT, ConfAction, NodePlan, Plan
+from corotui.rollout.plan.proxmox_refusals import PVE_CONF, PVE_STAGED
+from corotui.rollout.proxmox_steps import ProxmoxSteps
 from corotui.ssh import file_scripts
-from corotui.ssh.fanout import NodeResults, attempts
-from corotui.ssh.file_scripts import PREAMBLE
-from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.fanout import NodeResults, attempts, on_each
 from corotui.ssh.shell import Shell
 
 COPY_LIMIT = 20.0
 """The timeout for pmxcfs to copy corosync.conf to all nodes, in seconds. It normally takes less than 1 s."""
+_RECENT_RUNS = 100
 _PAUSE = 0.3  # seconds between polls
-_EXIT_READ_ONLY = 6
-_EXIT_LOCKED = 7
+_RESTORE_BEGAN = "restoring the previous corosync.conf"
+"""The journal detail that records that the rollback uses a file with a higher config_version."""
 
-# The lock is the directory that PVE::Cluster::cfs_lock_file uses. Setting its modification time to 0 makes pmxcfs
-# remove it if it is older than 120 s.
-PUBLISH = RemoteScript(
-    PREAMBLE
-    + f"""\
-is_held "$1" || exit {file_scripts.EXIT_NOT_HELD}
-source=$2 own=$3 before=$4 after=$5
-pve={PVE_CONF} lock=/etc/pve/priv/lock/file-corosync.conf
-now=$(sum_of "$pve") || exit
-[ "$now" != "$after" ] || exit 0
-mkdir -p "${{lock%/*}}" 2>/dev/null || exit {_EXIT_READ_ONLY}
-tries=0 refused=0
-until mkdir "$lock" 2>/dev/null; do
-  # If mkdir fails and no directory exists, there is no quorum. Retry, in case the lock was just released.
-  [ -d "$lock" ] || refused=$((refused + 1))
-  [ $refused -lt 3 ] || exit {_EXIT_READ_ONLY}
-  tries=$((tries + 1))
-  [ $tries -lt 20 ] || exit {_EXIT_LOCKED}
-  touch -c -d @0 "$lock" 2>/dev/null
-  sleep 0.5
-done
-trap 'rmdir "$lock"' EXIT
-now=$(sum_of "$pve") || exit
-if [ "$now" != "$before" ]; then
-  printf 'strange %s %s\\n' "$pve" "$now"
-  exit {file_scripts.EXIT_FOREIGN_FILE}
-fi
-if [ -n "$own" ]; then
-  cat "$pve" >"$own$previous" || exit 1
-fi
-cat "$source" >"$pve.new" || exit 1
-[ "$(sum_of "$pve.new")" = "$after" ] || exit 1
-mv -f "$pve.new" "$pve"
-""",
-    timeout=file_scripts.TIMEOUT + 15.0,
-    name="publish",
-)
-"""`publish ID TOKEN SOURCE OWN BEFORE AFTER` replaces /etc/pve/corosync.conf, which must have the sha256 BEFORE, with
-the file SOURCE. Unless OWN is "", the previous file is saved next to OWN. TOKEN is the node's lock token.
-
-If the file already has the sha256 AFTER, the script does nothing, because SOURCE may be gone on a second run."""
+LocalStep = Callable[[RolloutRun], Awaitable[NodeResults[str]]]
+"""A function that commits or restores the files of a plan directly on its nodes."""
 
 
-async def publish(run: RolloutRun) -> NodeResults[str]:
-    """Replace /etc/pve/corosync.conf, wait until every node has its copy, and delete the staged files."""
-    publisher = run.plan.node(run.plan.publisher)
-    before = publisher.conf_sha256_before
-    after = run.plan.conf_sha256
+def proxmox_steps(plan: Plan) -> ProxmoxSteps:
+    """Return the Proxmox VE steps of a plan that has a publisher. Journals of earlier releases do not store them."""
+    if plan.proxmox is not None:
+        return plan.proxmox
+    before = plan.node(plan.publisher).conf_sha256_before
+    return ProxmoxSteps(plan.names, (before,), config_version=config_version(parse(plan.conf)) or 0)
 
-    async def put_new_file(node: NodePlan, shell: Shell) -> str:
-        await _publish(run, shell, before, after, keep_beside=CONF_PATH)
+
+def _receivers(plan: Plan) -> list[NodePlan]:
+    """Return the nodes to which pmxcfs copies the new corosync.conf."""
+    if proxmox_steps(plan).publishes_last:
+        return []
+    return [node for node in plan.nodes if node.was_in_ring and node.gets_conf]
+
+
+def _without_conf(run: RolloutRun, nodes: Sequence[NodePlan]) -> RolloutRun:
+    """Return the run with a plan that leaves the corosync.conf of these nodes alone."""
+    kept = tuple(replace(node, conf_action=ConfAction.KEEP) if node in nodes else node for node in run.plan.nodes)
+    return replace(run, plan=replace(run.plan, nodes=kept))
+
+
+async def publish(run: RolloutRun, commit_locally: LocalStep) -> NodeResults[str]:
+    """Install the authkeys and corosync.conf on all nodes, through /etc/pve wherever pmxcfs can deliver the file."""
+    plan = run.plan
+    steps = proxmox_steps(plan)
+    if steps.publishes_last:
+        return await commit_locally(run)
+    receivers = _receivers(plan)
+    direct = _without_conf(run, receivers)
+    if direct.changed_nodes and (results := await commit_locally(direct)).failed:
+        return results
+
+    async def put_new_file(_: NodePlan, shell: Shell) -> str:
+        # pmxcfs may be reconnecting. An interrupted run may already have published, and may have no quorum.
+        if (await read_published_sums(shell)).get(PVE_CONF) != plan.conf_sha256:
+            await wait_until_writable(run, shell.node)
+        await replace_published(run, shell, steps.published_before, plan.conf_sha256, back_up=True)
         return f"replaced {PVE_CONF}"
 
+    publisher = plan.node(plan.publisher)
     published = await run.run_part_on_nodes(COMMIT, [publisher], put_new_file, limit=file_scripts.TIMEOUT)
-    if published.failed:
-        run.report_step(COMMIT, ProgressState.FAILED)
+    if published.failed or not receivers:
+        run.report_step(COMMIT, ProgressState.FAILED if published.failed else ProgressState.DONE)
         return published
 
     async def wait_for_copy(node: NodePlan, shell: Shell) -> str:
-        await _wait_for_copy(run, node, shell, after)
+        await _wait_for_copy(run, node, shell, plan.conf_sha256)
         return "received the new file from Proxmox VE"
 
-    return await run.run_on_nodes(COMMIT, run.changed_nodes, wait_for_copy, limit=COPY_LIMIT)
+    return await run.run_on_nodes(COMMIT, receivers, wait_for_copy, limit=COPY_LIMIT)
 
 
-async def publish_previous(run: RolloutRun) -> NodeResults[str]:
-    """Restore the previous corosync.conf on all nodes, with a config_version above the current value.
+async def publish_previous(run: RolloutRun, restore_locally: LocalStep) -> NodeResults[str]:
+    """Restore the previous authkey and corosync.conf on all nodes.
 
-    Any quorate node can publish the file. pmxcfs does not update a node whose corosync failed to start, so the file is
-    written there directly, as pvecm(1) advises. If no node accepts the file, every changed node gets an error.
+    If the new file has reached /etc/pve, the previous content gets a higher config_version. Without quorum, it is
+    written to each node directly, and `complete_publication` updates /etc/pve after the daemons were rolled back.
     """
-    # The restored file matches neither checksum in the plan, so `recover` has to know that a rollback began.
+    # The restored file may match neither checksum in the plan, so `recover` has to know that a rollback began.
     run.journal.add_entries(run.run_id, UNDO, ProgressState.RUNNING, ("",))
+    if not is_restoring(run) and not await _may_be_published(run):
+        direct = _without_conf(run, _receivers(run.plan))
+        await run.run_on_nodes_quietly(_receivers(run.plan), lambda _, shell: _unstage(run, shell))
+        return await restore_locally(direct)
     try:
-        restored = await _earlier_file(run)
-        digest = file_scripts.sha256_of(restored)
-        await _publish_anywhere(run, restored, digest)
+        restored = await restored_conf(run)
     except CorotuiError as error:
         # No file was restored, so no daemon may restart: it would load the failed configuration.
         what = f"Could not restore {PVE_CONF}: {error.what}"
         return NodeResults({node.name: WorkError(what, node=node.name, changed="") for node in run.changed_nodes})
+    run.journal.add_entries(run.run_id, PROXMOX, ProgressState.RUNNING, ("",), _RESTORE_BEGAN)
+    keys = await restore_locally(_without_conf(run, run.plan.nodes))
+    confs = await install_everywhere(run, restored, (run.plan.conf_sha256,))
+    return NodeResults({**keys.by_node, **confs.by_node, **keys.errors})
 
-    async def restore_node(node: NodePlan, shell: Shell) -> str:
+
+def is_restoring(run: RolloutRun) -> bool:
+    """True if the run's rollback replaces the new file with the previous content and a higher config_version."""
+    return any(entry.step == PROXMOX and entry.detail == _RESTORE_BEGAN for entry in run.journal.entries(run.run_id))
+
+
+async def _may_be_published(run: RolloutRun) -> bool:
+    """True unless it is certain that this run has not changed the settings in /etc/pve/corosync.conf."""
+    plan = run.plan
+    if not plan.node(plan.publisher).gets_conf:
+        return False  # the published file is the running one, which a rollback keeps
+    if plan.proxmox is None:
+        return True  # an earlier release may have begun its own rollback
+
+    async def read(name: str) -> dict[str, str]:
+        return await read_published_sums(await run.shell(name))
+
+    answers = (await on_each(plan.names, read)).ok.values()
+    readable = [sums for sums in answers if sums.get(PVE_CONF, ABSENT) != ABSENT]
+    if not readable:
+        return True
+    # A staged file means that a rename may still be waiting in pmxcfs.
+    return any(sums[PVE_CONF] == plan.conf_sha256 or sums.get(PVE_STAGED, ABSENT) != ABSENT for sums in readable)
+
+
+async def restored_conf(run: RolloutRun) -> bytes:
+    """Return the previous corosync.conf with a config_version above that of the new file."""
+    publisher = run.plan.node(run.plan.publisher)
+    number = run.generations.digests().get(publisher.conf_sha256_before)
+    if number is not None:
+        earlier = run.generations.read_conf(number)
+    else:
+        earlier = await _read_backup(publisher, await run.shell(publisher.name))
+    version = proxmox_steps(run.plan).config_version + 1
+    return edit.set_option(parse(earlier), "totem.config_version", str(version)).document.data
+
+
+async def _read_backup(node: NodePlan, shell: Shell) -> bytes:
+    for path in (f"{CONF_PATH}{file_scripts.PREVIOUS_SUFFIX}", CONF_PATH):
+        content = (await shell.run(command("cat", path), privileged=True, limit=16 << 20)).stdout
+        if file_scripts.sha256_of(content) == node.conf_sha256_before:
+            return content
+    raise WorkError("The backup of the previous corosync.conf is missing or was modified", node=node.name, changed="")
+
+
+async def install_everywhere(run: RolloutRun, conf: bytes, replaceable: Sequence[str]) -> NodeResults[str]:
+    """Publish a file if a node is quorate, and write it directly on each node that pmxcfs does not update.
+
+    `replaceable` lists the checksums that may be overwritten, besides those that the files had before the run.
+    """
+    digest = file_scripts.sha256_of(conf)
+    await publish_anywhere(run, conf, replaceable)
+
+    async def install(node: NodePlan, shell: Shell) -> str:
         present = await read_sum(shell, CONF_PATH)
-        is_running = (await take_snapshot(shell, key_path=run.plan.key_path)).running > 0
-        if present != digest and not is_running:
-            if present not in (run.plan.conf_sha256, node.conf_sha256_before):
-                raise WorkError(
-                    f"{CONF_PATH} was modified outside this rollout, so it was not restored", node=node.name, changed=""
-                )
-            staged = run.staged_path(CONF_PATH)
-            await shell.put(staged, restored, mode=0o644)
-            (await shell.run(command("mv", "-f", staged, CONF_PATH), privileged=True)).expect()
-        await _wait_for_copy(run, node, shell, digest)
+        if present != digest:
+            if present not in (*replaceable, node.conf_sha256_before):
+                what = f"{CONF_PATH} was modified outside this rollout, so it was not restored"
+                raise WorkError(what, node=node.name, changed="")
+            await shell.put(CONF_PATH, conf, mode=node.conf_owner.mode)
+        await _unstage(run, shell)
         return ""
 
-    return await run.run_on_nodes_quietly(run.changed_nodes, restore_node)
+    return await run.run_on_nodes_quietly(run.plan.nodes, install)
 
 
-async def _publish_anywhere(run: RolloutRun, restored: bytes, digest: str) -> None:
-    """Replace /etc/pve/corosync.conf on the first node where that succeeds, trying `plan.publisher` first.
+async def publish_anywhere(run: RolloutRun, conf: bytes | None, replaceable: Sequence[str]) -> CorotuiError | None:
+    """Replace /etc/pve/corosync.conf through the first node where that succeeds. Return the first error if none does.
 
-    If it fails on all nodes, the last error is raised.
+    If `conf` is None, the plan's file is published, which the nodes must already have in /etc/corosync.
     """
+    digest = run.plan.conf_sha256 if conf is None else file_scripts.sha256_of(conf)
+    before = (*replaceable, *proxmox_steps(run.plan).published_before)
+    failures = []
     for name in dict.fromkeys((run.plan.publisher, *run.plan.names)):
         try:
             shell = await run.shell(name)
-            if await read_sum(shell, PVE_CONF) != digest:
-                await shell.put(run.staged_path(CONF_PATH), restored, mode=0o600)
-                await _publish(run, shell, run.plan.conf_sha256, digest)
+            if conf is not None:
+                await shell.put(run.staged_path(CONF_PATH), conf, mode=0o600)
+            await replace_published(run, shell, before, digest)
+            await _unstage(run, shell)
         except CorotuiError as error:
-            failure = error
+            failures.append(error)
         else:
-            return
-    raise failure
+            return None
+    return failures[0]
 
 
-async def _earlier_file(run: RolloutRun) -> bytes:
-    """Return the content to restore to /etc/pve/corosync.conf, or its current content if it was never replaced."""
-    publisher = run.plan.node(run.plan.publisher)
-    before = publisher.conf_sha256_before
-    shell = await run.shell(publisher.name)
-    is_replaced = await read_sum(shell, PVE_CONF) != before
-    path = f"{CONF_PATH}{file_scripts.PREVIOUS_SUFFIX}" if is_replaced else PVE_CONF
-    earlier = (await shell.run(command("cat", path), privileged=True, limit=16 << 20)).expect().stdout
-    if file_scripts.sha256_of(earlier) != before:
-        raise WorkError(
-            f"The backup of the previous {PVE_CONF} is missing or was modified", node=publisher.name, changed=""
-        )
-    if not is_replaced:
-        return earlier
-    number = (config_version(parse(run.plan.conf)) or 0) + 1
-    return edit.set_option(parse(earlier), "totem.config_version", str(number)).document.data
+def is_publication_due(run: RolloutRun, *, is_undone: bool) -> bool:
+    """True if the nodes may have received their final file directly, so that /etc/pve may still have another one."""
+    if not run.plan.publisher:
+        return False
+    return is_restoring(run) if is_undone else proxmox_steps(run.plan).publishes_last
 
 
-async def _publish(run: RolloutRun, shell: Shell, before: str, after: str, *, keep_beside: str = "") -> None:
-    staged = run.staged_path(CONF_PATH)
-    result = await PUBLISH.run(shell, run.file_id, run.lock.token, staged, keep_beside, before, after)
-    if result.exit_code == _EXIT_READ_ONLY:
-        raise WorkError(
-            "/etc/pve is read-only, because the node has no quorum or pve-cluster is not running", node=shell.node
-        )
-    if result.exit_code == _EXIT_LOCKED:
-        raise WorkError("Another process holds the corosync.conf lock in /etc/pve/priv/lock", node=shell.node)
-    file_scripts.expect_done(result)
+async def publish_now(run: RolloutRun, *, is_undone: bool) -> bytes | None:
+    """Publish the file that the nodes ended up with. Return the restored file after a rollback, otherwise None."""
+    restored = await restored_conf(run) if is_undone else None
+    if error := await publish_anywhere(run, restored, (run.plan.conf_sha256,)):
+        raise error
+    return restored
+
+
+def completed_steps(journal: Journal) -> list[ProxmoxSteps]:
+    """Return the Proxmox VE steps of the recent successful changes, oldest first."""
+    saved = [run.plan.get("proxmox") for run in reversed(journal.runs(_RECENT_RUNS)) if run.state is RunState.DONE]
+    return [decode(ProxmoxSteps, steps) for steps in saved if steps]
+
+
+async def _unstage(run: RolloutRun, shell: Shell) -> None:
+    await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, timeout=15)
 
 
 async def _wait_for_copy(run: RolloutRun, node: NodePlan, shell: Shell, digest: str) -> None:
     """Wait until pmxcfs has copied corosync.conf to a node. Raises WorkError on timeout."""
     async for _ in attempts(COPY_LIMIT, _PAUSE):
         if await read_sum(shell, CONF_PATH) == digest:
-            await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, timeout=15)
+            await _unstage(run, shell)
             return
     raise WorkError(
         f"Proxmox VE did not write {CONF_PATH} within {COPY_LIMIT:g} s",

@@ -14,6 +14,8 @@ from corotui.rollout.directory_files import directory_digests
 from corotui.rollout.execute.daemons import (
     nodes_to_restore,
 )
+from corotui.rollout.execute.link_detour import run_detour
+from corotui.rollout.execute.proxmox_completion import with_proxmox
 from corotui.rollout.execute.resources import with_resources
 from corotui.rollout.execute.run import (
     RolloutRun,
@@ -187,7 +189,7 @@ async def recover(
                 await _raise_if_modified(run, is_rollback=is_rollback)
             journal.resume(record.id)
             work = with_resources(run, partial(_run_recovery, run, record.title, is_rollback=is_rollback))
-            outcome = await run_to_safe_point(work, stop.request)
+            outcome = await run_to_safe_point(with_proxmox(run, work), stop.request)
             state = journal.run_state(record.id)
             if state is RunState.UNDONE:
                 MemberRegistry(directory).cancel_pending_changes(record.id)
@@ -202,8 +204,8 @@ _LINKS_OUT = {RunState.DONE: "links_out", RunState.FAILED: "links_out", RunState
 
 async def _raise_if_modified(run: RolloutRun, *, is_rollback: bool) -> None:
     """Raise RefusedError if a node's corosync.conf or authkey matches neither the previous nor the new version."""
-    if run.plan.publisher and is_rollback:
-        return  # `publish_previous` writes a file with a third checksum, and does its own check
+    if run.plan.link_detour is not None or (run.plan.publisher and is_rollback):
+        return  # `run_detour` and `publish_previous` write files with other checksums, and do their own checks
     plan = run.plan
     snapshots = await take_snapshots(run.shells.for_nodes(plan.names), key_path=plan.key_path)
     modified = [
@@ -226,6 +228,8 @@ async def _run_recovery(run: RolloutRun, title: str, *, is_rollback: bool) -> Ou
         run.note(f"{title} was interrupted before its commit. Deleting the staged files.")
         await roll_back_staging(run, NodeResults())
         return Outcome(RolloutStatus.UNDONE, f"Deleted the staged files of the interrupted rollout. {UNCHANGED}")
+    if run.plan.link_detour is not None:
+        return await run_detour(run, run.plan.link_detour, is_rollback=is_rollback)
     if not is_rollback:
         run.note(f"{title} was interrupted after its commit began. Finishing it now.")
         return await run_from_commit(run)

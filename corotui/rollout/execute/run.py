@@ -14,6 +14,7 @@ from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import (
     COMMIT,
     LEAVE,
+    PROXMOX,
     RESOURCES,
     RING,
     SET_UP,
@@ -177,11 +178,14 @@ class RolloutRun(JournaledRun):
     def end(self, state: RunState) -> None:
         """Record the end of the run in the journal, and delete its generation if the run was rolled back.
 
-        While Pacemaker is still in maintenance mode, the run stays unfinished so that `recover` finds it.
+        While Pacemaker is still in maintenance mode, or Proxmox VE has steps left, the run stays unfinished so that
+        `recover` finds it.
         """
         self.ends_as = state
-        self.journal.end(self.run_id, RunState.OPEN if self.is_detached else state)
-        if state is RunState.UNDONE and self.new_generation:
+        proxmox = [entry.state for entry in self.journal.entries(self.run_id) if entry.step == PROXMOX]
+        awaits_proxmox = proxmox[-1:] == [ProgressState.RUNNING]
+        self.journal.end(self.run_id, RunState.OPEN if self.is_detached or awaits_proxmox else state)
+        if state is RunState.UNDONE and self.new_generation and not awaits_proxmox:
             self.generations.remove(self.generation)
 
     def finished_nodes(self, step: str) -> frozenset[str]:

@@ -43,6 +43,7 @@ from corotui.rollout.execute.files import (
     unapplied_reloads,
     unstage,
 )
+from corotui.rollout.execute.link_detour import run_detour
 from corotui.rollout.execute.maintenance import start_maintenance
 from corotui.rollout.execute.new_nodes import (
     discard_backups,
@@ -51,6 +52,8 @@ from corotui.rollout.execute.new_nodes import (
     set_up_new_nodes,
     unlisted_new_nodes,
 )
+from corotui.rollout.execute.proxmox_completion import with_proxmox
+from corotui.rollout.execute.proxmox_ha import pause_ha
 from corotui.rollout.execute.resources import remove_from_pacemaker, with_resources
 from corotui.rollout.execute.run import (
     Diagnose,
@@ -64,6 +67,7 @@ from corotui.rollout.history.journal import (
     Journal,
     RunState,
 )
+from corotui.rollout.link_detour import format_links
 from corotui.rollout.members import MemberRegistry
 from corotui.rollout.model import (
     STARTS,
@@ -73,7 +77,6 @@ from corotui.rollout.model import (
     Plan,
     RolloutStatus,
     ServiceChange,
-    format_links,
 )
 from corotui.rollout.node import service
 from corotui.rollout.plan.members import with_member_changes
@@ -487,7 +490,7 @@ async def apply(
                 run.run_id = journal.begin(part_title, run.to_json())
                 registry.add_pending_changes(part.members.absent, run.run_id, number)
                 try:
-                    return await with_resources(run, partial(run_transaction, run))
+                    return await with_proxmox(run, with_resources(run, partial(run_transaction, run)))
                 finally:
                     if journal.run_state(run.run_id) is RunState.UNDONE:
                         registry.cancel_pending_changes(run.run_id)
@@ -538,11 +541,14 @@ async def run_transaction(run: RolloutRun) -> Outcome:
 
     A failure that leaves the nodes unchanged is raised. Every other result is returned as an Outcome.
     """
+    if run.plan.link_detour is not None:
+        return await run_detour(run, run.plan.link_detour)
     for step in (
         install_missing_packages,
         stage,
         run_config_test,
         prepare_packages,
+        pause_ha,
         check_unchanged,
         start_maintenance,
     ):

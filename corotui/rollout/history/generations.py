@@ -33,6 +33,8 @@ class GenerationNote(StrEnum):
     """Marks the intermediate corosync.conf of a link change, which omits links that the next generation adds again."""
     RECORD_LOST = "from before state.db was lost"
     """The generation's file exists, but its record in state.db was lost."""
+    ROLLED_BACK = "restored by a rollback"
+    """The previous content with a higher config_version, which a rollback needs on Proxmox VE and in a link move."""
 
 
 _REMARKS: dict[str, str] = {
@@ -96,6 +98,14 @@ class GenerationStore:
         """
         recorded = self._recorded()
         return conf is not None and bool(recorded) and recorded[-1].sha256 == sha256_of(conf)
+
+    def rolled_back_form(self, conf: bytes | None) -> bytes | None:
+        """Return the file that the nodes have if a rollback gave `conf` a higher config_version, otherwise `conf`."""
+        recorded = self._recorded()
+        if conf is None or not recorded or recorded[-1].note != GenerationNote.ROLLED_BACK:
+            return conf
+        newest = self.read_conf(recorded[-1].number)
+        return newest if _without_version(newest) == _without_version(conf) else conf
 
     def add(self, conf: bytes, note: str = "") -> tuple[int, bool]:
         """Store `conf` as a new generation unless it equals the newest. Return the number and whether it was added."""

@@ -78,7 +78,7 @@ class JournalEntry:
 
     id: int
     step: str
-    """The step name: one of STEPS, LEAVE, SET_UP, RESOURCES or UNDO."""
+    """The step name: one of the constants below, such as STAGE."""
     node: str
     """The name of the node, or "" if the entry applies to the step as a whole."""
     state: ProgressState
@@ -259,6 +259,12 @@ SET_UP = "set-up"
 """The name of the step that gives new nodes the members' files and units. It runs right before the start step."""
 RESOURCES = "resources"
 """The name of the step that lasts as long as Pacemaker is in maintenance mode."""
+LINKS = "links"
+"""The name of the step that waits for a link before a link move removes another one."""
+HA = "ha"
+"""The name of the step that pauses or resumes Proxmox VE HA."""
+PROXMOX = "proxmox"
+"""The name of the step that lasts until /etc/pve has the final file and Proxmox VE HA is resumed."""
 UNDO = "undo"
 """The step that rolls back files and daemons after a failure, or for `recover --undo`."""
 
@@ -301,7 +307,7 @@ def describe_interrupted(directory: Directory) -> str:
         return ""
     with Journal(directory) as journal:
         (record,) = journal.runs(1)
-        steps = [STAGE, *(entry.step for entry in journal.entries(record.id))]
+        steps = [STAGE, *(entry.step for entry in journal.entries(record.id) if entry.step != PROXMOX)]
     if UNDO in steps:
         progress = "Its rollback is incomplete."
         action = "complete the rollback"

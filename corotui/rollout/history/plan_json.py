@@ -14,9 +14,11 @@ from corotui.cluster.commands import ServiceManager
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.errors import RefusedError
 from corotui.rollout.expectation import Expectation
+from corotui.rollout.link_detour import LinkDetour
 from corotui.rollout.members import MemberChanges, changes_from_json
 from corotui.rollout.model import ConfAction, KeyAction, NodePlan, Plan, ServiceAction, ServiceChange, StartOrder
 from corotui.rollout.new_nodes import Additions
+from corotui.rollout.proxmox_steps import ProxmoxSteps
 from corotui.source.upgrade import PackageSwap
 
 K = TypeVar("K", Plan, NodePlan)
@@ -50,6 +52,7 @@ _PARSERS: Mapping[str, Callable[[Any], object]] = {
     "expectation": lambda expectation: expectation and decode(Expectation, expectation),
     "key_action": KeyAction,
     "kept_resources": tuple,
+    "link_detour": lambda detour: detour and decode(LinkDetour, detour),
     "links_back": tuple,
     "logfiles": tuple,
     "members": changes_from_json,
@@ -58,6 +61,7 @@ _PARSERS: Mapping[str, Callable[[Any], object]] = {
     "nodes": lambda nodes: tuple(_decode(NodePlan, node) for node in nodes),
     "order": StartOrder,
     "packages": lambda packages: packages and PackageSwap.from_json(packages),
+    "proxmox": lambda steps: steps and decode(ProxmoxSteps, steps),
     "service_action": ServiceAction,
     "service_change": lambda change: (
         change and ServiceChange(**{**change, "nodes": tuple(change["nodes"]), "present": tuple(change["present"])})
@@ -74,7 +78,7 @@ def _encode(value: Any) -> Any:  # Any: JSON
             return {_KEYS.get(name, name): _encode(getattr(value, name)) for name in stored}
         case MemberChanges() | PackageSwap():
             return value.to_json()
-        case Additions() | Expectation():
+        case Additions() | Expectation() | LinkDetour() | ProxmoxSteps():
             return encode(value)
         case ServiceChange():
             return asdict(value)

@@ -16,6 +16,7 @@ from corotui.rollout.model import (
 from corotui.rollout.plan.inputs import (
     PlanInputs,
 )
+from corotui.rollout.plan.proxmox_refusals import PVE_CONF, pmxcfs_of
 
 _CONFIG_VERSION = "totem.config_version"
 _SUPPORTED_SINCE = Version(2, 1)
@@ -63,6 +64,10 @@ def _versions_in_use(inputs: PlanInputs) -> Iterator[tuple[int, str]]:
     for name in inputs.names:
         if (conf := inputs.ring_file(name)) and conf != inputs.conf:
             yield config_version(parse(conf)) or 0, f"corosync.conf on {name} has version"
+    for name in inputs.names:
+        pmxcfs = pmxcfs_of(inputs, name)
+        if pmxcfs is not None and pmxcfs.conf_sha256 != inputs.conf_sha256:
+            yield pmxcfs.conf_version or 0, f"{PVE_CONF} has version"
 
 
 def conf_without_links(conf: bytes, links: Collection[int]) -> bytes:

@@ -23,6 +23,7 @@ from corotui.rollout.impact import (
 from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, StartOrder
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.plan.proxmox import with_ha_steps
 from corotui.rollout.plan.resets import plan_context, with_resets
 from corotui.rollout.plan.votes import awaited_nodes, is_quorate_now, is_quorate_with, votes_in_file
 
@@ -70,7 +71,8 @@ def with_impact(plan: Plan, inputs: PlanInputs, quorum: QuorumImpact, rollback: 
     )
     impact = with_resets(impact, plan_context(plan, inputs))
     keeps_quorum = stops_member and quorum.effect in (QuorumEffect.KEPT, QuorumEffect.NOT_COUNTED)
-    return replace(plan, impact=impact, keeps_quorum=keeps_quorum, may_lose_quorum=quorum.is_lost)
+    plan = replace(plan, impact=impact, keeps_quorum=keeps_quorum, may_lose_quorum=quorum.is_lost)
+    return with_ha_steps(plan, inputs)
 
 
 def _rollback_restarts_all(plan: Plan, inputs: PlanInputs) -> bool:

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.limits import joined
 from corotui.ring.model import Ring
+from corotui.rollout.link_detour import format_links
 from corotui.rollout.model import (
     Plan,
     ServiceAction,
-    format_links,
 )
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.inputs import PlanInputs
@@ -33,7 +33,7 @@ def find_link_refusals(inputs: PlanInputs, ring: Ring, removed: Sequence[int]) -
         yield Refusal(
             "links-replaced",
             f"This change removes {format_links(removed)} and leaves no unchanged link to carry the cluster traffic.",
-            next_step="Add the new link and run `corotui apply` first, then remove the old link.",
+            next_step="Use `corotui link move`, or add the new link first and remove the old link afterwards.",
         )
         return
     for view in ring.nodes:

@@ -13,6 +13,7 @@ from corotui.conf.summary import file_mode
 from corotui.facts.model import NodeFacts
 from corotui.ring import query as ring_query
 from corotui.rollout.impact import QuorumEffect, Rollback
+from corotui.rollout.link_detour import DetourStage
 from corotui.rollout.members import NO_MEMBER_REQUEST, MemberRequest
 from corotui.rollout.model import (
     DEFAULT_OPTIONS,
@@ -40,12 +41,13 @@ from corotui.rollout.plan.inputs import (
     is_unmanaged,
 )
 from corotui.rollout.plan.key_refusals import find_key_refusals
+from corotui.rollout.plan.link_detour import choose_detour, detour_actions
 from corotui.rollout.plan.link_refusals import find_link_refusals, removed_links
 from corotui.rollout.plan.maintenance import kept_resources, maintenance_obstacle
 from corotui.rollout.plan.members import MemberPlanner
 from corotui.rollout.plan.new_nodes import query_additions
 from corotui.rollout.plan.prediction import with_prediction
-from corotui.rollout.plan.proxmox_refusals import choose_publisher
+from corotui.rollout.plan.proxmox import with_publisher
 from corotui.rollout.plan.refusals import ELSEWHERE, find_absent_addresses, find_refusals
 from corotui.rollout.plan.report import (
     DIRECTORY,
@@ -113,13 +115,17 @@ def make_plan(given: PlanInputs) -> Plan:
     inputs, version_raise = with_raised_version(given)
     actions = choose_service_actions(inputs)
     link_move = None
-    if actions.moved_links:
+    link_detour = choose_detour(inputs, actions)
+    if link_detour is not None:
+        inputs, version_raise = with_raised_version(given, rollouts=DetourStage.NEW)
+        actions = detour_actions(choose_service_actions(inputs), link_detour)
+    elif actions.moved_links:
         inputs, version_raise = with_raised_version(given, rollouts=2)
         actions = choose_service_actions(inputs)  # the same actions, with the final config_version
         link_move = LinkMove(actions.moved_links, conf_without_links(inputs.conf, actions.moved_links))
     plan = build_plan(inputs, actions, writes_conf=True, writes_key=True)
-    publisher = choose_publisher(inputs, plan.nodes)
-    plan = replace(plan, publisher=publisher, version_raise=version_raise, link_move=link_move)
+    plan = replace(plan, version_raise=version_raise, link_move=link_move, link_detour=link_detour)
+    plan = with_publisher(plan, inputs)
     rollback = Rollback.NONE if inputs.options.keep_failed else Rollback.AUTOMATIC
     plan = with_impact(plan, inputs, quorum_during_rollout(inputs, plan.nodes, plan.order), rollback)
 

@@ -3,24 +3,30 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 
+from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
 from corotui.conf import summary
 from corotui.conf.constants import CONF_PATH
-from corotui.conf.document import config_version, parse
+from corotui.conf.document import config_version, option_value, parse
+from corotui.conf.semantic_diff import diff_documents
 from corotui.conf.version import Version
 from corotui.facts.gather import PROXMOX
 from corotui.facts.model import NodeFacts
-from corotui.rollout.model import (
-    NodePlan,
-)
-from corotui.rollout.overrides import Refusal
+from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
+from corotui.rollout.impact import QuorumEffect
+from corotui.rollout.model import Plan
+from corotui.rollout.outside_changes import CHANGED_ON_NODES
+from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.inputs import PlanInputs
+from corotui.ssh.file_scripts import sha256_of
 
 PVE_CONF = "/etc/pve/corosync.conf"
 """The file that Proxmox VE replicates to all nodes and copies to /etc/corosync."""
-
+PVE_STAGED = f"{PVE_CONF}.corotui-new"
+"""The new file before it is renamed. Proxmox's manual has administrators edit corosync.conf.new, so that is avoided."""
 
 _STALE_MEMBER_BUG_UNTIL = Version(3, 1, 10)
 """The last corosync release in which a node that joins and exits immediately can stay in process groups."""
@@ -33,61 +39,174 @@ def is_proxmox(facts: Mapping[str, NodeFacts], node: str) -> bool:
     return PROXMOX in facts[node].managers
 
 
-def choose_publisher(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> str:
-    """Return the node on which to replace /etc/pve/corosync.conf, or "" if Proxmox VE has nothing to distribute."""
-    if not any(node.gets_conf for node in nodes):
-        return ""
-    return next((node.name for node in nodes if node.was_in_ring and is_proxmox(inputs.facts, node.name)), "")
+def pmxcfs_of(inputs: PlanInputs, node: str) -> Pmxcfs | None:
+    """Return the state of /etc/pve on a node, or None if it is unknown."""
+    ha = inputs.snapshots[node].stack.proxmox
+    return ha.pmxcfs if ha else None
 
 
-def find_proxmox_refusals(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> Iterator[Refusal]:
-    """Refuse changes that pmxcfs would not distribute to all nodes, or that have to be made with pvecm(1)."""
-    managed = [node.name for node in nodes if is_proxmox(inputs.facts, node.name)]
-    if not managed or all(node.is_noop for node in nodes):
+def find_proxmox_refusals(inputs: PlanInputs, plan: Plan) -> Iterator[Refusal]:
+    """Refuse changes that pmxcfs could not distribute, or that have to be made with pvecm(1)."""
+    managed = [name for name in plan.names if is_proxmox(inputs.facts, name)]
+    if not managed or plan.changes_nothing:
         return
-    written = any(node.gets_conf for node in nodes)
-    for node in nodes:
-        if node.name not in managed:
-            yield _proxmox_refusal(
-                f"Proxmox VE manages the cluster on {', '.join(managed)}, but is not installed on this node.",
-                "Run `pvecm add` on the node, or remove the node from cluster.toml.",
-                node.name,
-            )
-        elif written and not node.was_in_ring:
-            yield _proxmox_refusal(
-                "Proxmox VE distributes corosync.conf only to cluster members, and this node is not a member.",
-                rejoin_advice(inputs, node.name),
-                node.name,
-            )
-    if any(node.gets_key for node in nodes):
+    joining = [name for name in plan.names if name not in managed or _state_of(inputs, name) is PmxcfsState.STANDALONE]
+    if len(joining) == len(plan.names):
         yield _proxmox_refusal(
-            "The nodes have different keys, and Proxmox VE distributes the key only when a node joins.",
-            "Run `pvecm updatecerts` on the node that is outside the cluster, or rejoin it with `pvecm add --force`.",
+            "The nodes run Proxmox VE, whose clusters must be created with pvecm.",
+            f"Run `pvecm create {plan.cluster}` on one node and `pvecm add ADDRESS` on the others, then run `corotui "
+            "pull`.",
         )
-    if inputs.current_conf is not None and written:
-        present = summary.summarize(inputs.current_conf, inputs.target_release).node_names
-        if present != inputs.target_summary.node_names:
+        return
+    yield from _refuse_member_changes(inputs, joining)
+    yield from _refuse_device_changes(inputs)
+    if plan.publisher:
+        yield from _refuse_unusable_pmxcfs(inputs, plan)
+
+
+def _state_of(inputs: PlanInputs, node: str) -> PmxcfsState | None:
+    pmxcfs = pmxcfs_of(inputs, node)
+    return pmxcfs.state if pmxcfs else None
+
+
+def _running_conf(inputs: PlanInputs) -> bytes | None:
+    """Return the newest corosync.conf of the members, or of all nodes if corosync is not running."""
+    confs = [conf for name in sorted(inputs.main_ring) or inputs.names if (conf := inputs.ring_file(name))]
+    return max(confs, key=_version_of, default=None)
+
+
+def _version_of(conf: bytes) -> int:
+    return config_version(parse(conf)) or 0
+
+
+def _refuse_member_changes(inputs: PlanInputs, joining: Sequence[str]) -> Iterator[Refusal]:
+    """Refuse all changes of the nodelist except the removal of nodes that are down.
+
+    For such a node, `pvecm delnode` only edits corosync.conf (pve-cluster 9.1, ClusterConfig.pm), and it needs quorum.
+    """
+    running = _running_conf(inputs)
+    before = summary.summarize(running, inputs.target_release).node_names if running else {}
+    after = inputs.target_summary.node_names
+    added = [name for number, name in after.items() if before and number not in before]
+    for name in dict.fromkeys((*joining, *added)):
+        yield _proxmox_refusal(
+            "A node must join a Proxmox VE cluster with pvecm, which also sets up its certificates and /etc/pve.",
+            f"Run `{_join_command(inputs, name)}` on {name}, then run `corotui pull`.",
+            name,
+        )
+    for number, name in before.items():
+        if number in after and after[number] != name:
             yield _proxmox_refusal(
-                "Nodes of a Proxmox VE cluster must be added and removed with pvecm, which also manages certificates "
-                "and the node's directory in /etc/pve.",
-                "Run `pvecm add` on the new node or `pvecm delnode NAME` on a remaining node, then run `corotui "
-                "adopt`.",
+                "Proxmox VE cannot rename a node of a cluster.",
+                "Remove the node, install it again with the new name, and run `pvecm add` on it.",
+                name,
+            )
+        elif number not in after and (number in inputs.member_ids or name in inputs.names):
+            yield _proxmox_refusal(
+                "A node of a Proxmox VE cluster must be shut down before it is removed.",
+                f"Migrate its guests and power it off. Then run `corotui member remove {name} --dead`, or run "
+                f"`pvecm delnode {name}` on another node and then `corotui pull`.",
+                name,
             )
 
 
-def rejoin_advice(inputs: PlanInputs, name: str) -> str:
-    """Return instructions for rejoining a Proxmox VE node. If its corosync.conf differs, it has to be replaced first.
+def _join_command(inputs: PlanInputs, node: str) -> str:
+    """Return the pvecm command that adds a node with its addresses from the new corosync.conf."""
+    target = inputs.target_summary
+    own = next((target.addresses[number] for number, name in target.node_names.items() if name == node), {})
+    peer = next((member for member in inputs.cluster.nodes if member.name in inputs.main_ring - {node}), None)
+    pmxcfs = pmxcfs_of(inputs, peer.name) if peer else None
+    address = peer.host if peer else "ADDRESS"
+    if peer is not None and pmxcfs is not None:
+        address = pmxcfs.addresses.get(peer.name, address)
+    links = [word for link, own_address in sorted(own.items()) for word in (f"--link{link}", own_address)]
+    return command("pvecm", "add", address, *links)
 
-    pmxcfs does not update a node's file before the node has joined, and never replaces a newer file.
+
+def _refuse_device_changes(inputs: PlanInputs) -> Iterator[Refusal]:
+    running = _running_conf(inputs)
+    if running is None:
+        return
+    had_device = bool(option_value(parse(running), "quorum.device.model"))
+    new = parse(inputs.conf)
+    if had_device != bool(option_value(new, "quorum.device.model")):
+        host = option_value(new, "quorum.device.net.host") or "HOST"
+        line = "pvecm qdevice remove" if had_device else command("pvecm", "qdevice", "setup", host)
+        yield _proxmox_refusal(
+            "The quorum device of a Proxmox VE cluster must be added and removed with pvecm, which also manages its "
+            "certificates and services.",
+            f"Run `{line}` on a node, then run `corotui pull`.",
+        )
+
+
+_UNUSABLE = {
+    PmxcfsState.STOPPED: ("pve-cluster is not running", "Run `systemctl restart pve-cluster` on the node."),
+    PmxcfsState.FROZEN: ("/etc/pve does not respond", "Run `systemctl restart pve-cluster` on the node."),
+    PmxcfsState.FAILED: ("pmxcfs has left the cluster", "Run `systemctl restart pve-cluster` on the node."),
+    PmxcfsState.LOCAL: ("pmxcfs is running in local mode", "End pmxcfs, then run `systemctl start pve-cluster`."),
+    PmxcfsState.BLOCKED: ("writes to /etc/pve hang", "Run `corotui doctor` to find the node that blocks them."),
+}
+
+
+def _refuse_unusable_pmxcfs(inputs: PlanInputs, plan: Plan) -> Iterator[Refusal]:
+    """Refuse a new corosync.conf that would not reach /etc/pve. The next edit there would silently revert it."""
+    publishes_last = plan.proxmox is not None and plan.proxmox.publishes_last
+    for node in plan.nodes:
+        state = _state_of(inputs, node.name)
+        if state in _UNUSABLE and (node.was_in_ring or publishes_last):
+            reason, next_step = _UNUSABLE[state]
+            yield _proxmox_refusal(
+                f"Proxmox VE cannot distribute corosync.conf, because {reason}.", next_step, node.name
+            )
+    if publishes_last and plan.impact.quorum.effect is QuorumEffect.ABSENT:
+        yield _proxmox_refusal(
+            "/etc/pve is read-only without quorum, and this change would not restore quorum.",
+            "Bring more nodes online. If they will not return, run `corotui member remove NODE --dead`.",
+        )
+
+
+def with_outdated_directory(plan: Plan, own: bytes | None, known_digests: Collection[str]) -> Plan:
+    """Return the plan with a refusal if it would revert a change that was made with pvecm or in /etc/pve.
+
+    `own` is the cluster directory's corosync.conf. Proxmox VE increases config_version with every change.
     """
-    versions = {node: config_version(parse(snapshot.conf or b"")) or 0 for node, snapshot in inputs.snapshots.items()}
-    others = inputs.in_ring or sorted(versions, key=versions.__getitem__)[-1:]
-    if versions[name] in [versions[node] for node in others]:
-        return f"Run `corotui start {name}` first."
-    return (
-        f"Do not start the node with its current corosync.conf, or /etc/pve may hang on all nodes. Copy {CONF_PATH} "
-        f"from {others[0]} to {name}, then run `corotui start {name}`."
+    running = plan.current_conf
+    if plan.proxmox is None or running is None or own is None or sha256_of(running) in known_digests:
+        return plan
+    changes = [
+        change
+        for change in diff_documents(parse(running), parse(plan.conf)).changes
+        if change.what != "totem.config_version"
+    ]
+    if _version_of(running) <= _version_of(own) or not changes:
+        return plan
+    others = plan.failed_checks
+    if any(refusal.code == CHANGED_ON_NODES for refusal in others):
+        return replace(plan, failed_checks=tuple(refusal for refusal in others if refusal.code != "proxmox"))
+    what = (
+        f"corosync.conf was changed on the nodes (config_version {_version_of(running)}) after the cluster directory's "
+        f"file ({_version_of(own)}), for example by pvecm. This plan would revert that change."
     )
+    pull = "Run `corotui pull` to import the nodes' file, then repeat your change."
+    if any(refusal.override is None for refusal in others):
+        # The advice of the other refusals assumes that the operator asked for the difference.
+        silenced = (replace(refusal, next_step="") for refusal in others)
+        return replace(plan, failed_checks=(_proxmox_refusal(what, pull), *silenced))
+    next_step = f"{pull} To overwrite the nodes' file, use --take-over."
+    outdated = Refusal("proxmox", what, next_step=next_step, override=Override.RUNNING)
+    return replace(plan, failed_checks=(outdated, *others))
+
+
+def published_drift(inputs: PlanInputs) -> Iterator[str]:
+    """Report members whose own corosync.conf differs from /etc/pve/corosync.conf."""
+    states = {name: pmxcfs_of(inputs, name) for name in inputs.names if name in inputs.main_ring}
+    differing = {name: pmxcfs for name, pmxcfs in states.items() if pmxcfs and pmxcfs.conf_differs}
+    if differing:
+        first = next(iter(differing.values()))
+        yield (
+            f"{PVE_CONF} (config_version {first.conf_version}) differs from {CONF_PATH} on "
+            f"{format_list(list(differing))} (config_version {first.local_version})."
+        )
 
 
 def absent_warnings(inputs: PlanInputs, absent: Sequence[str]) -> Iterator[str]:

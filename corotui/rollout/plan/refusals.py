@@ -33,7 +33,7 @@ def find_refusals(inputs: PlanInputs, plan: Plan) -> tuple[Refusal, ...]:
     nodes = plan.nodes
     return (
         *_refuse_mixed_versions(inputs),
-        *find_proxmox_refusals(inputs, nodes),
+        *find_proxmox_refusals(inputs, plan),
         *_refuse_conf_errors(inputs),
         *_refuse_unlisted(inputs, nodes),
         *_refuse_foreign_cluster(inputs),

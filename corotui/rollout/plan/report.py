@@ -31,10 +31,12 @@ from corotui.rollout.model import (
     ServiceAction,
 )
 from corotui.rollout.node.service import RELOAD
+from corotui.rollout.plan import proxmox
 from corotui.rollout.plan.forecast import stop_groups
 from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, running_diff
+from corotui.rollout.plan.link_detour import detour_steps
 from corotui.rollout.plan.new_node_steps import installation_steps, setup_steps, start_steps
-from corotui.rollout.plan.proxmox_refusals import PVE_CONF
+from corotui.rollout.plan.proxmox_refusals import published_drift
 from corotui.rollout.plan.refusals import format_nodes_by_value
 from corotui.rollout.qdevice.changes import device_steps
 
@@ -44,22 +46,26 @@ DIRECTORY = "this directory"
 
 _NO_RISK = "none"
 _RESOURCE_RISK = "see the impact on resources"
-_PUBLISH = f"mv {PVE_CONF}.new {PVE_CONF}"
 _RESTART = "Restart corosync"
-_CLUSTER_WIDE = frozenset({RELOAD, MAINTENANCE_ON, _PUBLISH})
+_CLUSTER_WIDE = frozenset({RELOAD, MAINTENANCE_ON})
 """Commands that run on one node but affect the whole cluster. The plan describes them without a node name."""
 
 
 def plan_steps(plan: Plan) -> tuple[PlanStep, ...]:
     """Return the steps of a plan in the order in which they run."""
     steps = list(_preparation_steps(plan))
-    if plan.link_move is not None:
+    steps += proxmox.pause_steps(plan)
+    if plan.link_detour is not None:
+        steps += detour_steps(plan, plan.link_detour)
+    elif plan.link_move is not None:
         steps += _link_move_steps(plan, plan.link_move)
     else:
         steps += _file_steps(plan)
         steps += _service_steps(plan)
         steps += start_steps(plan)
+        steps += proxmox.publication_steps(plan, is_last=True)
     steps += device_steps(plan)
+    steps += proxmox.resume_steps(plan)
     return tuple(step for step in steps if step.nodes)
 
 
@@ -119,17 +125,9 @@ def _file_steps(plan: Plan) -> Iterator[PlanStep]:
     if plan.service_change is None:
         tested = _nodes_with(plan, ConfAction.WRITE, *STARTS)
         yield PlanStep("Test corosync.conf", tested, "corosync -t", _NO_RISK, "remove the staged files")
-    if plan.publisher:
-        yield PlanStep(
-            f"Replace {PVE_CONF} and wait for Proxmox VE to copy it to all nodes",
-            (plan.publisher,),
-            _PUBLISH,
-            _NO_RISK,
-            "publish the previous content with a higher config_version",
-        )
-    else:
-        written = _nodes_with(plan, ConfAction.WRITE)
-        yield PlanStep("Write corosync.conf", written, f"write {CONF_PATH}", _NO_RISK, "restore the previous file")
+    written = proxmox.direct_nodes(plan)
+    yield PlanStep("Write corosync.conf", written, f"write {CONF_PATH}", _NO_RISK, "restore the previous file")
+    yield from proxmox.publication_steps(plan, is_last=False)
     yield from setup_steps(plan)
     yield _reload_step(plan, "Reload corosync on all members")
 
@@ -173,7 +171,7 @@ def step_sentences(steps: Iterable[PlanStep]) -> Iterator[str]:
     for what, same in groupby(steps, key=lambda step: step.what):
         group = list(same)
         nodes = [name for step in group for name in step.nodes]
-        if group[0].command in _CLUSTER_WIDE:
+        if group[0].command in _CLUSTER_WIDE or proxmox.is_cluster_wide(group[0]):
             yield f"{what}."
             continue
         order = ""
@@ -223,7 +221,7 @@ def describe_needs(service_actions: ServiceActions) -> tuple[str, ...]:
         method = APPLY_METHODS[change.apply_method]
         reason = change.why
         if change.moved_link is not None and change.moved_link in service_actions.moved_links:
-            method = f"two reloads, which remove link {change.moved_link} and add it again"
+            method = f"reloads that remove link {change.moved_link} and add it again"
             reason = ""
         subject = f"This change ({change.phrase})" if change.is_presence else f"Changing {change.what}"
         sentences.append(excerpt(f"{subject} requires {method}. {reason}".rstrip(), 300))
@@ -236,6 +234,7 @@ def find_drift(inputs: PlanInputs) -> tuple[str, ...]:
     Members that are missing from the file are handled in `plan/members.py`.
     """
     found = (*_mixed_releases(inputs), *_manual_edits(inputs), *_unloaded_files(inputs), *_partitions(inputs))
+    found += tuple(published_drift(inputs))
     return tuple(excerpt(sentence, 300) for sentence in found)
 
 

@@ -43,7 +43,6 @@ from corotui.rollout.plan.inputs import (
 )
 from corotui.rollout.plan.planner import build_plan
 from corotui.rollout.plan.prediction import with_prediction
-from corotui.rollout.plan.proxmox_refusals import is_proxmox, rejoin_advice
 from corotui.rollout.plan.refusals import refuse_unready
 from corotui.rollout.plan.report import (
     plan_steps,
@@ -170,16 +169,12 @@ def _refuse_other_version(inputs: PlanInputs, affected: Sequence[str]) -> Iterat
         node_version = config_version(parse(inputs.snapshots[name].conf or b"")) or 0
         if not (others and node_version and cluster_version) or node_version == cluster_version:
             continue
-        if is_proxmox(inputs.facts, name):
-            next_step = rejoin_advice(inputs, name)
-        else:
-            next_step = "Run `corotui apply` to update the file and start the node."
         yield Refusal(
             "config-version",
             f"The node's corosync.conf has config_version {node_version}, but the cluster is running with version "
             f"{cluster_version}. corosync would exit immediately.",
             node=name,
-            next_step=next_step,
+            next_step="Run `corotui apply` to update the file and start the node.",
         )
 
 

@@ -429,7 +429,7 @@ def raise_if_refused(
     if proxmox:
         raise RefusedError(
             f"Proxmox VE manages corosync.conf on {joined(proxmox)}, so the quorum device must be managed with pvecm.",
-            next_step="Run `pvecm qdevice setup HOST` or `pvecm qdevice remove` on a node.",
+            next_step="Run `pvecm qdevice setup HOST` or `pvecm qdevice remove` on a node, then run `corotui pull`.",
         )
     other = [name for name, node_facts in facts.items() if node_facts.service_manager is not ServiceManager.SYSTEMD]
     if other:
