@@ -289,7 +289,7 @@ def test_quorum_device_breaks_tie_in_two_node_cluster(practice_factory: Practice
     assert_no_device(practice, 2)
 
 
-def test_repeating_qdevice_add_configures_device_on_new_member(three_nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_new_member_gets_the_vote_of_the_quorum_device(three_nodes: PracticeCluster, tmp_path: Path) -> None:
     practice = three_nodes
     directory, host = start(practice, tmp_path)
     address = next(node.host for node in practice.nodes if node.name == "node3")
@@ -299,7 +299,7 @@ def test_repeating_qdevice_add_configures_device_on_new_member(three_nodes: Prac
     inside(practice, "node3", PURGE)
     added = corotui("member", "add", directory, f"node3={address}", "--yes")
     assert added.returncode == 0, added.stderr
-    assert f"corotui qdevice add {host}" in added.stderr
+    assert quorum_status(practice, "node3")["Total votes"] == "5"
     with quorum_watched(practice):
         done = corotui("qdevice", "add", "--yes", host, directory)
     assert done.returncode == 0, done.stderr

@@ -100,7 +100,7 @@ certutil -K -d "$db" -f "$db/pwdfile.txt" 2>&1 | grep -q "Cluster Cert" || {{
   exit 1
 }}
 """,
-    timeout=60.0,
+    timeout=300.0,  # exporting and importing the key is CPU-bound, and took over 60 s on overloaded nodes
     name="qdevice-certificate",
 )
 """Script that manages the cluster's quorum device certificate: `qdevice-certificate ACTION`.
