@@ -9,12 +9,15 @@ import pytest
 
 from corotui.rollout.model import Plan, PlanOptions, RolloutStatus, ServiceRequest, StartOrder
 from corotui.rollout.node import service
+from corotui.rollout.overrides import Override
 from corotui.rollout.plan.services import plan_service_change
 from corotui.ssh.fanout import Shells
 from corotui.stack.resets import Reset, ResetReason
 from tests.support.rollout.fake_pacemaker import start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS
+
+ALLOWED = (Override.QUORUM, Override.PACEMAKER, Override.RESET)
 
 
 @pytest.fixture
@@ -31,7 +34,7 @@ async def test_each_phase_completes_on_all_nodes_before_the_next(running: Machin
         (machine.root / "systemctl.log").unlink()
         (machine.root / "systemctl.log").symlink_to(log)
     running["node3"].slow = 0.2
-    assert (await running.apply(plan)).status is RolloutStatus.DONE
+    assert (await running.apply(plan, allow=ALLOWED)).status is RolloutStatus.DONE
     phases = ["stop pacemaker", "restart corosync", "start pacemaker"]
     assert [line for line in log.read_text().splitlines() if line in phases] == [
         phase for phase in phases for _ in running
@@ -40,7 +43,7 @@ async def test_each_phase_completes_on_all_nodes_before_the_next(running: Machin
 
 async def test_pacemaker_is_not_started_if_it_would_fence_a_node_that_failed(running: Machines, plan: Plan) -> None:
     running["node3"].write("no-start")
-    outcome = await running.apply(plan)
+    outcome = await running.apply(plan, allow=ALLOWED)
     assert outcome.status is RolloutStatus.FAILED
     assert outcome.problems.keys() == running.keys()
     assert not any(machine.runs_pacemaker for machine in running.values())
@@ -54,7 +57,7 @@ async def test_remaining_lockspace_prevents_every_corosync_stop_unless_its_reset
     running["node2"].install("ls", '[ "$1" != /sys/kernel/dlm ] || exec echo data; exec /bin/ls "$@"')
     resets = (Reset("node2", ResetReason.DLM_LOCKSPACE),) if is_announced else ()
     nodes = tuple(replace(node, uses_dlm=True) for node in plan.nodes)
-    outcome = await running.apply(replace(plan, nodes=nodes, impact=replace(plan.impact, resets=resets)))
+    outcome = await running.apply(replace(plan, nodes=nodes, impact=replace(plan.impact, resets=resets)), allow=ALLOWED)
     assert list(outcome.problems) == ([] if is_announced else ["node2"])
     assert {"restart corosync" in machine.log for machine in running.values()} == {is_announced}
     assert all(machine.runs_pacemaker for machine in running.values())
