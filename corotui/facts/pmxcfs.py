@@ -82,9 +82,9 @@ def parse_pmxcfs(text: str) -> Pmxcfs | None:
     lines = dict(_LINE.findall(text))
     if "proxmox" not in lines:
         return None
-    members = _object(_load_json(lines.get("members", "")))
-    listed = list(_object(members.get("nodelist")).items())[:MAX_NODES]
-    nodes = {one_line(name, limit=255): _object(node) for name, node in listed}
+    members = as_object(load_json(lines.get("members", "")))
+    listed = list(as_object(members.get("nodelist")).items())[:MAX_NODES]
+    nodes = {one_line(name, limit=255): as_object(node) for name, node in listed}
     conf_sha256, conf_version = _parse_copy(lines.get("shared", ""))
     local_sha256, local_version = _parse_copy(lines.get("local", ""))
     return Pmxcfs(
@@ -109,7 +109,7 @@ def _state(lines: Mapping[str, str], members: Mapping[str, object]) -> PmxcfsSta
         return PmxcfsState.UNKNOWN
     if "cluster" not in members:
         return _state_without_cluster(lines)
-    if not _object(members["cluster"]).get("quorate"):
+    if not as_object(members["cluster"]).get("quorate"):
         return PmxcfsState.SYNCING if _is_reconnecting(lines) else PmxcfsState.READ_ONLY
     if "left" in lines:
         return PmxcfsState.FAILED
@@ -145,14 +145,16 @@ def _parse_copy(text: str) -> tuple[str, int | None]:
     return match[1], int(match[2]) if match[2] else None
 
 
-def _load_json(text: str) -> object:
+def load_json(text: str) -> object:
+    """Parse JSON from a node. Return None if it is invalid."""
     try:
         return json.loads(text)
     except (ValueError, RecursionError):
         return None
 
 
-def _object(value: object) -> Mapping[str, object]:
+def as_object(value: object) -> Mapping[str, object]:
+    """Return a JSON value if it is an object, otherwise an empty object."""
     return value if isinstance(value, dict) else {}
 
 

@@ -7,12 +7,11 @@ watchdog for 10 to 15 minutes after the last resource was removed, so resources.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState, parse_pmxcfs
+from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState, as_object, load_json, parse_pmxcfs
 from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
 from corotui.ssh.shell import Shell
 from corotui.stack.values import parse_assignments
@@ -95,8 +94,8 @@ def parse_proxmox(sections: Mapping[str, OutputSection]) -> ProxmoxHa | None:
     pmxcfs = parse_pmxcfs(text_of(sections, "pmxcfs"))
     status = _Status(
         values,
-        manager=_object(_load(text_of(sections, "ha-manager"))),
-        node=_object(_load(text_of(sections, "ha-node"))),
+        manager=as_object(load_json(text_of(sections, "ha-manager"))),
+        node=as_object(load_json(text_of(sections, "ha-node"))),
         has_resources="ha-resources" in sections and sections["ha-resources"].exit_code == 0,
         is_read_only=pmxcfs is not None and pmxcfs.state is PmxcfsState.READ_ONLY,
     )
@@ -125,7 +124,7 @@ class _Status:
 
     @property
     def arm_state(self) -> ArmState:
-        disarm = _object(self.manager.get("disarm"))
+        disarm = as_object(self.manager.get("disarm"))
         if not disarm:
             return ArmState.ARMED
         return ArmState.DISARMED if disarm.get("state") == "disarmed" else ArmState.DISARMING
@@ -137,7 +136,8 @@ class _Status:
     @property
     def is_node_armed(self) -> bool:
         """True if pve-ha-lrm holds the watchdog, or is about to take it."""
-        if self._is_stopped("lrm") or self._has_outlived_watchdog(self.node):
+        has_shut_down = self._is_stopped("lrm") and self.node.get("mode") in ("restart", "reboot", "shutdown")
+        if has_shut_down or self._has_outlived_watchdog(self.node):
             return False
         state = self.node.get("state")
         if state is None:
@@ -165,7 +165,7 @@ class _Status:
     @property
     def _has_guests(self) -> bool:
         """True if HA manages a guest on this node that is not stopped or frozen (Tools.pm, count_active_services)."""
-        services = map(_object, _object(self.manager.get("service_status")).values())
+        services = map(as_object, as_object(self.manager.get("service_status")).values())
         own = [
             service for service in services if self.values.get("Name") in (service.get("node"), service.get("target"))
         ]
@@ -184,14 +184,3 @@ class _Status:
         now = self.values.get("Now", "")
         written = status.get("timestamp")
         return int(now) - written if now.isdecimal() and isinstance(written, int) else None
-
-
-def _load(text: str) -> object:
-    try:
-        return json.loads(text)
-    except (ValueError, RecursionError):
-        return None
-
-
-def _object(value: object) -> Mapping[str, object]:
-    return value if isinstance(value, dict) else {}

@@ -69,9 +69,9 @@ _PROCEDURES = {
     ),
     ResetReason.SCHEDULED: "Run `crm_simulate -SL` on a node to see why.",
     ResetReason.PROXMOX_HA: (
-        "Use --pause-ha, or pause HA yourself first: `ha-manager crm-command disarm-ha freeze` for the cluster (later "
-        "`arm-ha`), or `ha-manager crm-command node-maintenance enable NODE` for a node that stops. Before "
-        "pve-ha-manager 5.1.3, stop pve-ha-lrm on all nodes and then pve-ha-crm instead of disarming."
+        "Pause HA first: `ha-manager crm-command disarm-ha freeze` for the cluster (later `arm-ha`), or `ha-manager "
+        "crm-command node-maintenance enable NODE` for a node that stops. With --pause-ha, corotui does this itself. "
+        "If ha-manager has no disarm-ha (before 5.1.3), stop pve-ha-lrm on all nodes and then pve-ha-crm."
     ),
 }
 

@@ -14,6 +14,7 @@ NOW = 5000
 ACTIVE = {"state": "active", "mode": "active", "timestamp": NOW}
 IDLE = {"state": "wait_for_agent_lock", "mode": "active", "timestamp": NOW}
 MAINTENANCE = {"state": "maintenance", "mode": "maintenance", "timestamp": NOW}
+STOPPING = ACTIVE | {"mode": "restart"}
 RELEASED = IDLE | {"mode": "disarm"}
 
 
@@ -62,9 +63,9 @@ CASES = {
     "maintenance, migrating": (read(MAINTENANCE, manager(guest="pve2", state="migrate"), resources=True), True),
     "maintenance, empty": (read(MAINTENANCE, manager(guest="pve1"), resources=True), False),
     "maintenance, empty master": (read(MAINTENANCE, manager("pve2", guest="pve1"), resources=True), False),
-    "service stopped": (read(ACTIVE, manager(), lines="lrmLoadState=loaded\nlrmActiveState=inactive"), False),
-    "service killed": (read(ACTIVE, manager(), lines="lrmLoadState=loaded\nlrmActiveState=failed"), True),
-    "service unknown": (read(ACTIVE, manager(), lines="lrmLoadState=not-found\nlrmActiveState=inactive"), True),
+    "service stopped": (read(STOPPING, manager(), lines="lrmLoadState=loaded\nlrmActiveState=inactive"), False),
+    "service killed": (read(STOPPING, manager(), lines="lrmLoadState=loaded\nlrmActiveState=failed"), True),
+    "service unknown": (read(STOPPING, manager(), lines="lrmLoadState=not-found\nlrmActiveState=inactive"), True),
     "quorum just lost": (read(ACTIVE | {"timestamp": NOW - 20}, manager(), quorate=0), True),
     "rebooted without quorum": (read(ACTIVE | {"timestamp": NOW - 300}, manager(), quorate=0), False),
     "watchdog-mux has a client": (read(IDLE, manager(), lines="Watchdog=active"), True),

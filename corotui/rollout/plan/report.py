@@ -54,7 +54,6 @@ _CLUSTER_WIDE = frozenset({RELOAD, MAINTENANCE_ON})
 def plan_steps(plan: Plan) -> tuple[PlanStep, ...]:
     """Return the steps of a plan in the order in which they run."""
     steps = list(_preparation_steps(plan))
-    steps += proxmox.pause_steps(plan)
     if plan.link_detour is not None:
         steps += detour_steps(plan, plan.link_detour)
     elif plan.link_move is not None:
@@ -125,6 +124,7 @@ def _file_steps(plan: Plan) -> Iterator[PlanStep]:
     if plan.service_change is None:
         tested = _nodes_with(plan, ConfAction.WRITE, *STARTS)
         yield PlanStep("Test corosync.conf", tested, "corosync -t", _NO_RISK, "remove the staged files")
+    yield from proxmox.pause_steps(plan)
     written = proxmox.direct_nodes(plan)
     yield PlanStep("Write corosync.conf", written, f"write {CONF_PATH}", _NO_RISK, "restore the previous file")
     yield from proxmox.publication_steps(plan, is_last=False)
