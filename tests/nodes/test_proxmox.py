@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -9,7 +10,7 @@ import pytest
 from corotui.practice import PracticeCluster
 from tests.support.nodes.cli_runner import corotui, directory, document, healthy, on_all, plan_of
 from tests.support.nodes.pmxcfs import proxmox_files
-from tests.support.nodes.ring_setup import conf_text, inside
+from tests.support.nodes.ring_setup import conf_text, form_ring, inside
 from tests.support.nodes.start_faults import start_fails
 
 pytestmark = pytest.mark.nodes
@@ -48,3 +49,24 @@ def test_apply_and_rollback_write_through_etc_pve(ring: PracticeCluster, tmp_pat
         refused = corotui("member", "remove", db, "node3", "--yes")
         assert refused.returncode == 4
         assert "pvecm delnode" in refused.stderr
+
+
+def test_only_link_moves_without_a_restart(ring: PracticeCluster, tmp_path: Path) -> None:
+    db = directory(ring, tmp_path / "db")
+    (db / "corosync.conf").write_text(conf_text(ring))
+    addresses = {node.name: f"198.18.0.{number}" for number, node in enumerate(ring.nodes, 1)}
+    daemons = on_all(ring, "systemctl show corosync -p MainPID")
+    try:
+        for name, address in addresses.items():
+            inside(ring, name, f"ip address add {address}/24 dev eth0")
+        with proxmox_files(ring, reconnect_seconds=1) as proxmox:
+            moved = corotui("link", "move", db, "0", "198.18.0.0/24", "--yes")
+            assert moved.returncode == 0, moved.stdout + moved.stderr
+            proxmox.assert_consistent()
+        assert on_all(ring, "systemctl show corosync -p MainPID") == daemons
+        for name, links in on_all(ring, "corosync-cfgtool -s").items():
+            assert re.findall(r"addr\s*= (\S+)", links) == [addresses[name]]
+    finally:
+        form_ring(ring)
+        for name, address in addresses.items():
+            inside(ring, name, f"ip address delete {address}/24 dev eth0")
