@@ -11,6 +11,7 @@ from corotui.incidents.model import (
     FenceMethod,
     FenceOutcome,
     Incident,
+    IncidentKind,
     Prevention,
     PreventionKind,
     TriggerKind,
@@ -38,6 +39,7 @@ _BY_TRIGGER = {
     TriggerKind.QDEVICE_LOST: PreventionKind.CHECK_QDEVICE,
 }
 _NETWORK_TRIGGERS = (TriggerKind.NETWORK, TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG)
+_DOWN_TRIGGERS = (TriggerKind.SILENT, TriggerKind.UNREACHABLE)
 _QUESTIONS = {
     TriggerKind.NETWORK: UnknownKind.WHERE_PACKETS_LOST,
     TriggerKind.UNREACHABLE: UnknownKind.WHY_UNREACHABLE,
@@ -95,11 +97,25 @@ def find_unknowns(index: EventIndex, episode: Episode, incident: Incident) -> It
             if reboot.orderly is False and reboot.last_line is not None:
                 yield Unknown(UnknownKind.LOG_TAIL_LOST, reboot.node, reboot.at - reboot.last_line)
                 break
+    explained = {trigger.node, *(fencing.target for fencing in incident.fencings)}
+    for reboot in episode.reboots:
+        if reboot.orderly is False and reboot.node not in explained:
+            yield Unknown(UnknownKind.WHY_REBOOTED, reboot.node)
     for fencing in incident.fencings:
         if fencing.outcome is FenceOutcome.UNKNOWN:
             yield Unknown(UnknownKind.FENCE_RESULT, fencing.target)
-    for node in sorted({*index.nodes, *episode.nodes}):
+    yield from _missing_logs(index, episode, incident)
+
+
+def _missing_logs(index: EventIndex, episode: Episode, incident: Incident) -> Iterator[Unknown]:
+    trigger = incident.trigger
+    is_down = incident.kind is IncidentKind.UNEXPECTED_REBOOT or trigger.kind in _DOWN_TRIGGERS
+    if is_down and not index.has_resource_manager:
+        yield Unknown(UnknownKind.MANAGER_LOG_MISSING, incident.nodes[0] if incident.nodes else trigger.node)
+    for node in sorted({*index.nodes, *incident.nodes}):
         if not index.has_log(node, trigger.at + 1) and not index.between(incident.start, episode.first + 5, node):
             yield Unknown(UnknownKind.LOG_MISSING, node)
+            if incident.kind is IncidentKind.UNEXPECTED_REBOOT and index.has_resource_manager:
+                yield Unknown(UnknownKind.FENCE_RESULT, incident.nodes[0])
         elif offset := index.clocks.at(node, trigger.at):
             yield Unknown(UnknownKind.CLOCK_SKEW, node, offset)

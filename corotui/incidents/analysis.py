@@ -143,6 +143,7 @@ def _classify(
         (IncidentKind.QUORUM_LOST, [] if has_majority and search.lost_nodes else inquorate),
         (IncidentKind.NODE_LOST, search.lost_nodes),
         (IncidentKind.DAEMON_FAILED, [event.node for event in episode.of(Signal.CRASH)]),
+        (IncidentKind.DAEMON_FAILED, [trigger.node] if trigger.kind is TriggerKind.DAEMON_DIED else []),
         (IncidentKind.RESOURCE_FAILED, [event.target for event in episode.of(Signal.RESOURCE)]),
         (IncidentKind.NODE_LOST, [fencing.target for fencing in fencings]),
     )

@@ -10,7 +10,7 @@ from corotui.incidents.model import Confidence, Trigger, TriggerKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 
-_SHUTDOWN = re.compile(r"\b(?:reboot|shutdown|poweroff|halt|kexec|init [06])(?![\w.=/-])")
+_SHUTDOWN = re.compile(r"\b(?:reboot|shutdown|poweroff|halt|kexec|sysrq-trigger|init [06])(?![\w.=/-])")
 _SERVICE = re.compile(r"\b(?:systemctl|service) .*\b(?:corosync|pacemaker|sbd|pve-cluster)(?![\w-])|cfgtool .*-H")
 _CLUSTER_SHELL = re.compile(r"\b(?:pcs|crm) .*\bcluster (?:stop|restart)")
 _PACKAGES = re.compile(r"\b(?:apt|apt-get|dnf|yum|zypper) ")
@@ -28,6 +28,12 @@ def _latest(index: EventIndex, pattern: re.Pattern[str], at: float, seconds: flo
 def fence_command(index: EventIndex, at: float) -> LogEvent | None:
     """Return the command that requested a fencing at that time."""
     return _latest(index, _FENCE, at, 15)
+
+
+def reboot_command(index: EventIndex, node: str, last_line: float) -> LogEvent | None:
+    """Return a command that reboots the node, if it is among the last lines of a boot."""
+    command = _latest(index, _SHUTDOWN, last_line, 5, node)
+    return None if command is None or _FENCE.search(command.detail) else command
 
 
 def kill_command(index: EventIndex, death: LogEvent) -> LogEvent | None:

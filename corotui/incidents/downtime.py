@@ -199,7 +199,7 @@ class DowntimeSearch:
         )
         recovery = min(filter(None, (next(results, None), next(initiations, None))), key=TIME, default=None)
         # With logs missing, a much later start need not be the first one.
-        is_incomplete = any(not self.index.has_log(node, since) for node in self.index.nodes if node != onset.node)
+        is_incomplete = any(not self.index.has_log(node, since) for node in self.index.nodes)
         if recovery and is_incomplete and not any(event is recovery for event in self.events):
             return None
         return recovery

@@ -48,6 +48,7 @@ _STOP_KINDS = frozenset({LogKind.PACEMAKER_STOPPING, LogKind.COROSYNC_STOPPING, 
 _FENCE_SUCCESS_KINDS = frozenset(
     {LogKind.FENCE_CONFIRMED_MANUALLY, LogKind.FENCE_WATCHDOG_ASSUMED, LogKind.PVE_FENCE_CONFIRMED}
 )
+_RESULT_KINDS = frozenset({LogKind.FENCE_DEVICE_RESULT, LogKind.FENCE_RESULT, LogKind.FENCE_WATCHDOG_ASSUMED})
 CLUSTER_UNITS = frozenset({"corosync.service", "pacemaker.service", "sbd.service", "dlm.service"})
 _RESOURCE_ACTIONS = frozenset({"start", "stop", "monitor", "promote", "demote", "migrate_to", "migrate_from"})
 
@@ -130,7 +131,9 @@ def _signal(event: LogEvent) -> Signal | None:
     kind = event.kind
     if kind in FENCE_KINDS:
         return Signal.FENCE
-    if kind in (LogKind.TOKEN_LOST, LogKind.QUORUM_LOST) or (kind is LogKind.MEMBERSHIP and event.left):
+    if kind in (LogKind.TOKEN_LOST, LogKind.QUORUM_LOST, LogKind.NODE_LOST) or (
+        kind is LogKind.MEMBERSHIP and event.left
+    ):
         return Signal.LOSS
     if kind in _STOP_KINDS or (kind is LogKind.UNIT_STOPPING and event.unit in CLUSTER_UNITS):
         return Signal.STOP
@@ -181,7 +184,7 @@ class _Sweep:
             self.episodes.append(episode)
             self._active.append(episode)
         episode.signals.append((signal, event))
-        episode.nodes.update(subjects, map(self._index.names.of_id, event.left))
+        episode.nodes.update(subjects, self._index.names.left(event))
         if signal in (Signal.LOSS, Signal.STOP, Signal.CRASH):
             episode.last_change = event.at
         for subject in subjects:
@@ -192,12 +195,12 @@ class _Sweep:
             return [fence_target(event)]
         if signal is not Signal.LOSS or event.kind is LogKind.QUORUM_LOST:
             return [event.node]
-        change = event if event.kind is LogKind.MEMBERSHIP else next_membership(self._index, event)
+        change = next_membership(self._index, event) if event.kind is LogKind.TOKEN_LOST else event
         if change is None:
             return []
         if not keeps_quorum(self._index, change):
             return [event.node]
-        return [self._index.names.of_id(node_id) for node_id in change.left]
+        return self._index.names.left(change)
 
     def _continued(self, signal: Signal, event: LogEvent, subjects: list[str]) -> Episode | None:
         """Return the latest episode that waits for one of the event's subjects."""
@@ -209,6 +212,9 @@ class _Sweep:
             keys.append((_Pending.RESOURCE_START, event.resource))
         for episode in reversed(self._active):
             if any(episode.pending.get(key, -inf) >= event.at for key in keys):
+                return episode
+            is_awaited = (_Pending.FENCE_RESULT, fence_target(event)) in episode.pending
+            if event.kind in _RESULT_KINDS and is_awaited and not _is_only_decided(episode):
                 return episode
         if event.kind is LogKind.FENCED_WHILE_RUNNING:
             fenced = (episode for episode in reversed(self._active) if episode.of(Signal.FENCE))
@@ -255,8 +261,8 @@ class _Sweep:
             wait(_Pending.REJOIN)
 
     def _resolve(self, event: LogEvent) -> None:
-        if event.kind is LogKind.MEMBERSHIP:
-            others = {self._index.names.of_id(node_id) for node_id in event.joined} - {event.node}
+        if event.kind in (LogKind.MEMBERSHIP, LogKind.NODE_JOINED):
+            others = set(self._index.names.joined(event)) - {event.node}
             state = self._index.latest((LogKind.MEMBERSHIP, LogKind.COROSYNC_STARTED), event.node, event.at - 1e-6)
             is_first = len(event.joined) == 1 and state is not None and state.kind is LogKind.COROSYNC_STARTED
             if others and not (is_first and event.node not in self._index.names.by_id.values()):
@@ -278,9 +284,8 @@ class _Sweep:
                 episode.rejoins.append(event)
             for node in nodes:
                 episode.pending.pop((_Pending.REJOIN, node), None)
-                # Pacemaker abandons a fencing that failed if the node returns.
-                if (_Pending.FENCE_RESULT, node) in episode.pending and _has_failed_fencing(episode):
-                    episode.pending[_Pending.FENCE_RESULT, node] = event.at + _UNTIL_RESPAWNED
+                if (_Pending.FENCE_RESULT, node) in episode.pending:  # only its result can still arrive
+                    episode.pending[_Pending.FENCE_RESULT, node] = event.at + QUIET
         self._last_rejoin.update(dict.fromkeys(nodes, event.at))
 
     def _clear(self, keys: Iterable[tuple[_Pending, str]]) -> None:
@@ -289,8 +294,8 @@ class _Sweep:
                 episode.pending.pop(key, None)
 
 
-def _has_failed_fencing(episode: Episode) -> bool:
-    return any(event.ok is False for event in episode.of(Signal.FENCE))
+def _is_only_decided(episode: Episode) -> bool:
+    return all(event.kind in DECISION_KINDS for event in episode.of(Signal.FENCE))
 
 
 def next_membership(index: EventIndex, event: LogEvent) -> LogEvent | None:
@@ -338,7 +343,7 @@ def _add_reboot(episodes: list[Episode], reboot: Reboot) -> None:
 
 def _was_down(episode: Episode, reboot: Reboot, last_line: float) -> bool:
     """True if the node had not recovered from the episode before it booted."""
-    if all(signal is Signal.RESOURCE for signal, _ in episode.signals):
+    if all(signal is Signal.RESOURCE and event.action != "stop" for signal, event in episode.signals):
         return False
     if any(event.at < reboot.at for event in episode.rejoins if event.at >= episode.last):
         return False

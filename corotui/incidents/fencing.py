@@ -7,14 +7,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from corotui.incidents.episodes import DECISION_KINDS, Episode, Signal, fence_target
-from corotui.incidents.index import EventIndex, Reboot
+from corotui.incidents.index import CONTROLLERS, EventIndex, Reboot
 from corotui.incidents.model import Confidence, FenceMethod, FenceOutcome, Fencing
 from corotui.logs.fence_history import HISTORY_PROGRAM
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 
-CONTROLLERS = ("", "pacemaker-controld", "crmd")
-"""The clients that request fencing on behalf of the scheduler."""
+_FENCERS = ("pacemaker-fenced", "stonith-ng", "stonithd", "unknown")  # a node that must fence itself relays the request
 DLM_CLIENTS = ("stonith-api", "dlm_stonith", "dlm_controld")
 WATCHDOG_METHODS = (FenceMethod.SBD_WATCHDOG, FenceMethod.PROXMOX_WATCHDOG)
 
@@ -143,7 +142,7 @@ def _requester(events: Sequence[LogEvent]) -> str:
     kinds = {event.kind for event in events}
     if LogKind.FENCE_DECIDED in kinds:
         return ""
-    client = _first(event.client for event in events if event.client not in CONTROLLERS)
+    client = _first(event.client for event in events if event.client not in (*CONTROLLERS, *_FENCERS))
     if client in DLM_CLIENTS or LogKind.DLM_FENCE_REQUESTED in kinds:
         return "dlm_controld"
     return client
@@ -192,6 +191,16 @@ def _inferred_reset(index: EventIndex, reboot: Reboot) -> Iterator[Fencing]:
         if signs and not index.find((LogKind.QUORUM_GAINED,), signs[-1].at, reboot.last_line, reboot.node):
             at = reboot.last_line
             yield Fencing(reboot.node, method, FenceOutcome.SUCCEEDED, at, Confidence.LIKELY, evidence=tuple(signs))
+            return
+    # If the warnings were lost too, a loss of quorum in a cluster that has a watchdog is the remaining evidence.
+    loss = index.latest((LogKind.QUORUM_LOST, LogKind.QUORUM_GAINED), reboot.node, reboot.last_line)
+    if loss is None or loss.kind is LogKind.QUORUM_GAINED or reboot.last_line - loss.at > _WATCHDOG_PERIOD:
+        return
+    for method, kinds in _WATCHDOG_SIGNS.items():
+        if index.find(kinds):
+            yield Fencing(
+                reboot.node, method, FenceOutcome.SUCCEEDED, reboot.last_line, Confidence.LIKELY, evidence=(loss,)
+            )
             return
 
 

@@ -13,9 +13,11 @@ from corotui.incidents.clocks import ClockOffsets
 from corotui.incidents.names import NodeNames
 from corotui.logs.fence_history import HISTORY_PROGRAM
 from corotui.logs.kinds import LogKind
+from corotui.logs.messages import PACEMAKER_PROGRAMS
 from corotui.logs.model import LogEvent, LogLine, LogSet
 
 TIME = attrgetter("at")
+CONTROLLERS = ("pacemaker-controld", "crmd")
 _BOOT_STAGES = ("marker", "kernel", "init")
 _LONGEST_BOOT = 600.0  # seconds from the first to the last sign of one boot
 _SAME_BOOT_LINE = 2.5  # rsyslog stamps the first lines of a boot later than the journal does
@@ -50,13 +52,19 @@ class EventIndex:
         self.names = NodeNames(logs)
         self.clocks = ClockOffsets(logs.events)
         ordered = sorted((self._correct(self.names.rename(event)) for event in logs.events), key=TIME)
-        self.events = list(_without_repeated_quorum(ordered))
+        self.events = list(_without_repeated_quorum(_without_repeated_members(_without_test_runs(ordered))))
         self._by_kind: dict[LogKind, list[LogEvent]] = defaultdict(list)
         self._by_node: dict[str, list[LogEvent]] = defaultdict(list)
         for event in self.events:
             self._by_kind[event.kind].append(event)
             self._by_node[event.node].append(event)
-        self.nodes = sorted({*self._by_node, *(logs.node for logs in logs.nodes), *self.names.by_id.values()})
+        members = {self.names.of_id(node_id) for event in self.events for node_id in (*event.members, *event.left)}
+        members.update(event.target for event in self.find((LogKind.NODE_LOST, LogKind.NODE_JOINED)))
+        known = {*self._by_node, *(logs.node for logs in logs.nodes), *self.names.by_id.values()}
+        # An ID without a name is a further node only if there are more members than names.
+        self.nodes = sorted(known | members if len(members) > len(known) else known)
+        programs = {event.line.program for event in self.events}
+        self.has_resource_manager = not programs.isdisjoint((*PACEMAKER_PROGRAMS, "pve-ha-lrm", "pve-ha-crm"))
         self._periods = {node: self._logged_periods(node) for node in self.nodes}
         self.reboots = sorted((reboot for node in self.nodes for reboot in self._reboots(node)), key=TIME)
 
@@ -122,7 +130,7 @@ class EventIndex:
         previous = -inf
         for event in self._boot_events(node):
             before = [item for item in self.between(previous, event.at, node) if item.at < event.at]
-            ends = [last for first, last in self._periods[node] if first < event.at and previous < last <= event.at]
+            ends = [last for first, last in self._periods[node] if first < event.at and previous < last < event.at]
             times = [item.at for item in before if item.line.program != HISTORY_PROGRAM]
             if event.action == "init" and all(item.line.program.startswith("systemd") for item in before):
                 ends = times = []  # the earlier lines belong to the same boot
@@ -173,13 +181,33 @@ def _ended_orderly(events: Sequence[LogEvent], last_line: float) -> bool | None:
     return False
 
 
+def _without_test_runs(events: Sequence[LogEvent]) -> list[LogEvent]:
+    """Drop the lines of `corosync -t`, and of a second corosync that exited because the first was running."""
+    exits = [event for event in events if event.kind is LogKind.COROSYNC_FAILED and event.line.pid is not None]
+    daemons = {(event.node, event.line.pid) for event in events if event.kind is LogKind.MEMBERSHIP}
+    others = {(event.node, event.line.pid) for event in exits if event.detail in ("status 8", "status 18")} - daemons
+    return [event for event in events if event.line.program != "corosync" or (event.node, event.line.pid) not in others]
+
+
+def _without_repeated_members(events: Sequence[LogEvent]) -> list[LogEvent]:
+    """Keep Pacemaker's membership messages only if corosync's are missing, and only those of the controller."""
+    with_corosync = {event.node for event in events if event.kind is LogKind.MEMBERSHIP}
+    return [
+        event
+        for event in events
+        if event.kind not in (LogKind.NODE_LOST, LogKind.NODE_JOINED)
+        or (event.node not in with_corosync and event.line.program in CONTROLLERS and event.target != event.node)
+    ]
+
+
 def _without_repeated_quorum(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
     """Keep one event for each change of a node's quorum. A daemon that starts or stops does not lose quorum."""
     quorum_kinds = (LogKind.QUORUM_LOST, LogKind.QUORUM_GAINED)
     with_corosync = {event.node for event in events if event.kind in quorum_kinds and event.line.program == "corosync"}
     quorate: dict[str, bool] = {}
     for event in events:
-        if event.kind in (LogKind.BOOT, LogKind.COROSYNC_STARTED, LogKind.COROSYNC_STOPPING):
+        is_new_daemon = event.kind is LogKind.PACEMAKER_STARTED and event.node not in with_corosync
+        if is_new_daemon or event.kind in (LogKind.BOOT, LogKind.COROSYNC_STARTED, LogKind.COROSYNC_STOPPING):
             quorate[event.node] = False
         elif event.kind in quorum_kinds:
             is_gained = event.kind is LogKind.QUORUM_GAINED

@@ -101,18 +101,42 @@ async def _collect(shell: Shell, age: int) -> NodeEvents:
 
 def parse_output(node: str, output: bytes, sentinel: str, age: int) -> NodeEvents:
     """Return what the output of collect.sh reports. Raises WorkError if the script did not run."""
-    sections = {}
+    sections: dict[str, bytes] = {}
     for section in output.split(f"\n{sentinel} ".encode())[1:]:
-        first_line, _, body = section.partition(b"\n")
-        sections[first_line.decode(errors="replace")] = body
+        title, _, body = section.partition(b"\n")
+        sections[title.decode(errors="replace")] = body
     header = re.fullmatch(r"clock (\d{1,11}) ([+-][01]\d[0-5]\d) (\d+)", next(iter(sections), ""))
     if header is None:
         raise WorkError("the node's sh did not run the script.", node=node, changed="", next_step=CHECK_SH)
     now = float(header[1]) + 1
-    clock = Clock(now, datetime.strptime(header[2], "%z").tzinfo)
+    is_root = header[3] == "0"
+    if not is_root and b" systemd[1]: " not in sections.get(JOURNAL, b""):
+        # The user can read only their own entries, which would make the node look silent.
+        sections.pop(JOURNAL, None)
+        sections.pop("boots", None)
+    raw_logs, numbers = _scan(node, sections, Clock(now, datetime.strptime(header[2], "%z").tzinfo))
+    logs, lines = _assemble(node, raw_logs)
+    gaps = [*_gaps(sections, is_root=is_root), *logs.gaps]
+    listed = list(_listed_boots(sections.get("boots", b"")))
+    sources = list(logs.sources)
+    if listed and LogGap(GapKind.TRUNCATED, JOURNAL) not in gaps and "failed" not in sections:
+        journal = LogSource(JOURNAL, max(listed[0].first, now - age), now)
+        sources = [journal, *(source for source in sources if source.name != JOURNAL)]
+    if not sources:
+        gaps.append(LogGap(GapKind.NO_LOG))
+    boots = tuple(boot for boot in _all_boots(logs.boots, listed) if boot.last >= now - age)
+    return NodeEvents(
+        NodeLogs(node, tuple(sources), boots, tuple(gaps)),
+        parse_events(_located(line, numbers) for line in lines if line.at >= now - age),
+        [event for event in parse_fence_history(node, _text(sections, "history")) if event.at >= now - age],
+        tuple(_node_names(_text(sections, "nodes"))),
+    )
+
+
+def _scan(node: str, sections: Mapping[str, bytes], clock: Clock) -> tuple[list[RawLog], dict[str, list[int]]]:
+    """Return the logs in the output, and the original line numbers of each file."""
     raw_logs = []
-    numbers: dict[str, list[int]] = {}
-    gaps = [] if header[3] == "0" else [LogGap(GapKind.NO_PRIVILEGES)]
+    numbers = {}
     for title, body in sections.items():
         name = title.removeprefix("file ")
         if title.startswith("file "):
@@ -121,33 +145,20 @@ def parse_output(node: str, output: bytes, sentinel: str, age: int) -> NodeEvent
             raw_logs.append(scan_text(name, b"\n".join(text for _, text in numbered), _PHRASES, node=node, clock=clock))
         elif title == JOURNAL:
             raw_logs.append(scan_text(name, body, _PHRASES, node=node, clock=clock))
-        if body.count(b"\n") >= MAX_LINES:
-            gaps.append(LogGap(GapKind.TRUNCATED, name))
-    if "failed" in sections:
-        gaps.append(LogGap(GapKind.UNREADABLE, "journalctl failed or timed out"))
-    if "end" not in sections:
-        gaps.append(LogGap(GapKind.TRUNCATED, list(sections)[-1].removeprefix("file ")))
-    if "volatile" in sections:
-        gaps.append(LogGap(GapKind.VOLATILE_JOURNAL))
+    return raw_logs, numbers
 
-    logs, lines = _assemble(node, raw_logs)
-    listed = list(_listed_boots(sections.get("boots", b"")))
-    sources = [source for source in logs.sources if source.name != JOURNAL]
-    has_journal = any(source.name == JOURNAL for source in logs.sources)
-    if listed and (has_journal or header[3] == "0"):
-        is_cut = LogGap(GapKind.TRUNCATED, JOURNAL) in gaps and lines
-        sources.insert(0, LogSource(JOURNAL, lines[0].at if is_cut else max(listed[0].first, now - age), now))
-    elif has_journal:
-        sources = list(logs.sources)
-    if not sources:
-        gaps.append(LogGap(GapKind.NO_LOG))
-    boots = tuple(_with_last_line(boot, listed) for boot in logs.boots)
-    return NodeEvents(
-        NodeLogs(node, tuple(sources), boots, (*gaps, *logs.gaps)),
-        parse_events(_located(line, numbers) for line in lines if line.at >= now - age),
-        [event for event in parse_fence_history(node, _text(sections, "history")) if event.at >= now - age],
-        tuple(_node_names(_text(sections, "nodes"))),
-    )
+
+def _gaps(sections: Mapping[str, bytes], *, is_root: bool) -> Iterator[LogGap]:
+    if not is_root:
+        yield LogGap(GapKind.NO_PRIVILEGES)
+    for title, body in sections.items():
+        is_cut = "end" not in sections and title == list(sections)[-1]
+        if is_cut or body.count(b"\n") >= MAX_LINES:
+            yield LogGap(GapKind.TRUNCATED, title.removeprefix("file "))
+    if "failed" in sections:
+        yield LogGap(GapKind.UNREADABLE, "journalctl failed or timed out")
+    if "volatile" in sections:
+        yield LogGap(GapKind.VOLATILE_JOURNAL)
 
 
 def _text(sections: Mapping[str, bytes], name: str) -> str:
@@ -186,6 +197,12 @@ def _listed_boots(listing: bytes) -> Iterator[Boot]:
         except ValueError:
             continue
         yield Boot(boot_id.decode(), first, last)
+
+
+def _all_boots(found: Sequence[Boot], listed: Sequence[Boot]) -> list[Boot]:
+    """Return the boots in the filtered lines, preceded by the earlier ones that have no relevant line."""
+    quiet = [boot for boot in listed[:-1] if found and boot.last + 1 < found[0].first]
+    return [*quiet[-1:], *(_with_last_line(boot, listed) for boot in found)]
 
 
 def _with_last_line(boot: Boot, listed: Sequence[Boot]) -> Boot:

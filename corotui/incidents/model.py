@@ -226,6 +226,7 @@ class UnknownKind(StrEnum):
     """A question that the logs do not answer."""
 
     LOG_MISSING = "log-missing"
+    MANAGER_LOG_MISSING = "manager-log-missing"
     LOG_TAIL_LOST = "log-tail-lost"
     WHY_REBOOTED = "why-rebooted"
     WHY_SILENT = "why-silent"

@@ -46,6 +46,15 @@ class NodeNames:
         """Return the name of a node ID, or "node ID" if it is not known."""
         return name_of_id(self.by_id, node_id)
 
+    def left(self, event: LogEvent) -> list[str]:
+        """Return the nodes that left according to a message of corosync or Pacemaker."""
+        return [event.target] if event.kind is LogKind.NODE_LOST else [self.of_id(node_id) for node_id in event.left]
+
+    def joined(self, event: LogEvent) -> list[str]:
+        """Return the nodes that joined according to a message of corosync or Pacemaker."""
+        is_named = event.kind is LogKind.NODE_JOINED
+        return [event.target] if is_named else [self.of_id(node_id) for node_id in event.joined]
+
     def rename(self, event: LogEvent) -> LogEvent:
         """Return the event with canonical names. DLM's events get the name of their node ID as the target."""
         target = self.canonical(event.target)
@@ -69,8 +78,23 @@ def _unique_short_names(hosts: set[str]) -> dict[str, str]:
 
 
 def _own_ids(events: Sequence[LogEvent]) -> dict[int, str]:
-    """Return the IDs of the nodes that were once the only member of their membership."""
-    return {event.members[0]: event.node for event in events if len(event.members) == 1}
+    """Return the IDs of the nodes that were once the only member of their membership.
+
+    Debian's default configuration gives every node the ID 1, so the same daemon must also have seen other members.
+    """
+    node_ids = {}
+    previous: dict[str, tuple[int, ...]] = {}
+    for event in events:
+        if event.kind is LogKind.COROSYNC_STARTED:
+            previous.pop(event.node, None)
+        elif event.kind is LogKind.MEMBERSHIP and event.left:
+            previous.setdefault(event.node, (0, *event.left))
+        elif event.kind is LogKind.MEMBERS:
+            smaller, larger = sorted((previous.get(event.node, event.members), event.members), key=len)
+            if len(smaller) == 1 < len(larger):
+                node_ids[smaller[0]] = event.node
+            previous[event.node] = event.members
+    return node_ids
 
 
 def _ids_in_pacemaker_messages(events: Sequence[LogEvent]) -> dict[int, str]:
@@ -80,13 +104,18 @@ def _ids_in_pacemaker_messages(events: Sequence[LogEvent]) -> dict[int, str]:
     for event in events:
         if event.kind is LogKind.MEMBERSHIP:
             last_change[event.node] = event
-        elif event.kind is LogKind.NODE_LOST and event.node_id is None:
+        elif (event.kind is LogKind.NODE_LOST and event.node_id is None) or is_lost_peer(event):
             change = last_change.get(event.node)
             if change and len(change.left) == 1 and event.at - change.at <= _SAME_CHANGE:
                 names.setdefault(change.left[0], event.target)
         elif event.kind in (LogKind.NODE_LOST, LogKind.NODE_JOINED) and event.node_id:
             names[event.node_id] = event.target
     return names
+
+
+def is_lost_peer(event: LogEvent) -> bool:
+    """True for the decision to fence a node that left the membership."""
+    return event.kind is LogKind.FENCE_DECIDED and "no longer part" in event.detail
 
 
 def _local_pacemaker_names(events: Sequence[LogEvent]) -> list[tuple[str, str]]:
@@ -102,7 +131,7 @@ def _ids_by_elimination(events: Sequence[LogEvent], known: Mapping[int, str]) ->
     """Identify hosts by the rule that a host is in each of its own memberships and has no link to itself."""
     possible: dict[str, set[int]] = {}
     for event in events:
-        if event.kind is LogKind.MEMBERS:
+        if len(event.members) > 1:
             possible.setdefault(event.node, set(event.members)).intersection_update(event.members)
     for event in events:
         if event.kind is LogKind.LINK_DOWN and event.node in possible:

@@ -25,6 +25,7 @@ from corotui.incidents.model import (
     UnknownKind,
 )
 from corotui.logs.event_text import describe_event, describe_links
+from corotui.logs.kinds import LogKind
 from corotui.logs.model import GapKind, LogGap, LogLine, NodeLogs
 
 _HEADLINES = {
@@ -126,6 +127,9 @@ _PREVENTION = {
 
 _UNKNOWNS = {
     UnknownKind.LOG_MISSING: "There is no log of {node} for this time.",
+    UnknownKind.MANAGER_LOG_MISSING: (
+        "The logs have no messages of Pacemaker or Proxmox HA. If the cluster runs either, it may have fenced {node}."
+    ),
     UnknownKind.LOG_TAIL_LOST: (
         "The log of {node} ends {duration} before its next boot. "
         "A reset can destroy the last lines, and with them the evidence of another cause."
@@ -139,7 +143,7 @@ _UNKNOWNS = {
     UnknownKind.WHERE_PACKETS_LOST: "The logs do not show whether a cable, switch, firewall or load dropped packets.",
     UnknownKind.WHO_SENT_SIGNAL: "The logs do not show who sent the signal.",
     UnknownKind.WHICH_USER: "The logs do not show who requested it; sudo logged no matching command.",
-    UnknownKind.FENCE_RESULT: "The logs do not show whether {node} was actually fenced.",
+    UnknownKind.FENCE_RESULT: "The logs do not show whether {node} was fenced.",
     UnknownKind.CLOCK_SKEW: "The clock of {node} was {duration} {direction}. The times shown here are corrected.",
 }
 
@@ -154,6 +158,7 @@ _GAPS = {
     GapKind.ZONE_ASSUMED: "the time zone is assumed: {detail}",
 }
 _WATCHDOGS = {FenceMethod.SBD_WATCHDOG: "SBD", FenceMethod.PROXMOX_WATCHDOG: "the Proxmox HA watchdog"}
+_EXECUTIONS = (LogKind.FENCE_DEVICE_RESULT, LogKind.SBD_MESSAGE_RECEIVED)
 _DAEMON_NAMES = {"pacemaker": "Pacemaker"}
 _MAX_QUOTE = 200
 
@@ -219,6 +224,8 @@ def short_cause(trigger: Trigger) -> str:
     cause = _SHORT_CAUSES[trigger.kind].format(subject=trigger.subject, action=trigger.action or "operation")
     if trigger.kind is TriggerKind.SILENT and trigger.action:
         cause = "went down without a shutdown"
+    elif trigger.kind is TriggerKind.SILENT and trigger.subject:
+        cause = "corosync hung"
     if trigger.kind is TriggerKind.FENCE_REQUEST and trigger.user:
         cause = f"requested by {trigger.user}"
     return f"probably: {cause}" if trigger.confidence is Confidence.LIKELY else cause
@@ -230,7 +237,7 @@ def _failure(trigger: Trigger) -> str:
     if trigger.kind is TriggerKind.SILENT and trigger.subject:
         return f"Corosync on {trigger.node} stopped responding, while other programs continued to log"
     if trigger.kind is TriggerKind.NETWORK and not trigger.node:
-        return "Packets between the nodes were lost or delayed"
+        return "The nodes were running, but packets between them were lost or delayed"
     if trigger.kind is TriggerKind.RESOURCE_FAILED and not trigger.action:
         return f"{trigger.subject} failed on {trigger.node}"
     if trigger.kind is TriggerKind.DAEMON_DIED and trigger.action:
@@ -289,16 +296,20 @@ def _fencing_result(fencing: Fencing) -> str:
         if fencing.confidence is Confidence.UNKNOWN:
             return f"At {at}, the cluster assumed that {watchdog} had reset {target}."
         if fencing.confidence is Confidence.LIKELY:
-            return f"{target} was probably reset by {watchdog}: its log ends at {at}, after the watchdog's warnings."
+            has_warnings = fencing.evidence[0].kind is not LogKind.QUORUM_LOST
+            after = "the watchdog's warnings" if has_warnings else "it lost quorum"
+            return f"{target} was probably reset by {watchdog}: its log ends at {at}, after {after}."
         if fencing.method is FenceMethod.PROXMOX_WATCHDOG:
             return f"The Proxmox HA watchdog of {target} expired at {at}, which resets the node within 10 s."
         return f"SBD reset {target} at {at}."
     done = "powered off" if fencing.action in ("off", "poweroff") else "reset"
     means = " through the SBD disk" if fencing.method is FenceMethod.SBD_DISK else ""
     means += f" with {fencing.device}" if fencing.device else ""
-    if not fencing.executed_by:
-        return f"{target} was {done}{means} at {at}."
-    return f"{fencing.executed_by} {done} {target}{means} at {at}."
+    done = done if fencing.action else "fenced"
+    action = f"{fencing.executed_by} {done} {target}{means}" if fencing.executed_by else f"{target} was {done}{means}"
+    # A confirmation can arrive long after the reset.
+    is_exact = any(event.kind in _EXECUTIONS and event.at == fencing.at for event in fencing.evidence)
+    return f"{action} at {at}." if is_exact else f"{action}, as confirmed at {at}."
 
 
 def downtime_text(downtime: Downtime) -> str:
@@ -379,7 +390,7 @@ def format_tenths(timestamp: float) -> str:
 
 def format_seconds(seconds: float) -> str:
     """Format a duration as "9.2 s", "4 min 10 s" or "2 h 5 min". Unlike `format_duration`, it suits a post-mortem."""
-    if seconds < 120:
+    if seconds < 60:
         return f"{seconds:.1f} s".replace(".0 s", " s")
     if seconds < 7200:
         return f"{int(seconds // 60)} min {int(seconds % 60)} s"

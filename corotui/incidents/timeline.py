@@ -16,6 +16,7 @@ MAX_ENTRIES = 200
 _CONTEXT_PERIOD = 60.0  # seconds before the trigger
 _BACKUP_PERIOD = 7200.0  # a backup that began this long before may still be running
 _CONTEXT_UNITS = 3
+_UNEXPLAINED_LOSSES = (TriggerKind.NETWORK, TriggerKind.SILENT, TriggerKind.UNREACHABLE)
 _UNIT_KINDS = (LogKind.UNIT_STARTING, LogKind.UNIT_STARTED, LogKind.UNIT_STOPPING)
 _CONTEXT_KINDS = frozenset(
     {
@@ -75,8 +76,6 @@ def _is_shown(index: EventIndex, event: LogEvent, kinds: set[LogKind], hidden_re
             return LogKind.FENCE_DECIDED not in kinds
         case LogKind.FENCE_REQUESTED:
             return LogKind.FENCE_DECIDED not in kinds and bool(event.client)
-        case LogKind.NODE_LOST:
-            return LogKind.MEMBERSHIP not in kinds
         case LogKind.MEMBERSHIP:
             is_first = not event.left and [index.names.of_id(node_id) for node_id in event.joined] == [event.node]
             return not is_first
@@ -107,12 +106,19 @@ def _context(index: EventIndex, episode: Episode, trigger: Trigger, earliest: fl
 
 def _entry(event: LogEvent, trigger: Trigger) -> TimelineEntry:
     is_start = event.ok and event.action in ("start", "promote")
-    is_symptom = event.kind is LogKind.LINK_DOWN and trigger.kind is TriggerKind.NETWORK and event.at < trigger.at + 5
+    is_symptom = (
+        event.kind is LogKind.LINK_DOWN and trigger.kind in _UNEXPLAINED_LOSSES and 0 <= event.at - trigger.at < 5
+    )
     if is_symptom or any(event is evidence for evidence in trigger.evidence):
         role = EntryRole.TRIGGER
     elif event.at < trigger.at:
         role = EntryRole.CONTEXT
-    elif event.kind in _RECOVERY_KINDS or is_start or (event.joined and not event.left):
+    elif (
+        event.kind in _RECOVERY_KINDS
+        or is_start
+        or (event.joined and not event.left)
+        or event.kind is LogKind.NODE_JOINED
+    ):
         role = EntryRole.RECOVERY
     else:
         role = EntryRole.CONSEQUENCE

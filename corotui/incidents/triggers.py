@@ -7,9 +7,8 @@ If a node was lost first, its own log tells whether it was stopped, crashed, pau
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from corotui.incidents import commands
@@ -17,6 +16,7 @@ from corotui.incidents.episodes import SELF_RESET_KINDS, Episode, Signal, is_fai
 from corotui.incidents.fencing import WATCHDOG_METHODS
 from corotui.incidents.index import EventIndex, Reboot
 from corotui.incidents.model import Confidence, FenceMethod, FenceOutcome, Fencing, Trigger, TriggerKind
+from corotui.incidents.names import is_lost_peer
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 
@@ -27,8 +27,16 @@ _CLUSTER_PROCESS = re.compile(r"corosync|pacemaker|crmd|cib$|lrmd|pengine|stonit
 _VIRTUAL_INTERFACE = re.compile(r"veth|tap|fw(?:br|ln|pr)|vnet|docker|virbr|cali|ata\d")
 _RESOURCE_REASON = re.compile(r"failed there|resource failure")
 _REQUEST_REASON = re.compile(r"was requested")
+_PROCESS_REASON = re.compile(r"process is no longer available|unexpectedly down")
 _UNSEEN_REASON = re.compile(r"not been seen")
-_NETWORK_SIGNS = (LogKind.LINK_DOWN, LogKind.TOKEN_LATE, LogKind.TOKEN_LOST, LogKind.MEMBERSHIP, LogKind.QUORUM_LOST)
+_NETWORK_SIGNS = (
+    LogKind.LINK_DOWN,
+    LogKind.TOKEN_LATE,
+    LogKind.TOKEN_LOST,
+    LogKind.MEMBERSHIP,
+    LogKind.QUORUM_LOST,
+    LogKind.NODE_LOST,
+)
 
 
 @dataclass(frozen=True)
@@ -54,25 +62,25 @@ class TriggerSearch:
     @cached_property
     def lost_nodes(self) -> list[str]:
         """The nodes that left the cluster, as far as the logs tell the lost side from the remaining side."""
-        changes = [event for event in self.episode.of(Signal.LOSS) if event.left]
+        changes = [event for event in self.episode.of(Signal.LOSS) if self.index.names.left(event)]
         quorate = [event for event in changes if keeps_quorum(self.index, event)]
+        # A node that returns from a pause logs that all other nodes left and joined again.
+        lasting = [event for event in quorate if not event.left or not set(event.left) <= set(event.joined)]
+        paused = list(dict.fromkeys(event.node for event in changes if self._pause(event.node)))
+        if lasting or paused or not changes:
+            return self._left(lasting) or paused
         if quorate:
-            # A node that returns from a pause logs that all other nodes left and joined again.
-            lasting = [event for event in quorate if not set(event.left) <= set(event.joined)]
             fewest = min(len(event.left) for event in quorate)
-            return self._left(lasting or [event for event in quorate if len(event.left) == fewest])
-        if not changes:
-            return []
+            return self._left([event for event in quorate if len(event.left) == fewest])
         # A node without quorum accuses all others, whichever side failed.
         accused = self._left(changes)
         failed = [node for node in accused if self.index.has_log(node, self.noticed) and not self._signs_of_life(node)]
         if failed or len(accused) == 1:
             return failed or accused
-        sizes = Counter(event.ring for event in changes)
-        return list(dict.fromkeys(event.node for event in sorted(changes, key=lambda event: sizes[event.ring])))
+        return list(dict.fromkeys(event.node for event in changes))
 
     def _left(self, changes: Sequence[LogEvent]) -> list[str]:
-        return list(dict.fromkeys(self.index.names.of_id(node_id) for event in changes for node_id in event.left))
+        return list(dict.fromkeys(node for event in changes for node in self.index.names.left(event)))
 
     def _find(self, node: str, *kinds: LogKind, before: float = LOOKBACK, after: float = 1.0) -> list[LogEvent]:
         """Return the node's events around the time at which the problem was noticed, in the same boot."""
@@ -154,17 +162,18 @@ class TriggerSearch:
         )
 
     def _has_node_failure(self) -> bool:
-        """True if a node failed, other than by a fencing that the failed stop of a resource explains."""
-        has_failed_stop = any(event.action == "stop" for event in self.episode.of(Signal.RESOURCE))
+        """True if a node failed before any fencing, or if the scheduler fenced it for being lost."""
         fencing = self.episode.of(Signal.FENCE)
-        is_explained = has_failed_stop and not any(item.reason for item in self.fencings)
-        return bool(self.episode.of(Signal.LOSS, Signal.CRASH) or fencing) and not is_explained
+        if fencing and self._is_first(fencing[0], Signal.LOSS, Signal.CRASH):
+            return any(map(is_lost_peer, fencing[:1]))
+        return bool(self.episode.of(Signal.LOSS, Signal.CRASH))
 
     def _node_failure(self) -> Trigger:
         suspects = self._suspects()
         checks: tuple[Callable[[str], Trigger | None], ...] = (
             self._kernel_failure,
             self._stop_or_crash,
+            self._forced_reboot,
             self._sbd_disk,
             self._pause,
             self._interface,
@@ -238,16 +247,35 @@ class TriggerSearch:
     def _orderly_departure(self, node: str, own_events: Sequence[LogEvent]) -> Trigger | None:
         """Return the trigger if the other nodes received the node's leave message."""
         losses = self.episode.of(Signal.LOSS)
-        if not losses or node not in self._left(losses[:1]) or self.episode.signals[0][1] is not losses[0]:
+        if (
+            not losses
+            or not losses[0].left
+            or node not in self._left(losses[:1])
+            or self.episode.signals[0][1] is not losses[0]
+        ):
             return None
-        if self._find("", LogKind.LEAVE_MISSING) or self._signs_of_life(node):
+        # After a leave message, the links go down only when the membership has already changed.
+        symptoms = [event for event in self._first_symptoms() if event.at + event.line.resolution < losses[0].at]
+        if symptoms or self._find("", LogKind.LEAVE_MISSING) or self._signs_of_life(node):
             return None
         if own_events and own_events[0].at - losses[0].at < 2:  # the order of the lines is not exact
             return commands.orderly_stop(self.index, self.episode, own_events[0])
         first = losses[0]
+        action = "restart" if self.episode.rejoins else "stop"
         return Trigger(
-            TriggerKind.ADMINISTRATOR, node, first.at, Confidence.LIKELY, "corosync", "stop", evidence=(first,)
+            TriggerKind.ADMINISTRATOR, node, first.at, Confidence.LIKELY, "corosync", action, evidence=(first,)
         )
+
+    def _forced_reboot(self, node: str) -> Trigger | None:
+        """`reboot -f` logs no shutdown. Only sudo's line shows it."""
+        reboot = self._reboot(node)
+        if reboot is None or reboot.last_line is None or self._signs_of_life(node):
+            return None
+        command = commands.reboot_command(self.index, node, reboot.last_line)
+        if command is None:
+            return None
+        trigger = _trigger(TriggerKind.ADMINISTRATOR, command, Confidence.LIKELY)
+        return replace(trigger, action="reboot", user=command.user)
 
     def _sbd_disk(self, node: str) -> Trigger | None:
         lost = self._find(node, LogKind.SBD_DISK_LOST, before=120)
@@ -289,19 +317,19 @@ class TriggerSearch:
     def _quorum_device(self) -> Trigger | None:
         """Return the trigger if a node lost quorum although no member left."""
         losses = self.episode.of(Signal.LOSS)
-        if not losses or losses[0].kind is not LogKind.QUORUM_LOST or any(loss.left for loss in losses[:3]):
+        if not losses or losses[0].kind is not LogKind.QUORUM_LOST or self._left(losses[:3]):
             return None
         lost = self._find(losses[0].node, LogKind.QDEVICE_LOST)
         return _trigger(TriggerKind.QDEVICE_LOST, lost[0], Confidence.LIKELY) if lost else None
 
     def _signs_of_life(self, node: str) -> list[LogEvent]:
         """Return the lines in which the node's corosync noticed the loss itself."""
-        started = self._find(node, LogKind.COROSYNC_STARTED, before=0, after=LOOKBACK)
+        started = self._find(node, LogKind.COROSYNC_STARTED, LogKind.PACEMAKER_STARTED, before=0, after=LOOKBACK)
         restart = started[0].at if started else self.noticed + LOOKBACK
         token = max([event.seconds or 0.0 for event in self.episode.of(Signal.LOSS)], default=0.0)
         events = self._find(node, *_NETWORK_SIGNS, before=token + 2 if token else LOOKBACK, after=LOOKBACK)
         signs = [event for event in events if event.left or event.kind is not LogKind.MEMBERSHIP]
-        return [event for event in signs if event.at < restart and event.line.program == "corosync"]
+        return [event for event in signs if event.at < restart]
 
     def _unexplained(self, node: str) -> Trigger:
         """Return the trigger for a node whose log names no cause."""
@@ -315,6 +343,8 @@ class TriggerSearch:
         reboot = self._reboot(node)
         own_resets = [event for event in self.episode.of(Signal.CRASH) if event.node == node]
         is_unrelated_fencing = not losses and self.fencings and not self._is_peer_lost()
+        if not losses and any(_PROCESS_REASON.search(item.reason) for item in self.fencings if item.target == node):
+            return Trigger(TriggerKind.DAEMON_DIED, node, at, Confidence.LIKELY, "pacemaker", evidence=first)
         if signs or is_unrelated_fencing or (own_resets and self._is_first(own_resets[0], Signal.LOSS, Signal.FENCE)):
             return Trigger(TriggerKind.UNKNOWN, node, self.episode.first, Confidence.UNKNOWN, evidence=first)
         if reboot and reboot.orderly is False and not self._is_fenced_before(reboot):
@@ -324,12 +354,14 @@ class TriggerSearch:
             return Trigger(TriggerKind.UNREACHABLE, node, at, Confidence.UNKNOWN, evidence=first)
         # If other programs continued to log, the machine was running and corosync alone was silent.
         is_running = reboot is not None and (reboot.last_line or at) > self.noticed + 1
+        is_running = is_running or bool(self._find(node, LogKind.SBD_UNHEALTHY))
         subject = "corosync" if is_running and losses else ""
         return Trigger(TriggerKind.SILENT, node, at, Confidence.LIKELY, subject, evidence=first)
 
     def _is_peer_lost(self) -> bool:
         """True if Pacemaker's log alone shows that a node was lost."""
-        return bool(self._find("", LogKind.NODE_LOST, LogKind.PVE_FENCE_DECIDED))
+        losses = self._find("", LogKind.PVE_FENCE_DECIDED)
+        return bool(losses) or any(map(is_lost_peer, self.episode.of(Signal.FENCE)))
 
     def _is_fenced_before(self, reboot: Reboot) -> bool:
         """True if a fencing may have caused the boot."""
@@ -349,11 +381,14 @@ class TriggerSearch:
         if rejected:
             return Trigger(TriggerKind.PACKETS_REJECTED, node, at, Confidence.LIKELY, evidence=(rejected[0],))
         witnesses = [other for other in self.index.nodes if other != node and self._signs_of_life(other)]
-        is_split = any(event.left or event.kind is LogKind.LINK_DOWN for event in signs)
+        is_split = any(event.left or event.kind in (LogKind.LINK_DOWN, LogKind.NODE_LOST) for event in signs)
         command = commands.network_command(self.index, at)
+        # If every node lost the others and no single one was fenced, the failure belongs to no node.
+        fenced = {fencing.target for fencing in self.fencings if fencing.outcome is FenceOutcome.SUCCEEDED}
+        is_general = set(self.lost_nodes) >= {node, *witnesses} and bool(witnesses) and len(fenced) != 1
         return Trigger(
             TriggerKind.NETWORK,
-            node,
+            "" if is_general else node,
             at,
             Confidence.CERTAIN if node and witnesses and is_split else Confidence.LIKELY,
             detail=command.detail if command else "",

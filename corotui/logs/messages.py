@@ -137,9 +137,9 @@ _COROSYNC = (
     _Row(Kind.COROSYNC_STARTED, "Cluster Engine", r"Corosync Cluster Engine .*(?:starting up|started and ready)"),
     _Row(Kind.COROSYNC_FAILED, "Cluster Engine", r"Corosync Cluster Engine exiting with (?P<detail>status -?\d+)"),
     _Row(Kind.COROSYNC_FAILED, "my config version", r"(?P<detail>Received config version .*)! Exiting"),
+    # "exiting normally" is no event, because `corosync -t` also logs it.
     _Row(Kind.COROSYNC_STOPPING, "Node was shut down by a signal"),
     _Row(Kind.COROSYNC_STOPPING, "Unloading all Corosync"),
-    _Row(Kind.COROSYNC_STOPPING, "Cluster Engine", r"Corosync Cluster Engine exiting normally"),
     _Row(Kind.COROSYNC_KILLED, "Killed by node", r"Killed by node (?P<node_id>\d+) ?: ?(?P<detail>.*)"),
     _Row(Kind.CONFIG_RELOAD, "Config reload requested", r"Config reload requested by node (?P<node_id>\d+)"),
     _Row(Kind.PACKET_REJECTED, "Digest does not match"),

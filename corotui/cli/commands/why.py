@@ -9,6 +9,7 @@ import textwrap
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from datetime import tzinfo
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
@@ -38,7 +39,7 @@ async def why(args: argparse.Namespace, out: Output) -> int:
     if args.zone and not args.files:
         raise UsageError("--zone requires --from. The nodes report their own time zone.", changed="")
     if args.files:
-        report = analyse(read_logs(args.files, parse_zone(args.zone) if args.zone else None), since)
+        report = analyse(read_logs(args.files, _zone(args.zone)), since)
     else:
         if since is None:
             since = min(now - DEFAULT_PERIOD, (at or now) - NEAR)
@@ -62,6 +63,13 @@ async def why(args: argparse.Namespace, out: Output) -> int:
     if len(report.incidents) > 1:
         out.info("Use --at TIME to explain another incident, and --lines to see the log lines.")
     return exit_codes.DONE
+
+
+def _zone(name: str | None) -> tzinfo | None:
+    zone = parse_zone(name) if name else None
+    if name and zone is None:
+        raise UsageError(f"{name!r} is not a time zone.", changed="", next_step="Use a form like Asia/Tokyo or +09:00.")
+    return zone
 
 
 def _check_node(node: str, known: Sequence[str]) -> None:

@@ -1,0 +1,47 @@
+"""`corotui why --from` on recorded journals."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.support.command_line import CommandLine
+
+LOGS = Path(__file__).parents[1] / "fixtures" / "incidents" / "diskless-sbd"
+
+
+@pytest.fixture(autouse=True)
+def _after_the_recording(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(time, "time", lambda: 1_800_000_000.0)
+
+
+def test_json_matches_the_schema_and_selects_the_latest(run: CommandLine) -> None:
+    document = run.json("why", "--from", LOGS)
+    assert document["selected"] == len(document["incidents"]) - 1 == 3
+
+
+@pytest.mark.parametrize(
+    ("options", "count", "selected"),
+    [
+        (("--at", "2026-12-26T10:47:40+00:00"), 4, 1),
+        (("--at", "2026-12-25T10:47:40+00:00"), 4, None),
+        (("--since", "2026-12-26T10:49:30+00:00"), 2, 1),
+        (("--node", "node2"), 2, 1),
+    ],
+)
+def test_options_select_incidents(run: CommandLine, options: tuple[str, ...], count: int, selected: int | None) -> None:
+    document = run.json("why", "--from", LOGS, *options)
+    assert (len(document["incidents"]), document["selected"]) == (count, selected)
+
+
+def test_lines_option_shows_the_file_and_line_of_each_entry(run: CommandLine) -> None:
+    timeline = run.json("why", "--from", LOGS)["incidents"][-1]["timeline"]
+    output = run("why", "--from", LOGS, "--lines").out
+    assert all("{source}:{number}".format(**entry["event"]["line"]) in output for entry in timeline)
+
+
+@pytest.mark.parametrize("options", [("--node", "node9"), ("--zone", "Nowhere"), ("--at", "2d", "--since", "1d")])
+def test_invalid_option_is_a_usage_error(run: CommandLine, options: tuple[str, ...]) -> None:
+    run("why", "--from", LOGS, *options, code=2)

@@ -1,0 +1,53 @@
+"""`corotui why` on real nodes."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from corotui.practice import PracticeCluster
+from tests.support.nodes.cli_runner import configured, corotui, document
+from tests.support.nodes.ring_setup import inside
+
+pytestmark = pytest.mark.nodes
+
+AS_USER = "runuser -u ec2-user --"
+
+
+def why(path: Path, since: float) -> dict[str, Any]:
+    done = corotui("why", path, "--json", "--since", f"{int(time.time() - since) + 1}s")
+    assert done.returncode == 0, done.stderr
+    return document(done)
+
+
+def test_restart_is_reported_with_its_user_and_a_forged_line_is_ignored(ring: PracticeCluster, tmp_path: Path) -> None:
+    time.sleep(11)  # stops within ten seconds of each other are one incident
+    began = time.time()
+    inside(ring, "node1", f"{AS_USER} logger -t pacemaker-schedulerd 'Cluster node node3 will be fenced: forged'")
+    inside(ring, "node2", f"systemctl reset-failed corosync; {AS_USER} sudo systemctl restart corosync")
+    answer = why(configured(ring, tmp_path), began)
+    incident = answer["incidents"][-1]
+    assert (incident["kind"], incident["nodes"], incident["trigger"]["user"]) == (
+        "planned-restart",
+        ["node2"],
+        "ec2-user",
+    )
+    assert not any(incident["fencings"] for incident in answer["incidents"] if incident["start"] >= began - 1)
+
+
+def test_log_file_is_read_if_the_journal_is_volatile(ring: PracticeCluster, tmp_path: Path) -> None:
+    began = time.time() - 600
+    line = "%b %d %T node3 pacemaker-fenced[9]: notice: Operation 'off' [7] targeting x using pdu returned 0"
+    inside(ring, "node3", f'{{ echo; echo; date -d "-5 min" "+{line}"; }} >/var/log/messages.9')
+    inside(ring, "node3", "mv /var/log/journal /var/log/journal.away")
+    try:
+        answer = why(configured(ring, tmp_path), began)
+    finally:
+        inside(ring, "node3", "mv /var/log/journal.away /var/log/journal; rm /var/log/messages.9")
+    assert "volatile-journal" in [gap["kind"] for gap in answer["logs"][2]["gaps"]]
+    fencings = [fencing for incident in answer["incidents"] for fencing in incident["fencings"]]
+    lines = [fencing["evidence"][0]["line"] for fencing in fencings if fencing["device"] == "pdu"]
+    assert [(line["source"], line["number"]) for line in lines] == [("/var/log/messages.9", 3)]
