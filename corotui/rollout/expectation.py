@@ -32,7 +32,7 @@ class Expectation:
     outages: tuple[str, ...] = ()
     """The resources that have no running or no promoted instance at some point of the change."""
     attributes: tuple[NodeAttribute, ...] = ()
-    """The transient attributes that a restart erases and that decide where resources run."""
+    """The transient attributes that decide where resources run, on the nodes that start or restart."""
 
     def missing_attributes(self, cib: CibCopy) -> tuple[NodeAttribute, ...]:
         """Return the attributes that the resource agents have not set again yet."""
@@ -85,6 +85,8 @@ class DifferenceKind(StrEnum):
     PROMOTION = "promotion"
     INTERRUPTED = "interrupted"
     """The resource is where it should be, but Pacemaker restarted or demoted it meanwhile."""
+    FAILED = "failed"
+    """An action on the resource failed during the change."""
     UNVERIFIED = "unverified"
     """Pacemaker did not respond, or did not finish its actions in time."""
 
@@ -96,7 +98,7 @@ class Difference:
     kind: DifferenceKind
     resource: str = ""
     actual: tuple[str, ...] = ()
-    """The nodes that were fenced, or on which the resource runs, is promoted or was interrupted."""
+    """The nodes that were fenced, or on which the resource runs, is promoted, was interrupted or failed."""
     planned: tuple[str, ...] = ()
 
     @property
@@ -113,6 +115,8 @@ class Difference:
                 return f"{self.resource} is promoted on {actual} (planned: {planned})."
             case DifferenceKind.INTERRUPTED:
                 return f"{self.resource} was interrupted on {actual}."
+            case DifferenceKind.FAILED:
+                return f"{self.resource} failed on {actual}."
             case DifferenceKind.UNVERIFIED:
                 return "The resources could not be verified, because Pacemaker is still busy or is not responding."
 

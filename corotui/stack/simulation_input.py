@@ -102,10 +102,18 @@ class CibCopy:
         )
 
     @property
+    def rule_attributes(self) -> frozenset[str]:
+        """The names of the node attributes that rules use, except built-in and permanent attributes."""
+        root = self.root()
+        elements = root.iterfind("configuration//*")
+        keys = ("attribute", "score-attribute", "node-attribute")
+        used = {name for element in elements for key in keys if (name := element.get(key)) and name[0] != "#"}
+        return frozenset(used - {pair.get("name") for pair in root.iterfind("configuration/nodes//nvpair")})
+
+    @property
     def decisive_attributes(self) -> tuple[NodeAttribute, ...]:
         """The transient attributes that decide where resources run: promotion scores, and those that rules use."""
-        elements = self.root().iterfind("configuration//*")
-        used = {element.get(key) for element in elements for key in ("attribute", "score-attribute", "node-attribute")}
+        used = self.rule_attributes
         return tuple(
             attribute
             for attribute in self.attributes

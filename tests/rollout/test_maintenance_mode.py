@@ -15,7 +15,7 @@ from corotui.rollout.model import Outcome, RolloutStatus, ServiceRequest
 from corotui.rollout.plan.services import plan_service_change
 from corotui.ssh.fanout import Shells
 from corotui.stack.simulation import Action, ActionKind
-from tests.support.rollout.fake_pacemaker import FakePacemaker, start_fake_pacemaker
+from tests.support.rollout.fake_pacemaker import STATUS, FakePacemaker, start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS
 
@@ -93,3 +93,14 @@ async def test_result_that_differs_from_the_plan_fails(
     assert [difference.kind for difference in outcome.differences] == [kind]
     assert not pacemaker.mode.exists()
     assert not running.interrupted
+
+
+async def test_resource_action_that_fails_during_the_change_is_reported(
+    running: Machines, pacemaker: FakePacemaker
+) -> None:
+    plan = await plan_service_change(Shells(running), CLUSTER, CONF, FACTS, ServiceRequest("restart", ("node1",)))
+    failing = f"cat {STATUS.with_name('failed-resource.xml')}"
+    report = at(lambda: running["node1"].install("crm_mon", failing), RESOURCES, state=ProgressState.DONE)
+    outcome = await running.apply(plan, report)
+    assert outcome.status is RolloutStatus.FAILED
+    assert {difference.kind for difference in outcome.differences} == {DifferenceKind.FAILED}

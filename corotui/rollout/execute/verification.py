@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import time
 from contextlib import suppress
 from dataclasses import dataclass
 
 from corotui.cluster.events import Purpose
 from corotui.errors import CorotuiError
+from corotui.ring.pacemaker import Failure
 from corotui.ring.pacemaker_query import STATUS
+from corotui.ring.pacemaker_xml import parse_status
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.settling import AttributeWait, observations, pacemaker_nodes
 from corotui.rollout.expectation import Difference, DifferenceKind, interruptions, placement_differences
@@ -35,6 +38,7 @@ class History:
 
     operations: frozenset[RecordedOperation] = frozenset()
     fencings: frozenset[Fencing] = frozenset()
+    failures: frozenset[Failure] = frozenset()
 
 
 def parse_fencings(status: bytes) -> frozenset[Fencing]:
@@ -58,7 +62,8 @@ async def read_history(run: RolloutRun) -> History:
             shell = run.shells.shell(name)
             cib = await fetch_cib(shell, live_only=True)
             status = await _STATUS.run(shell, purpose=Purpose.POLL)
-            return History(cib.operations, parse_fencings(status.stdout))
+            state = parse_status(status.text, time.time())
+            return History(cib.operations, parse_fencings(status.stdout), frozenset(state.failures if state else ()))
     return History()
 
 
@@ -82,6 +87,8 @@ async def find_differences(run: RolloutRun, before: History) -> tuple[Difference
         misplaced = {difference.resource for difference in differences}
         interrupted = interruptions(expectation, impact, after.operations - before.operations)
         differences += [difference for difference in interrupted if difference.resource not in misplaced]
+    failed = sorted({(failure.resource, failure.node) for failure in after.failures - before.failures})
+    differences += [Difference(DifferenceKind.FAILED, resource, (node,)) for resource, node in failed]
     announced = reset | {action.node for action in impact.actions if action.kind is ActionKind.FENCE}
     if fenced := {fencing.target for fencing in after.fencings - before.fencings} - announced:
         differences.insert(0, Difference(DifferenceKind.FENCED, actual=tuple(sorted(fenced))))

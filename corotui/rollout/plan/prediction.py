@@ -191,6 +191,8 @@ class Predictor:
             simulations.append(await simulate(shell, cib, scenario))
             cib = simulations[-1].cib
         awaited = [lost for lost in self._erased(original.decisive_attributes) if lost.is_from_agent]
+        joining = self._named([name for name in self.context.pacemaker_starts if name not in self._running])
+        awaited += [NodeAttribute(node, name) for node in joining for name in sorted(original.rule_attributes)]
         return evaluate_stages(self.stages, simulations, awaited)
 
     def _unseen(self, cib: CibCopy) -> tuple[str, ...]:
