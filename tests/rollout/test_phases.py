@@ -54,7 +54,7 @@ async def test_remaining_lockspace_prevents_every_corosync_stop_unless_its_reset
     running: Machines, plan: Plan, monkeypatch: pytest.MonkeyPatch, is_announced: bool
 ) -> None:
     monkeypatch.setattr(service, "LOCKSPACE_LIMIT", 0)
-    running["node2"].install("ls", '[ "$1" != /sys/kernel/dlm ] || exec echo data; exec /bin/ls "$@"')
+    (running["node2"].root / "sys/kernel/dlm/data").mkdir(parents=True)
     resets = (Reset("node2", ResetReason.DLM_LOCKSPACE),) if is_announced else ()
     nodes = tuple(replace(node, uses_dlm=True) for node in plan.nodes)
     outcome = await running.apply(replace(plan, nodes=nodes, impact=replace(plan.impact, resets=resets)), allow=ALLOWED)
