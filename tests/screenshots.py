@@ -173,6 +173,10 @@ async def take_all(camera: Camera) -> None:
     await camera.take("doctor")
     await camera.press("question_mark")
     await camera.take("help")
+    await camera.press("escape", "i")
+    await camera.until(lambda state: state.incidents is not None)
+    await camera.take("incidents")
+    await camera.take_wide("incidents-wide")
 
 
 def _reached(state: WorkflowState, step: str) -> bool:

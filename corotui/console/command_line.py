@@ -152,8 +152,9 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
     return {
         **{name: partial(console.go_to_step, step) for name, step in STEP_NAMES.items()},
         "allow changes": partial(_allow_changes, console),
-        "doctor": console.show_doctor,
+        "doctor": partial(console.show_extra_pane, "doctor"),
         "help": screen.show_help,
+        "incidents": partial(console.show_extra_pane, "incidents"),
         "log": screen.cycle_log_size,
         "look": console.discover,  # an alias of refresh
         "plan": partial(_plan, console),
@@ -166,4 +167,5 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
         **{f"theme {name}": partial(screen.use_theme, name) for name in PALETTES},
         "refresh": console.discover,
         "undo": console.undo,
+        "why": partial(console.show_extra_pane, "incidents"),  # an alias, after the command
     }

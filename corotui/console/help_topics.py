@@ -87,6 +87,15 @@ TOPICS = (
         commands=("corotui doctor", "corotui doctor --fix CODE"),
         node_commands=("journalctl -u corosync", "corosync-cfgtool -n", "corosync-cmapctl -m stats"),
     ),
+    HelpTopic(
+        "Incidents",
+        about="Reconstructs past fencings, reboots and failures from the logs of all nodes. Each event of the timeline "
+        "begins in the column of the node that logged it.",
+        why="Reading the logs changes nothing, and needs no earlier monitoring. A cause that begins with "
+        '"Probably" is inferred, and Unknown lists what the logs cannot show.',
+        commands=("corotui why", "corotui why -o incident.html", "corotui why --from ARCHIVE"),
+        node_commands=("journalctl --list-boots", "stonith_admin --history '*' -V"),
+    ),
 )
 
 

@@ -27,13 +27,11 @@ from corotui.console.keys import KeyBinding, default_key, with_own_keys
 from corotui.console.panes.base import StepPane
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import Row, StyledLine, mark
-from corotui.console.session import Session
+from corotui.console.session import ExtraPane, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import CommandInput, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine
 from corotui.workflow.state import Step, StepState, WorkflowState
 
-DOCTOR = "doctor"
-"""The name of the doctor pane, which is not a step."""
 STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
 LOG_MIN_HEIGHT = 14  # lines below which the log and the rules are hidden
 
@@ -64,7 +62,7 @@ class MainScreen(ConsolePart, Screen[None]):
     def __init__(self, console: Session) -> None:
         super().__init__()
         self.console = console
-        self._doctor_open = False
+        self._extra_pane: ExtraPane | None = None
         self._panes: dict[str, StepPane] = {}  # panes are kept so that they retain their cursor and text
         self.pane = self._find_pane(self._wanted)
         """The pane that is shown."""
@@ -102,7 +100,8 @@ class MainScreen(ConsolePart, Screen[None]):
             KeyBinding("y", "copy", self._copy, "copy the selected item to the clipboard and to a file"),
             KeyBinding("n", "next", partial(self._next_match, 1), "go to the next match of the filter; N goes back"),
             KeyBinding("ctrl+p", "search", self._search, "search for a command, node, finding, option or term"),
-            KeyBinding("d", "doctor", self.show_doctor, "diagnose the cluster"),
+            KeyBinding("d", "doctor", partial(self.show_extra_pane, "doctor"), "diagnose the cluster"),
+            KeyBinding("i", "incidents", partial(self.show_extra_pane, "incidents"), "explain fencings and reboots"),
             KeyBinding("u", "undo", console.undo, "undo the last change to the cluster directory"),
             KeyBinding("1", "step", partial(console.go_to_step, Step.NODES), f"to {len(Step)}: go to that step"),
             KeyBinding("l", "log", self.cycle_log_size, "change the size of the log"),
@@ -152,7 +151,7 @@ class MainScreen(ConsolePart, Screen[None]):
 
     @property
     def _wanted(self) -> str:
-        return DOCTOR if self._doctor_open else self.console.state.step.value
+        return self._extra_pane or self.console.state.step.value
 
     def _find_pane(self, name: str) -> StepPane:
         if name not in self._panes:
@@ -161,7 +160,7 @@ class MainScreen(ConsolePart, Screen[None]):
         return self._panes[name]
 
     async def show_current_pane(self) -> None:
-        """Show the pane of the current step, or the doctor."""
+        """Show the pane of the current step, or the pane that replaces it."""
         pane = self._find_pane(self._wanted)
         previous = self.pane
         if pane is not previous:
@@ -169,6 +168,7 @@ class MainScreen(ConsolePart, Screen[None]):
             with self.app.batch_update():  # otherwise a frame could show neither pane
                 previous.display = False
                 pane.display = True
+                self._apply_breakpoints()
                 if not pane.is_attached:
                     await self.mount(pane, before=self.message_bar)
                 if not self._command_input.has_focus_within:  # do not interrupt typing in the command line
@@ -176,9 +176,9 @@ class MainScreen(ConsolePart, Screen[None]):
                 pane.activate()
         self.render_all()
 
-    def show_doctor(self, is_shown: bool = True) -> None:
-        """Switch between the doctor pane and the pane of the current step."""
-        self._doctor_open = is_shown
+    def show_extra_pane(self, name: ExtraPane | None) -> None:
+        """Show a pane that is not a step, or with None the pane of the current step."""
+        self._extra_pane = name
         self.app.call_later(self.show_current_pane)
 
     def in_pane(self, step: Step, act: Callable[[StepPane], object]) -> None:
@@ -222,7 +222,7 @@ class MainScreen(ConsolePart, Screen[None]):
     def _apply_breakpoints(self) -> None:
         """Hide the step list if the screen is narrow. Hide the log and the horizontal lines if the screen is short."""
         width, height = self.app.size
-        self._step_list.display = width >= STEP_LIST_MIN_WIDTH
+        self._step_list.display = width >= STEP_LIST_MIN_WIDTH and not self.pane.needs_full_width
         for rule in self.rules:
             rule.display = height >= LOG_MIN_HEIGHT
         self._log_rule.display = height >= LOG_MIN_HEIGHT and not self.log_pane.is_line

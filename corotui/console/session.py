@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, Protocol
+from typing import Any, Literal, Protocol
 
 from textual.screen import Screen
 
@@ -30,6 +30,9 @@ _FRAME_INTERVAL = 0.08  # minimum seconds between two frames
 _SLOW_FRAME_INTERVAL = 1.0  # the same with --slow
 _POLL_OTHERS_INTERVAL = 1.0  # seconds between checks for other processes that work on the cluster
 
+ExtraPane = Literal["doctor", "incidents"]
+"""The panes that are not steps."""
+
 
 class SessionView(Protocol):
     """The interface that a session requires of its screen."""
@@ -47,8 +50,8 @@ class SessionView(Protocol):
     def show_message(self, text: str) -> None:
         """Show a message until the next key press. An empty text clears the message."""
 
-    def show_doctor(self, is_shown: bool = True) -> None:
-        """Switch between the doctor pane and the pane of the current step."""
+    def show_extra_pane(self, name: ExtraPane | None) -> None:
+        """Show a pane that is not a step, or with None the pane of the current step."""
 
     async def show_current_pane(self) -> None:
         """Show the pane of the current step."""
@@ -341,7 +344,7 @@ class Session:
     def go_to_step(self, step: Step) -> None:
         """Show the pane of a step."""
         self.workflow.go_to(step)
-        self._view.show_doctor(False)
+        self._view.show_extra_pane(None)
 
     def move_step(self, offset: int) -> None:
         """Move forward by `offset` steps, or backward if it is negative."""
@@ -352,6 +355,6 @@ class Session:
         else:
             self.show_message("This is the first step." if target < 0 else "This is the last step.")
 
-    def show_doctor(self, is_shown: bool = True) -> None:
-        """Switch between the doctor pane and the pane of the current step."""
-        self._view.show_doctor(is_shown)
+    def show_extra_pane(self, name: ExtraPane | None) -> None:
+        """Show a pane that is not a step, or with None the pane of the current step."""
+        self._view.show_extra_pane(name)

@@ -19,6 +19,7 @@ _RIGHT = 960
 _TOP = 34
 _LANE = 46
 _BAR = 26
+_CHARACTER_WIDTH = 7.5
 _MAX_BARS = 12
 _MAX_TICKS = 8
 _TICK_SECONDS = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600, 3 * 3600, 6 * 3600)
@@ -123,12 +124,14 @@ def _downtime(downtime: Downtime, axis: _Axis, top: int) -> Iterator[str]:
         if downtime.end is None
         else f"for at least {text.format_seconds(downtime.at_least)}"
     )
-    yield _label_beside(left + 6, top + 16, f"{state} {length}", "")
+    words = f"{state} {length}"
+    fits_inside = right - left > _CHARACTER_WIDTH * len(words)
+    yield _label_beside((left if fits_inside else right) + 4, top + 16, words, "")
 
 
 def _label_beside(x: float, y: float, words: str, style: str) -> str:
     """Return a label that begins near `x`, or as far left of it as it needs to fit."""
-    return _label(max(_LEFT, min(x + 4, _WIDTH - 7.5 * len(words))), y, words, style, "start")
+    return _label(max(_LEFT, min(x + 4, _WIDTH - _CHARACTER_WIDTH * len(words))), y, words, style, "start")
 
 
 def _label(x: float, y: float, words: str, style: str, alignment: str) -> str:

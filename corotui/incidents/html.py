@@ -26,7 +26,7 @@ dd { margin: 0; grid-column: 2; }
 .wide { overflow-x: auto; } .wide > * { min-width: 46em; }
 table { border-collapse: collapse; width: 100%; } .timeline { table-layout: fixed; font-size: 14px; }
 td, th { text-align: left; vertical-align: top; padding: .2em .6em; border-bottom: 1px solid var(--rule); }
-.timeline td + td { border-left: 1px solid var(--rule); } .time { width: 6em; font-variant-numeric: tabular-nums; }
+.timeline td + td { border-left: 1px solid var(--rule); } .time { width: 7em; white-space: nowrap; }
 .node { width: 10em; } tr:target { outline: 2px solid var(--accent); } tr.trigger { font-weight: 600; }
 summary { cursor: pointer; } .role { color: var(--accent); font-weight: 400; } .trigger .role { color: var(--red); }
 pre { white-space: pre-wrap; font-size: 12px; font-weight: 400; margin: .3em 0; }

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
+import posixpath
 import re
 import sys
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import tzinfo
@@ -14,10 +15,11 @@ from itertools import chain, islice
 from pathlib import PurePosixPath
 
 from corotui.cluster.limits import bounded_conf
+from corotui.conf.constants import MAX_NODES
 from corotui.conf.document import numbered_nodes, parse
 from corotui.errors import FileError
 from corotui.logs import limits
-from corotui.logs.assemble import assemble, raw_log
+from corotui.logs.assemble import NodeLines, assemble, raw_log
 from corotui.logs.copies import short_name
 from corotui.logs.journal_records import as_log_lines
 from corotui.logs.layouts import FileRole, date_file_length, is_wanted, node_of, role_of
@@ -41,6 +43,7 @@ from corotui.logs.unpack import (
 STDIN_NAME = "stdin"
 _MAX_GAPS = 50
 _MAX_REPORT_BLOCKS = 256  # as `doctor --from`, which reads reports of up to 256 MiB
+_STACK_PROGRAMS = ("corosync", "pacemaker", "crmd", "pengine", "stonith", "sbd", "pmxcfs", "pve-ha", "watchdog-mux")
 _LOCALTIME = "etc/localtime"
 _CONF_SECTION = re.compile(
     rb"(?ms)^# (?:cat )?/etc/(?:corosync|pve)/corosync\.conf[^\n]*\n(.*?)(?:^#==\[|^# [a-z]+ [-/a-z]|^==== |\Z)"
@@ -116,7 +119,10 @@ class _Reader:
             clock = self.dates.clock(log.place.name)
             logs.append(raw_log(log.place.name, log.scanner, modified=log.place.modified, node=log.node, clock=clock))
             log.scanner.lines.clear()
-        nodes = assemble(logs, zone, names=tuple(self.node_names.values()))
+        names = tuple(self.node_names.values())
+        nodes = _cluster_nodes(assemble(logs, zone, names=names), names)
+        if len(nodes) > MAX_NODES:
+            raise FileError(logs[0].name, f"the logs name more than {MAX_NODES} hosts; pass only those of one cluster")
         events = tuple(event for node in nodes for event in parse_events(node.lines))
         found = [node.logs for node in nodes]
         return LogSet(events, (*found, *_nodes_without_log(found, self.node_names)), self.node_names, tuple(self.gaps))
@@ -125,7 +131,7 @@ class _Reader:
         name = link.place.name
         if name.endswith(_LOCALTIME):
             self.dates.add_zone(name.removesuffix(_LOCALTIME), link.target)
-        elif role is FileRole.LOG and link.target.startswith("/"):
+        elif role in (FileRole.LOG, FileRole.UNKNOWN) and _leads_outside(link):
             self._add_gap(link.place, "it is a link to another place, and was not followed")
 
     def _add_gap(self, place: Place, reason: str) -> None:
@@ -203,6 +209,27 @@ class _Reader:
             largest = max(scanners, key=lambda scanner: scanner.characters + len(scanner.lines))
             for _ in range(len(largest.lines) // 10 + 1):
                 largest.drop_oldest()
+
+
+def _leads_outside(link: SymbolicLink) -> bool:
+    """True if the target is not in the same directory tree or archive, so that it is not read under its own name."""
+    path = link.place.path
+    return PurePosixPath(posixpath.normpath(path.parent / link.target)).parts[:1] != path.parts[:1]
+
+
+def _cluster_nodes(nodes: Sequence[NodeLines], configured: Collection[str]) -> list[NodeLines]:
+    """Leave out the other machines of a central syslog: they share a file with a node, but run no cluster stack."""
+    members = {
+        node.logs.node
+        for node in nodes
+        if node.logs.node in configured or any(line.program.startswith(_STACK_PROGRAMS) for line in node.lines)
+    }
+    shared = {source.name for node in nodes if node.logs.node in members for source in node.logs.sources}
+    return [
+        node
+        for node in nodes
+        if node.logs.node in members or any(source.name not in shared for source in node.logs.sources)
+    ]
 
 
 def _nodes_without_log(found: Sequence[NodeLogs], node_names: Mapping[int, str]) -> list[NodeLogs]:

@@ -46,7 +46,6 @@ _DATE_FILES = (
     "sos_commands/general/date",
     "sos_commands/systemd/timedatectl",
 )
-_SYSTEM_DIRECTORIES = frozenset(("etc", "proc", "sys", "usr", "lib", "run", "dev", "boot", "pengine", "cores"))
 _SOS = re.compile(r"sosreport-.*|sos_\w+")
 # Summaries that quote the logs, and large files that have timestamps but no log.
 _NOT_LOGS = re.compile(
@@ -65,7 +64,7 @@ def role_of(path: PurePosixPath) -> FileRole:
         return FileRole.CONF
     if date_file_length(path) is not None:
         return FileRole.DATE
-    if _SYSTEM_DIRECTORIES.intersection(folders[1:]) or _NOT_LOGS.fullmatch(name):
+    if _NOT_LOGS.fullmatch(name):
         return FileRole.IGNORED
     if _LOG.fullmatch(name) or name in _SUPPORTCONFIG_LOGS:
         return FileRole.LOG

@@ -1,59 +1,72 @@
-"""Find the lines that contain one of many phrases, at a fraction of the cost of testing each line."""
+"""Find the lines that contain one of many phrases, at a fraction of the cost of testing each line.
+
+A large log repeats a few thousand sentences with other numbers. The shape of a line is the line without hexadecimal
+digits, and each distinct shape needs to be searched only once.
+"""
 
 from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
+from functools import cached_property
+from itertools import accumulate, compress
 
-_BY_FREQUENCY = b" 0123456789:.-[]/=estronidacmlupfhgbyvkwx"
+_DIGITS = b"0123456789abcdef"
+_BY_FREQUENCY = b" 0123456789:.-[]/=estronidacmlupfhgbyvkwxT+_"
 """The most frequent bytes of a system log, in descending order."""
-_MIN_SUFFIX = 5
+
+
+def shape_of(text: bytes) -> bytes:
+    """Return the text without hexadecimal digits."""
+    return text.translate(None, _DIGITS)
 
 
 class PhraseSearch:
-    """A search for literal, case-sensitive phrases.
-
-    `re` skips quickly over bytes with which no alternative begins. The search therefore looks for the end of each
-    phrase, from its rarest byte on, and then tests only those lines for the whole phrases.
-    """
+    """A search for literal, case-sensitive phrases."""
 
     def __init__(self, phrases: Iterable[str]) -> None:
-        encoded = {phrase.encode() for phrase in phrases}
-        self._phrases = re.compile(_alternatives(encoded))
-        self._suffixes = re.compile(_alternatives(set(map(_rare_suffix, encoded))))
+        self._phrases = {phrase.encode() for phrase in phrases}
+        self._in_line = _compile(self._phrases)
 
-    def is_in(self, line: bytes) -> bool:
-        """True if the line contains a phrase."""
-        return self._phrases.search(line) is not None
+    @cached_property
+    def _in_shape(self) -> re.Pattern[bytes]:
+        return _compile(set(map(shape_of, self._phrases)))
+
+    def select(self, lines: Collection[bytes]) -> set[bytes]:
+        """Return those of the lines that contain a phrase."""
+        return set(filter(self._in_line.search, lines))
 
     def line_starts(self, data: bytes) -> Iterator[int]:
         """Yield the position of each line that contains a phrase. `data` must end with a line feed."""
-        end = 0
-        while match := self._suffixes.search(data, end):
-            start = data.rfind(b"\n", 0, match.start()) + 1
-            end = data.find(b"\n", match.start()) + 1
-            if self._phrases.search(data, start, end):
-                yield start
+        shapes = shape_of(data).split(b"\n")[:-1]
+        candidates = set(filter(self._in_shape.search, set(shapes)))
+        if not candidates:
+            return
+        lines = data.split(b"\n")
+        lengths = list(accumulate(map(len, lines), initial=0))
+        for index in compress(range(len(shapes)), map(candidates.__contains__, shapes)):
+            if self._in_line.search(lines[index]):
+                yield lengths[index] + index
 
 
-def _rare_suffix(phrase: bytes) -> bytes:
-    starts = range(max(1, len(phrase) - _MIN_SUFFIX + 1))
-    return phrase[max(starts, key=lambda start: _rarity(phrase[start])) :]
+def _compile(phrases: set[bytes]) -> re.Pattern[bytes]:
+    """Return a pattern that finds any of the phrases.
+
+    `re` skips quickly over bytes with which no alternative begins. Each alternative therefore begins at the rarest byte
+    of its phrase, and then looks behind for the whole phrase.
+    """
+    if b"" in phrases:
+        return re.compile(b"")
+    by_first = defaultdict(list)
+    for phrase in sorted(phrases):
+        start = max(range(len(phrase)), key=[_rarity(byte) for byte in phrase].__getitem__)
+        behind = b"(?<=%s)" % re.escape(phrase) if start else b""
+        by_first[phrase[start : start + 1]].append(re.escape(phrase[start + 1 :]) + behind)
+    frequent_first = sorted(by_first, key=lambda first: _rarity(first[0]))
+    branches = (b"%s(?:%s)" % (re.escape(first), b"|".join(by_first[first])) for first in frequent_first)
+    return re.compile(b"|".join(branches) or b"(?!)")
 
 
 def _rarity(byte: int) -> int:
     return _BY_FREQUENCY.index(byte) if byte in _BY_FREQUENCY else len(_BY_FREQUENCY)
-
-
-def _alternatives(phrases: set[bytes]) -> bytes:
-    """Return a pattern in the form of a prefix tree, so that `re` compares a common beginning only once."""
-    if b"" in phrases:
-        return b""
-    if len(phrases) == 1:
-        return re.escape(next(iter(phrases)))
-    by_first = defaultdict(set)
-    for phrase in phrases:
-        by_first[phrase[:1]].add(phrase[1:])
-    branches = [re.escape(first) + _alternatives(rests) for first, rests in sorted(by_first.items())]
-    return branches[0] if len(branches) == 1 else b"(?:%s)" % (b"|".join(branches) or b"(?!)")

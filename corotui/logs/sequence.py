@@ -21,7 +21,6 @@ SEQUENCE_KEYS = frozenset(
     (*_ENDED_BY, *_ENDED_BY.values(), _NO_LINKS, "link-down", "link-configuring", "link-configured", "reload-requested")
 ) | {"membership", "synchronised", "leave-unheard", "members-list"}
 """The dictionary keys of the messages that `SequenceJudge` must see in order."""
-_HOST = re.compile(r"(\S+) +(?:corosync|pmxcfs)\b")
 _LOST_NODES = re.compile(r"failed:((?: [0-9]+){2,})")
 
 
@@ -62,9 +61,11 @@ class SequenceJudge:
 
     def add(self, occurrence: Occurrence) -> Iterator[Occurrence]:
         """Take the next line with one of SEQUENCE_KEYS. Yield the lines that can be judged now, and any conclusions."""
-        name = _HOST.search(occurrence.line)
-        host = self._host(name[1] if name else "")
         key = occurrence.explanation.message.key
+        before_tag, tag, _ = occurrence.line.partition(" pmxcfs" if key == "pmxcfs-alone" else " corosync")
+        word = before_tag.rpartition(" ")[2]
+        name = word if tag and ":" not in word else ""  # without a host name, the time precedes the tag
+        host = self._host(name)
         if key in _ENDED_BY and (host.is_starting or key == "pmxcfs-alone"):
             waiting = host.waiting.setdefault(_ENDED_BY[key], [])
             if len(waiting) < _MAX_WAITING:
@@ -76,7 +77,7 @@ class SequenceJudge:
         if key == _NO_LINKS and not host.is_configuring:
             occurrence = occurrence._replace(explanation=as_outage(occurrence.explanation))
         if key == "members-list" and host.lost and occurrence.explanation.sentence.startswith("Members[1]"):
-            title = f"{name[1] if name else 'This node'} lost the nodes with the IDs {host.lost}, and was left alone."
+            title = f"{name or 'This node'} lost the nodes with the IDs {host.lost}, and was left alone."
             yield occurrence._replace(explanation=ExplainedMessage(message_for("log node-isolated"), title))
         _update(host, key, occurrence)
         yield occurrence

@@ -1,11 +1,12 @@
 """Group the lines of a log by their entry in the message dictionary.
 
-A large log repeats a few thousand sentences with other numbers. Lines are therefore reduced to their shape, which is
-the line without hexadecimal digits, and each shape is looked up once.
+Each shape of a line (see `phrase_search`) is looked up once. Lines are read one by one only if their numbers or
+their order matter.
 """
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -13,14 +14,12 @@ from functools import cache
 from itertools import compress
 
 from corotui.logs.formats import MAX_LINE, boot_marker, parse_journal_header, parse_line
-from corotui.logs.phrase_search import PhraseSearch
+from corotui.logs.phrase_search import PhraseSearch, shape_of
 from corotui.logs.sequence import SEQUENCE_KEYS, Occurrence, SequenceJudge
-from corotui.messages.dictionary import ExplainedMessage, load_messages
+from corotui.messages.dictionary import ExplainedMessage, Template, load_messages
 from corotui.messages.scope import explain_logged
 
-_DIGITS = b"0123456789abcdef"
-_MAX_SHAPES = 50_000
-_MAX_SHAPE_LENGTH = 500
+_MAX_SHAPES = 5000
 _MAX_UNKNOWN = 20
 _MAX_VARIANTS = 8
 _SUBJECTS = ("node", "link", "resource")
@@ -100,9 +99,6 @@ class _Shape:
     needs_each_line: bool = False
 
 
-_UNKNOWN = _Shape(None)
-
-
 class _Summarizer:
     def __init__(self, judge: SequenceJudge | None) -> None:
         self._judge = judge
@@ -118,21 +114,21 @@ class _Summarizer:
         lines = list(filter(None, map(bytes.strip, block.split(b"\n"))))
         if not lines:
             return
-        shapes = b"\n".join(lines).translate(None, _DIGITS).split(b"\n")
+        shapes = shape_of(b"\n".join(lines)).split(b"\n")
         last = dict(zip(shapes, range(len(lines)), strict=True))
-        detailed = set()
+        counts = Counter(shapes)
+        known = self._known_shapes({shape: lines[index] for shape, index in last.items()})
+        detailed = {shape for shape, found in known.items() if found.needs_each_line}
         position = 0
-        for shape, count in Counter(shapes).items():
-            line = lines[last[shape]]
-            known = self._shapes.get(shape) or self._learn(shape, line)
-            if known.needs_each_line:
-                detailed.add(shape)
-            elif known.explanation is None:
-                self._add_unknown(shape, line, count)
-            else:
-                position = shapes.index(shape, position)  # the counter has the order of first occurrence
-                occurrence = Occurrence(self._line_count + last[shape], _text(line), known.explanation)
-                self._add(occurrence, count, self._line_count + position)
+        for shape, found in known.items():
+            if found.explanation is not None and shape not in detailed:
+                position = shapes.index(shape, position)  # `known` has the order of first occurrence
+                occurrence = Occurrence(self._line_count + last[shape], _text(lines[last[shape]]), found.explanation)
+                self._add(occurrence, counts[shape], self._line_count + position)
+        self._unknown_count += len(lines) - sum(map(counts.__getitem__, known))
+        for shape in last if len(self._unknown) < _MAX_UNKNOWN else self._unknown.keys() & last.keys():
+            if shape not in known:
+                self._add_sample(shape, lines[last[shape]])
         for index in compress(range(len(lines)), map(detailed.__contains__, shapes)) if detailed else ():
             self._add_line(self._line_count + index, shapes[index], lines[index])
         self._line_count += len(lines)
@@ -144,17 +140,25 @@ class _Summarizer:
         messages = tuple(map(_logged, sorted(self._groups.values(), key=lambda group: group.first)))
         return LogSummary(messages, self._line_count, self._unknown_count, tuple(map(_text, self._unknown.values())))
 
-    def _learn(self, shape: bytes, line: bytes) -> _Shape:
-        known = _UNKNOWN
-        if _phrases().is_in(shape[:MAX_LINE]):
-            explanation = explain_log_line(_text(line))
-            needs_each_line = _phrases_with_numbers().is_in(shape[:MAX_LINE]) or self._needs_values(explanation)
-            known = _Shape(explanation, needs_each_line)
-        if len(self._shapes) >= _MAX_SHAPES:
+    def _known_shapes(self, examples: dict[bytes, bytes]) -> dict[bytes, _Shape]:
+        """Return the shapes that are or may be in the dictionary, given one line of each shape."""
+        if len(self._shapes) > _MAX_SHAPES:
             self._shapes.clear()
-        if len(shape) <= _MAX_SHAPE_LENGTH:
-            self._shapes[shape] = known
+        lines = _phrases().select([line[:MAX_LINE] for shape, line in examples.items() if shape not in self._shapes])
+        known = {}
+        for shape, line in examples.items():
+            found = self._shapes.get(shape)
+            if found is None and line[:MAX_LINE] in lines:
+                found = self._shapes[shape[:MAX_LINE]] = self._look_up(shape, line)
+            if found is not None and (found.explanation is not None or found.needs_each_line):
+                known[shape] = found
         return known
+
+    def _look_up(self, shape: bytes, line: bytes) -> _Shape:
+        explanation = explain_log_line(_text(line))
+        text = _text(shape)
+        depends_on_number = any(template.match(text) for template in _shapes_of_templates_with_numbers())
+        return _Shape(explanation, depends_on_number or self._needs_values(explanation))
 
     def _needs_values(self, explanation: ExplainedMessage | None) -> bool:
         if explanation is None:
@@ -168,12 +172,13 @@ class _Summarizer:
         # What follows the PID or the tag is the message. Most messages recur with the same numbers.
         key = (shape + line[max(0, line.find(b": ")) :])[: 2 * MAX_LINE]
         if key not in self._explained:
-            if len(self._explained) >= _MAX_SHAPES // 10:
+            if len(self._explained) >= _MAX_SHAPES:
                 self._explained.clear()
             self._explained[key] = explain_log_line(text)
         explanation = self._explained[key]
         if explanation is None:
-            self._add_unknown(shape, line, 1)
+            self._unknown_count += 1
+            self._add_sample(shape, line)
             return
         occurrence = Occurrence(position, text, explanation)
         if self._judge is None or explanation.message.key not in SEQUENCE_KEYS:
@@ -193,8 +198,7 @@ class _Summarizer:
         if len(group.variants) <= _MAX_VARIANTS and explanation.message.severity != "info":
             group.variants[_subject(explanation)] = explanation.sentence
 
-    def _add_unknown(self, shape: bytes, line: bytes, count: int) -> None:
-        self._unknown_count += count
+    def _add_sample(self, shape: bytes, line: bytes) -> None:
         if shape in self._unknown or (len(self._unknown) < _MAX_UNKNOWN and not _is_separator(_text(line))):
             self._unknown[shape] = line
 
@@ -220,18 +224,16 @@ def _is_separator(line: str) -> bool:
     return boot_marker(line) is not None or parse_journal_header(line) is not None
 
 
-def _shape_of(phrase: str) -> str:
-    return phrase.encode().translate(None, _DIGITS).decode().strip()
-
-
 @cache
 def _phrases() -> PhraseSearch:
-    """Return a search for the shapes that may be in the dictionary."""
-    return PhraseSearch(_shape_of(template.longest) for message in load_messages() for template in message.templates)
+    """Return a search for the lines that may be in the dictionary. Its result does not depend on digits."""
+    longest = (template.longest for message in load_messages() for template in message.templates)
+    return PhraseSearch(max(re.split(r"[0-9]+", phrase), key=len) for phrase in longest)
 
 
 @cache
-def _phrases_with_numbers() -> PhraseSearch:
-    """Return a search for the shapes whose entry depends on a number, such as "returned 0"."""
-    templates = (template for message in load_messages() for template in message.templates)
-    return PhraseSearch(_shape_of(template.longest) for template in templates if any(map(str.isdigit, template.text)))
+def _shapes_of_templates_with_numbers() -> tuple[Template, ...]:
+    """Return the templates that contain a number, such as "returned 0", in a form that matches shapes."""
+    texts = (template.text for message in load_messages() for template in message.templates)
+    numbered = (re.sub(r"\{\w+\}", "{x}", text) for text in texts if re.search(r"[0-9]", text))
+    return tuple(Template(shape_of(text.encode()).decode()) for text in numbered)

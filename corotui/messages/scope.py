@@ -23,6 +23,7 @@ _COROSYNC_CLIENTS = re.compile("|".join(_PROGRAMS_BY_FILE[file] for file in ("pa
 _FROM_COROSYNC = re.compile(
     r"(?i:corosync|qdevice|qnetd)|\[(?:TOTEM|KNET|MAIN|QUORUM|VOTEQ|SERV|CFG|CPG|CMAP|QB|WD) *\]"
 )
+_LEVEL = re.compile(r"^(?:crit|error|warning|notice|info): +")
 _COROSYNC_UNIT = re.compile(r"(?i)\bcorosync")
 _STACK_UNIT = re.compile(r"(?<![\w-])(?:pacemaker|sbd|dlm|pve-cluster|pve-ha-[lc]rm|watchdog-mux)\.service")
 _UNIT = re.compile(r"[\w@-]\.(?:service|mount|socket|timer|target|scope|slice|path|device|swap)\b")
@@ -30,6 +31,7 @@ _UNIT = re.compile(r"[\w@-]\.(?:service|mount|socket|timer|target|scope|slice|pa
 
 def explain_logged(program: str, text: str) -> ExplainedMessage | None:
     """Return the dictionary entry for a message, or None. `program` is its syslog tag, or "" if the line has none."""
+    text = _LEVEL.sub("", text).partition(" | ")[0]  # pacemaker.log appends details for developers
     found = explain_line(text, lambda message: _can_log(program, message, text))
     if found is None or found.message.file != "systemd" or _COROSYNC_UNIT.search(text):
         return found

@@ -20,8 +20,13 @@ class Incidents(Operations):
     shells: NodeShells
 
     async def find(self, since: float) -> IncidentReport:
-        """Return the incidents since a Unix time. Raises the errors of `collect_logs`."""
+        """Return the incidents since a Unix time, and store them in `state.incidents`.
+
+        Raises the errors of `collect_logs`.
+        """
         async with self.store.busy("reading the nodes' logs"):
             names = names_from_conf(self.state.conf, self.state.cluster.nodes)
             logs = await collect_logs(await self.shells.opening(), since, names)
-            return await asyncio.to_thread(analyse, logs, since)
+            report = await asyncio.to_thread(analyse, logs, since)
+            self.store.update(incidents=report)
+            return report

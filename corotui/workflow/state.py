@@ -18,6 +18,7 @@ if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.doctor.evidence import NodeEvidence
     from corotui.errors import CorotuiError
     from corotui.facts.model import IpNetwork, NodeFacts
+    from corotui.incidents.model import IncidentReport
     from corotui.network.model import LinkProposal
     from corotui.network.probe_report import ProbeReport
     from corotui.ring.model import Ring, RingEvent
@@ -219,6 +220,8 @@ class WorkflowState:
     """The doctor's findings, most likely cause first; None until the doctor has run."""
     evidence: tuple[NodeEvidence, ...] = ()
     """The evidence for the doctor's findings, by node."""
+    incidents: IncidentReport | None = None
+    """The past incidents in the nodes' logs; None until the logs have been read."""
     busy: str = ""
     """A description of the running operation, such as "connecting"; empty if idle."""
     busy_since: float | None = None
@@ -364,6 +367,7 @@ class StateChanges(TypedDict, total=False):
     ring: Ring | None
     doctor: tuple[Finding, ...] | None
     evidence: tuple[NodeEvidence, ...]
+    incidents: IncidentReport | None
     busy: str
     busy_since: float | None
     error: str

@@ -228,6 +228,12 @@ def test_mixed_file_is_split_by_host(tmp_path: Path) -> None:
     assert [node.sources[0].last for node in logs.nodes] == [T0 + 20] * 2
 
 
+def test_other_machines_in_a_central_syslog_are_left_out(tmp_path: Path) -> None:
+    booted = [(3, "kernel", 0, "Linux version 6.1.0")]
+    files = {"central": log() + log(host="web1", entries=booted), "own": log(host="db3", entries=booted)}
+    assert [node.node for node in read_logs(write(tmp_path, files)).nodes] == ["db1", "db3"]
+
+
 SOS = "sosreport-db1-2022-01-01-abcdefg"
 SOS_FILES = {
     f"{SOS}/etc/corosync/authkey": KEY,

@@ -99,7 +99,7 @@ def test_unknown_zone_is_none(name: str) -> None:
     assert parse_zone(name) is None
 
 
-WORDS = st.text("abX (.", min_size=1, max_size=8)
+WORDS = st.text("a1gX (.", min_size=1, max_size=8)
 
 
 @given(st.lists(WORDS, max_size=6), st.lists(WORDS, max_size=10))

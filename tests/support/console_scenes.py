@@ -15,6 +15,7 @@ from corotui.ring.model import Ring
 from corotui.rollout.overrides import Override, Refusal
 from corotui.workflow.state import NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states as states
+from tests.support import incident_samples as samples
 from tests.support.states import NAMES, NOW, facts
 
 FINGERPRINT = "SHA256:1hCwNQV9mXDvGZL5sRP3hHcu2zFQk2Q0eZqzT1pLbCE"
@@ -58,6 +59,11 @@ def _lost(base: WorkflowState) -> WorkflowState:
     failure = WorkError(SILENT, next_step="Check that the node is running.")
     gone = NodeStatus("node3", Connection.LOST, SILENT, facts("node3", age=42.0), failure=failure)
     return replace(base, nodes=(*base.nodes[:2], gone))
+
+
+def with_incidents() -> WorkflowState:
+    """Return a state with two incidents: a lost token on 16 nodes, and then a fencing."""
+    return replace(states.ring(), incidents=samples.report(samples.lost_token(16), samples.failed_stop()))
 
 
 def _installing(*, error: str = "") -> WorkflowState:
@@ -157,6 +163,15 @@ PANES: tuple[Scene, ...] = (
     Scene("ring-stale", states.ring(age=42)),
     Scene("ring-qdevice", states.ring_with_device()),
     Scene("ring-qdevice-silent", states.ring_with_device(votes=0)),
+    Scene("incidents-empty", replace(states.ring(), incidents=samples.report()), ("i",)),
+    Scene("incidents-loading", replace(states.ring(), busy="reading the nodes' logs", busy_since=NOW - 2), ("i",)),
+    Scene("incidents-normal", with_incidents(), ("i",)),
+    Scene("incidents-many-nodes", with_incidents(), ("i", "less_than_sign")),
+    Scene("incidents-lines", with_incidents(), ("i", "enter")),
+    Scene("incidents-error", replace(states.ring(), error="No node has a readable journal or log file."), ("i",)),
+    Scene(
+        "incidents-lost", _lost(replace(states.ring(), incidents=samples.without_last_node(samples.report()))), ("i",)
+    ),
     Scene("doctor-empty", states.ring(), ("d",)),
     Scene("doctor-loading", replace(states.ring(), busy="examining 3 nodes", busy_since=NOW - 2), ("d",)),
     Scene("doctor-normal", replace(states.ring(), doctor=states.FINE), ("d",)),

@@ -10,23 +10,25 @@ import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import tzinfo
+from pathlib import Path
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.cli.session import open_workflow
-from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list, parse_past
+from corotui.cluster.phrasing import format_count, format_datetime, format_list, parse_past
 from corotui.errors import UsageError
 from corotui.incidents import text
 from corotui.incidents.analysis import analyse
 from corotui.incidents.json_form import report_document
-from corotui.incidents.model import EntryRole, Incident, IncidentReport
+from corotui.incidents.model import Incident, IncidentReport
+from corotui.incidents.presentation import ROLE_LABELS, period_text
+from corotui.incidents.report_file import check_report_path, write_report
 from corotui.incidents.selection import DEFAULT_PERIOD, NEAR, affecting, known_nodes, nearest
 from corotui.logs.files import read_logs
 from corotui.logs.timestamps import parse_zone
 
 _MAX_LISTED = 30
 _LABEL_WIDTH = 10
-_ROLE_LABELS = {EntryRole.CONTEXT: "before", EntryRole.TRIGGER: "cause", EntryRole.RECOVERY: "recovery"}
 
 
 async def why(args: argparse.Namespace, out: Output) -> int:
@@ -38,6 +40,8 @@ async def why(args: argparse.Namespace, out: Output) -> int:
         raise UsageError("The time of --at is before the time of --since.", changed="")
     if args.zone and not args.files:
         raise UsageError("--zone requires --from. The nodes report their own time zone.", changed="")
+    if args.output is not None:
+        check_report_path(Path(args.output))
     if args.files:
         report = analyse(read_logs(args.files, _zone(args.zone)), since)
     else:
@@ -51,6 +55,9 @@ async def why(args: argparse.Namespace, out: Output) -> int:
         _check_node(args.node, known_nodes(report))
         report = replace(report, incidents=tuple(affecting(report.incidents, args.node)))
     selected = _select(report.incidents, at, args.at)
+    if args.output is not None:
+        write_report(Path(args.output), report, [selected] if selected else [])
+        out.info(f"Wrote {args.output}.")
     if out.json:
         out.document(report_document(report, report.incidents, selected))
         return exit_codes.DONE
@@ -109,10 +116,7 @@ def _listing(report: IncidentReport, selected: Incident | None, node: str | None
 
 
 def _explanation(incident: Incident, report: IncidentReport, *, show_lines: bool) -> list[list[str]]:
-    is_same_day = format_datetime(incident.start)[:10] == format_datetime(incident.end)[:10]
-    end = format_clock(incident.end) if is_same_day else format_datetime(incident.end)
-    zone = time.strftime("%Z", time.localtime(incident.start))
-    title = f"{text.headline(incident)}, {format_datetime(incident.start)} to {end} {zone}"
+    title = f"{text.headline(incident)}, {period_text(incident)}"
     return [[title, *_summary(incident)], list(_timeline(incident, report, show_lines=show_lines))]
 
 
@@ -135,7 +139,7 @@ def _timeline(incident: Incident, report: IncidentReport, *, show_lines: bool) -
         if format_datetime(entry.at)[:10] != day:
             day = format_datetime(entry.at)[:10]
             yield f"  {day}"
-        role = _ROLE_LABELS.get(entry.role, "")
+        role = ROLE_LABELS.get(entry.role, "")
         description = text.entry_text(entry, report.node_names)
         yield f"  {text.format_tenths(entry.at)}  {role:8}  {entry.event.node:{width}}  {description}"
         for event in (entry.event, *entry.related) if show_lines else ():

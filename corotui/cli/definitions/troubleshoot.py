@@ -78,6 +78,7 @@ Times are shown in the local time zone. TIME is {TIME_FORMS}.""",
         "corotui why db": "Explain the latest incident",
         "corotui why db --node node2 --at 03:12": "Explain what happened to node2 at 03:12",
         "corotui why --from report.tar.bz2": "Explain the latest incident in an archive",
+        "corotui why db -o incident.html": "Write a report with a drawn timeline",
     },
 )
 def why(parser: Parser) -> None:
@@ -94,6 +95,7 @@ def why(parser: Parser) -> None:
     )
     parser.add_argument("--zone", metavar="ZONE", help="with --from, the time zone of timestamps that have none")
     add_flag(parser, "--lines", help="show the log line of each timeline entry")
+    parser.add_argument("-o", "--output", metavar="FILE", help="also write a report, as FILE.html or FILE.md")
 
 
 @GROUP.command(

@@ -10,7 +10,7 @@ CLUSTER_LIST = "clusters"
 """The name of the cluster list screen, which is also the name of that screen's table in keys.toml."""
 STEPS = tuple(step.value for step in Step)
 SCREENS = (*STEPS, CLUSTER_LIST)
-"""The names of all screens that have their own keys. The doctor pane uses the keys of the Ring step."""
+"""The names of all screens that have their own keys. The Doctor and Incidents panes use those of the Ring step."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +67,7 @@ _ALL = (
     _global("previous-match", "N"),
     _global("copy", "y"),
     _global("doctor", "d", "ring"),
+    _global("incidents", "i"),
     _global("undo", "u", "configuration"),
     _global("resize-log", "l"),
     _global("save-log", "ctrl+s"),
@@ -111,6 +112,7 @@ _ALL = (
     _local("time-span", "c", "ring"),
     _local("earlier", "less_than_sign", "ring"),
     _local("later", "greater_than_sign", "ring"),
+    _local("write-report", "w", "ring"),
     _disruptive("restart", "R", "ring"),
     _disruptive("stop", "s", "ring"),
     _disruptive("start", "t", "ring"),

@@ -59,7 +59,7 @@ NEW_KEYS: Mapping[str, frozenset[str]] = {
     "network": frozenset("fa"),
     "configuration": frozenset("DWr"),
     "rollout": frozenset("gcKF"),
-    "ring": frozenset("RUAcf"),
+    "ring": frozenset("RUAcfw"),
 }
 """For each step, the default keys that were not bound in the key layout of earlier corotui releases."""
 _OLD_TABLES = ("prerequisites", "install", "review")

@@ -48,6 +48,8 @@ class StepPane(ConsolePart, Vertical):
     """The title of the pane and of its help topic. If empty, the name of the step is used."""
     has_details: ClassVar[bool] = False
     """True if a wide screen shows details beside the rows. See `render_details`."""
+    needs_full_width: ClassVar[bool] = False
+    """True if the pane hides the list of steps."""
     _result: object = None
     _first_shown_at = 0.0
 
@@ -85,6 +87,10 @@ class StepPane(ConsolePart, Vertical):
         """Called each time the pane is shown."""
 
     # Rendering
+
+    def title(self) -> str:
+        """Return the title of the pane."""
+        return self.heading or self.step.title()
 
     def summary(self, state: WorkflowState) -> str:
         """Return the text to show beside the pane's title while no operation is running."""
@@ -149,8 +155,8 @@ class StepPane(ConsolePart, Vertical):
         The title is followed by the running operation with its elapsed time and timeout, or by the pane's summary if no
         operation is running.
         """
-        title = self.heading or self.step.title()
-        if self.app.size.width < _NARROW_WIDTH:
+        title = self.title()
+        if self.app.size.width < _NARROW_WIDTH and not self.needs_full_width:
             title = f"{list(Step).index(self.step) + 1}/{len(Step)} {title}"
         data_time = self.data_time(state)
         parts = (self.summary(state), f"as of {format_clock(data_time)}" if data_time else "")

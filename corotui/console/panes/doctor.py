@@ -101,7 +101,7 @@ class DoctorPane(StepPane):
         return (
             replace(self.fix_key(state.doctor or ()), label=_FIX),
             KeyBinding("r", "examine again", self._examine, disabled_reason=reason),
-            KeyBinding("escape", "back", partial(self.console.show_doctor, False)),
+            KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
         )
 
     def _examine(self) -> None:

@@ -416,7 +416,7 @@ class RingPane(StepPane):
         on = partial(self.start, self._load_past, None, 1)
         earlier = KeyBinding("less_than_sign", "earlier", back, "show the state after the previous event")
         later = KeyBinding("greater_than_sign", "later", on, "show the state after the next event")
-        doctor = KeyBinding("d", "doctor", self.console.show_doctor, "diagnose the cluster")
+        doctor = KeyBinding("d", "doctor", partial(self.console.show_extra_pane, "doctor"), "diagnose the cluster")
         if self._log_of is not None:
             leave = KeyBinding("escape", "back", self._show_log, "close the log")
             span = KeyBinding("c", "time span", self._next_span, "change the time span of the latency and loss graphs")

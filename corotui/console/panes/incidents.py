@@ -1,0 +1,195 @@
+"""The Incidents pane, which `i` and `:incidents` show in place of the current step."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from textual.app import ComposeResult
+
+from corotui.cluster.phrasing import format_datetime
+from corotui.console.dialogs.base import Sheet
+from corotui.console.dialogs.forms import Form
+from corotui.console.keys import KeyBinding
+from corotui.console.panes.base import StepPane
+from corotui.console.render.incidents import render_coverage, render_incident, render_log_lines, timeline_heading
+from corotui.console.render.layout import RenderContext, Row, StyledLine, sections
+from corotui.console.session import Session
+from corotui.console.widgets import FormFields, StatusLine
+from corotui.errors import UsageError
+from corotui.incidents import text
+from corotui.incidents.model import EntryRole, Incident, IncidentReport, TimelineEntry
+from corotui.incidents.report_file import write_report
+from corotui.workflow.state import Step, WorkflowState
+
+_PERIODS = (7, 30)  # days
+
+
+class IncidentsPane(StepPane):
+    """Shows one past incident at a time, at first the latest."""
+
+    step = Step.RING
+    heading = "Incidents"
+    needs_full_width = True
+
+    def __init__(self, console: Session) -> None:
+        super().__init__(console)
+        self._is_due = False  # True if the logs should be read as soon as no other operation is running
+        self._days = _PERIODS[0]
+        self._chosen: tuple[float, tuple[str, ...]] | None = None  # start and nodes, which survive a refresh
+        self._page: tuple[Incident, int, list[Row]] | None = None
+        # The line below the title repeats the node names once they have scrolled out of view.
+        self.title_line.styles.height = 1
+        self._column_names = StatusLine()
+
+    def compose(self) -> ComposeResult:
+        title, *rest = super().compose()
+        yield from (title, self._column_names, *rest)
+
+    def on_mount(self) -> None:
+        self.watch(self.row_list, "scroll_y", self._show_column_names)
+
+    def activate(self) -> None:
+        self._is_due = True
+
+    @property
+    def _incidents(self) -> tuple[Incident, ...]:
+        return () if self.state.incidents is None else self.state.incidents.incidents
+
+    @property
+    def _index(self) -> int:
+        found = (
+            number
+            for number, incident in enumerate(self._incidents)
+            if (incident.start, incident.nodes) == self._chosen
+        )
+        return next(found, len(self._incidents) - 1)
+
+    @property
+    def incident(self) -> Incident | None:
+        """The incident that is shown, or None if there is none."""
+        return self._incidents[self._index] if self._incidents else None
+
+    def summary(self, state: WorkflowState) -> str:
+        return ""
+
+    def data_time(self, state: WorkflowState) -> float:
+        return self.first_shown_at(state.incidents)
+
+    def title(self) -> str:
+        if self.incident is None:
+            return self.heading
+        return f"Incident {self._index + 1} of {len(self._incidents)}: {text.headline(self.incident)}"
+
+    def update_content(self) -> None:
+        """Render the incident, and start reading the logs if that is pending and no other operation is running."""
+        super().update_content()
+        self._show_column_names()
+        if self._is_due and not self.state.busy:
+            self._is_due = False
+            self._read_logs()
+
+    def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        report = state.incidents
+        incident = self.incident
+        if report is None:
+            return context.text("Waiting for the logs." if state.busy else "Press r to read the nodes' logs.")
+        if incident is None:
+            return sections(context.text(_nothing_found(report)), render_coverage(report, context))
+        if self._page is None or self._page[0] is not incident or self._page[1] != context.width:
+            self._page = (incident, context.width, render_incident(report, incident, context))
+        return self._page[2]
+
+    def _show_column_names(self) -> None:
+        rows = self.row_list.rows
+        top = int(self.row_list.scroll_y)
+        is_in_timeline = top < len(rows) and isinstance(rows[top].about, TimelineEntry)
+        if self.incident is not None and is_in_timeline:
+            self._column_names.show(StyledLine(" ", timeline_heading(self.incident, self.size.width - 2)))
+        else:
+            self._column_names.show(StyledLine())
+
+    def enter_key(self) -> KeyBinding:
+        if self.incident is None:
+            return replace(self._refresh_key(), key="enter")
+        return KeyBinding("enter", "log lines", self._show_log_lines, "show the log lines behind the selected item")
+
+    def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
+        no_earlier = "" if self._index > 0 else "There is no earlier incident in this period."
+        no_later = "" if self._index < len(self._incidents) - 1 else "There is no later incident."
+        no_incident = "" if self.incident else "There is no incident to report."
+        other = _PERIODS[self._days == _PERIODS[0]]
+        return (
+            KeyBinding("less_than_sign", "earlier", partial(self._move, -1), "show the previous incident", no_earlier),
+            KeyBinding("greater_than_sign", "later", partial(self._move, 1), "show the next incident", no_later),
+            KeyBinding(
+                "w", "write report", self._prompt_for_file, "write the incident as HTML or Markdown", no_incident
+            ),
+            self._refresh_key(),
+            KeyBinding(
+                "c",
+                f"{other} days",
+                partial(self._change_period, other),
+                f"search the last {other} days",
+                self.console.refusal(changes=False),
+            ),
+            KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
+        )
+
+    def _refresh_key(self) -> KeyBinding:
+        reason = self.console.refusal(changes=False)
+        return KeyBinding("r", "refresh", self._read_logs, "read the nodes' logs again", reason)
+
+    def _read_logs(self) -> None:
+        since = self.style_context.now() - self._days * 86400
+        self.start(self.workflow.incidents.find, since)
+
+    def _change_period(self, days: int) -> None:
+        self._days = days
+        self._read_logs()
+
+    def _move(self, offset: int) -> None:
+        incident = self._incidents[self._index + offset]
+        self._chosen = (incident.start, incident.nodes)
+        self.update_content()
+        self.row_list.select("Cause")
+
+    def _show_log_lines(self) -> None:
+        assert self.incident is not None
+        entries = _entries_behind(self.selected, self.incident)
+        self.console.open_dialog(Sheet("Log lines", partial(render_log_lines, entries)))
+
+    def _prompt_for_file(self) -> None:
+        report = self.state.incidents
+        incident = self.incident
+        assert report is not None
+        assert incident is not None
+
+        def write(values: Mapping[str, str]) -> None:
+            path = Path(values["file"].strip()).expanduser().absolute()
+            if path.exists() and path.name != name:
+                raise UsageError(f"{path} already exists.", changed="", next_step="Choose another name.")
+            write_report(path, report, [incident])
+            self.console.show_message(f"Wrote {path}.")
+
+        name = time.strftime("incident-%Y%m%d-%H%M%S.html", time.localtime(incident.start))
+        note = "A name that ends in .html gives a page with a drawn timeline, and .md gives Markdown for a ticket."
+        self.console.open_dialog(Form("Write a report", note, "write", FormFields({"file": ""}, {"file": name}), write))
+
+
+def _nothing_found(report: IncidentReport) -> str:
+    period = "" if report.since is None else f" since {format_datetime(report.since)}"
+    is_complete = all(node.sources for node in report.nodes)
+    return f"No incident was found{period}." + ("" if is_complete else " Some logs are missing, so there may be one.")
+
+
+def _entries_behind(selected: object, incident: Incident) -> Sequence[TimelineEntry]:
+    """Return the selected timeline entry, the evidence for the cause, or else the whole timeline."""
+    if isinstance(selected, TimelineEntry):
+        return [selected]
+    if selected == "Cause" and incident.trigger.evidence:
+        return [TimelineEntry(event.at, EntryRole.TRIGGER, event) for event in incident.trigger.evidence]
+    return incident.timeline

@@ -1,0 +1,125 @@
+"""Rows that show an incident: its summary, and a timeline with a column for each node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+
+from corotui.cluster.phrasing import format_datetime
+from corotui.console.render.layout import RenderContext, Row, StyledLine, StyleName, faint, item, mark, sections
+from corotui.incidents import text
+from corotui.incidents.model import EntryRole, Incident, IncidentReport, TimelineEntry
+from corotui.incidents.presentation import ROLE_LABELS, quoted_lines, timeline_nodes
+
+LOGS_READ = "Logs read"
+_LABEL_WIDTH = 10
+_TIME_WIDTH = 12
+_MIN_COLUMN = 12
+_MIN_LAST_COLUMN = 24
+"""An event runs from its node's column to the right edge, so only the last column needs room for a sentence."""
+_MAX_COLUMN = 44
+_MAX_NAME = 20
+_MAX_LISTED = 9
+_STYLES: Mapping[EntryRole, StyleName] = {EntryRole.CONTEXT: "context", EntryRole.TRIGGER: "strong"}
+
+
+def render_incident(report: IncidentReport, incident: Incident, context: RenderContext) -> list[Row]:
+    """Return the page of an incident. The subject of an item is a timeline entry, or the label of a section."""
+    summary = _summary(incident, replace(context, width=context.measure))
+    if context.width > context.measure + 40 and len(report.incidents) > 1:
+        summary = _beside(summary, _listing(report, incident, context.width - context.measure - 3), context.measure)
+    timeline = [row for entry in incident.timeline for row in _entry(entry, incident, report.node_names, context)]
+    return sections(
+        summary, [Row(timeline_heading(incident, context.width)), *timeline], render_coverage(report, context)
+    )
+
+
+def render_coverage(report: IncidentReport, context: RenderContext) -> list[Row]:
+    """Return the item that lists the logs that were read, and those that are missing."""
+    return _section(LOGS_READ, text.coverage_text(report), context, "context")
+
+
+def timeline_heading(incident: Incident, width: int) -> StyledLine:
+    """Return the line with the day and the names of the timeline's columns."""
+    nodes = timeline_nodes(incident)
+    column = _column_width(nodes, width)
+    day = faint(format_datetime(incident.start)[:10]).pad(_TIME_WIDTH)
+    if column is None:
+        return StyledLine(day, faint("node").pad(_name_width(nodes)), faint("event")).truncate(width)
+    names = (StyledLine(StyledLine((node, "strong")).pad(column - 1), " ") for node in nodes[:-1])
+    return StyledLine(day, *names, (nodes[-1], "strong")).truncate(width)
+
+
+def render_log_lines(entries: Iterable[TimelineEntry], context: RenderContext) -> list[Row]:
+    """Return the log lines behind timeline entries, each below its location."""
+    return sections(
+        *(
+            [*context.note(location), *context.text(line, indent=2)]
+            for entry in entries
+            for location, line in quoted_lines(entry)
+        )
+    )
+
+
+def _summary(incident: Incident, context: RenderContext) -> list[Row]:
+    return [row for label, sentences in text.summary(incident) for row in _section(label, sentences, context)]
+
+
+def _section(label: str, sentences: Sequence[str], context: RenderContext, style: StyleName = "") -> list[Row]:
+    rows = []
+    for number, sentence in enumerate(sentences):
+        first = StyledLine(("" if number else label, style or "strong")).pad(_LABEL_WIDTH)
+        rows += context.text(sentence, first=first, style=style)
+    return item(label, rows)
+
+
+def _listing(report: IncidentReport, shown: Incident, width: int) -> list[StyledLine]:
+    """Return a line for each incident around the one that is shown."""
+    index = next(number for number, incident in enumerate(report.incidents) if incident is shown)
+    start = max(0, min(index - _MAX_LISTED // 2, len(report.incidents) - _MAX_LISTED))
+    lines = []
+    for incident in report.incidents[start : start + _MAX_LISTED]:
+        words = f"{format_datetime(incident.start)[5:]}  {text.headline(incident)}"
+        line = StyledLine(mark("running"), words) if incident is shown else StyledLine("  ", faint(words))
+        lines.append(line.truncate(width))
+    return lines
+
+
+def _beside(left: Sequence[Row], right: Sequence[StyledLine], width: int) -> list[Row]:
+    rows = [*left, *[Row(StyledLine())] * (len(right) - len(left))]
+    lines = [*right, *[StyledLine()] * (len(left) - len(right))]
+    return [
+        Row(StyledLine(row.line.pad(width), " ", ("│", "rule"), " ", line), row.about, width)
+        for row, line in zip(rows, lines, strict=True)
+    ]
+
+
+def _entry(entry: TimelineEntry, incident: Incident, names: Mapping[int, str], context: RenderContext) -> list[Row]:
+    nodes = timeline_nodes(incident)
+    column = _column_width(nodes, context.width)
+    if column is None:
+        place = StyledLine(StyledLine(entry.event.node).pad(_name_width(nodes) - 2), "  ")
+    else:
+        place = StyledLine((("│".ljust(column)) * nodes.index(entry.event.node), "rule"))
+    words = text.entry_text(entry, names)
+    if entry.role is not EntryRole.RECOVERY and entry.role in ROLE_LABELS:
+        words = f"{ROLE_LABELS[entry.role]}: {words}"
+    room = max(1, context.width - _TIME_WIDTH - place.width)
+    lines = StyledLine().wrap(words, room, style=_STYLES.get(entry.role, ""), indent=1)
+    times = [text.format_tenths(entry.at), *[""] * (len(lines) - 1)]
+    places = [place, *[place if column else StyledLine().pad(place.width)] * (len(lines) - 1)]
+    return [
+        Row(StyledLine(faint(time).pad(_TIME_WIDTH), before, line).truncate(context.width), entry)
+        for time, before, line in zip(times, places, lines, strict=True)
+    ]
+
+
+def _column_width(nodes: Sequence[str], width: int) -> int | None:
+    """Return the width of each node's column, or None if the columns do not fit."""
+    room = width - _TIME_WIDTH
+    column = min(room // max(1, len(nodes)), (room - _MIN_LAST_COLUMN) // max(1, len(nodes) - 1), _MAX_COLUMN)
+    return column if nodes and column >= max(_MIN_COLUMN, _name_width(nodes) - 1) else None
+
+
+def _name_width(nodes: Sequence[str]) -> int:
+    return min(max(map(len, ("node", *nodes))), _MAX_NAME) + 2

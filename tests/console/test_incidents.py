@@ -1,0 +1,90 @@
+"""Tests for the Incidents pane."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from corotui.console.render.incidents import render_incident, timeline_heading
+from corotui.console.render.layout import RenderContext
+from tests.support import console_states as states
+from tests.support import incident_samples as samples
+from tests.support.console_scenes import with_incidents
+from tests.support.open_console import console
+from tests.support.states import NOW
+
+
+@pytest.mark.parametrize("width", [20, 40, 78, 158])
+@pytest.mark.parametrize("node_count", [1, 3, 5, 16])
+def test_each_event_is_marked_with_its_node_and_fits(width: int, node_count: int) -> None:
+    incident = samples.lost_token(node_count)
+    rows = render_incident(samples.report(incident, incident), incident, RenderContext(width, NOW))
+    assert max(row.line.width for row in rows) <= width
+    heading = timeline_heading(incident, width).plain
+    for entry in incident.timeline:
+        line = next(row.line.plain for row in rows if row.about is entry)
+        node = entry.event.node
+        is_in_column = node in heading and len(line) - len(line[12:].lstrip("│ ")) == heading.index(node)
+        assert is_in_column or line.split()[1] == node
+
+
+def test_log_text_cannot_control_the_terminal() -> None:
+    incident = samples.failed_stop("[bold]\x1b[2J")
+    rows = render_incident(samples.report(incident), incident, RenderContext(158, NOW))
+    assert "[bold]\\x1b[2J" in rows[0].line.plain
+
+
+async def test_keys_work_while_the_logs_are_read() -> None:
+    async with console(states.ring()) as ui:
+        ui.workflow.gate = asyncio.Event()
+        await ui.press("i")
+        await ui.until(lambda: "find" in ui.called)
+        await ui.press("escape")
+        assert ui.pane.heading != "Incidents"
+        ui.workflow.gate.set()
+
+
+async def test_chosen_incident_survives_a_refresh_and_a_longer_period() -> None:
+    async with console(with_incidents()) as ui:
+        await ui.press("colon", *"incidents", "enter")
+        assert ui.pane.incident == samples.failed_stop()
+        await ui.press("less_than_sign", "less_than_sign", "c")
+        await ui.until(lambda: ui.called.count("find") == 2)
+        week, month = (call[1] for call in ui.workflow.calls if call[0] == "find")
+        assert week - month == pytest.approx(23 * 86400, abs=60)
+        older = replace(samples.lost_token(2), start=0.0)
+        await ui.become(
+            replace(ui.workflow.state, incidents=samples.report(older, *with_incidents().incidents.incidents))
+        )
+        assert ui.pane.incident == samples.lost_token(16)
+
+
+async def test_enter_shows_the_log_line_of_the_selected_event() -> None:
+    async with console(with_incidents()) as ui:
+        await ui.press("i")
+        ui.pane.row_list.select(samples.failed_stop().timeline[3])
+        await ui.press("enter")
+        assert "pacemaker-fenced[1]: Operation 'reboot' [7]" in ui.words
+
+
+async def test_node_names_stay_visible_when_the_timeline_scrolls() -> None:
+    incident = samples.lost_token(3)
+    long = replace(
+        incident, timeline=tuple(replace(entry, repeats=n) for n in range(20) for entry in incident.timeline)
+    )
+    async with console(replace(states.ring(), incidents=samples.report(long))) as ui:
+        await ui.press("i", "end")
+        assert ["node1", "node2", "node3"] in [line.split()[1:] for line in ui.lines]
+
+
+async def test_report_is_written_but_another_file_is_not_replaced(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "a.md").write_text("mine")
+    async with console(with_incidents()) as ui:
+        await ui.press("i", "w", "end", "ctrl+u", *"a.md", "enter", "escape", "w", "enter")
+    assert (tmp_path / "a.md").read_text() == "mine"
+    (page,) = tmp_path.glob("incident-*.html")  # noqa: ASYNC240
+    assert "target is busy" in page.read_text()
