@@ -31,7 +31,7 @@ class QueryProblem(StrEnum):
     CONFIGURATION_UNREADABLE = "configuration-unreadable"  # no daemon is visible, and the user may not read the CIB
 
 
-class Transition(StrEnum):
+class PendingAction(StrEnum):
     """An action in progress on a resource. crm_mon prints it in place of the role."""
 
     STARTING = "starting"
@@ -121,7 +121,7 @@ class Resource:
     """The combined duration in seconds of the resource's last stop and start, as recorded by Pacemaker."""
     parents: tuple[str, ...] = ()
     """The IDs of the group, clone or bundle that contain the resource."""
-    transitions: Mapping[str, Transition] = field(default_factory=dict)
+    transitions: Mapping[str, PendingAction] = field(default_factory=dict)
     """The action in progress, by node."""
     failed_on: tuple[str, ...] = ()
     """The nodes on which an active instance has failed."""
@@ -171,8 +171,10 @@ class Resource:
     @property
     def lacks_promotion(self) -> bool:
         """True if the resource is running and should have a promoted instance, but has none."""
-        is_settled = self.is_probed and not self.is_stranded and Transition.PROMOTING not in self.transitions.values()
-        is_unpromoted = not self.promoted and Transition.DEMOTING not in self.transitions.values()
+        is_settled = (
+            self.is_probed and not self.is_stranded and PendingAction.PROMOTING not in self.transitions.values()
+        )
+        is_unpromoted = not self.promoted and PendingAction.DEMOTING not in self.transitions.values()
         is_up = bool(set(self.nodes) - self.transitions.keys())
         return self.needs_promotion and self._is_wanted and is_up and is_settled and is_unpromoted
 
@@ -336,7 +338,7 @@ class Pacemaker:
         """The names of the resources that are in transition or in an unknown state, by state."""
         names: dict[str, list[str]] = {}
         for resource in self.services:
-            if resource.state in ("unknown", *Transition):
+            if resource.state in ("unknown", *PendingAction):
                 names.setdefault(resource.state, []).append(resource.name)
         return names
 

@@ -11,19 +11,19 @@ from xml.etree import ElementTree as ET
 
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import one_line
-from corotui.ring.pacemaker import Resource, Transition
+from corotui.ring.pacemaker import PendingAction, Resource
 from corotui.ring.pacemaker_cib import is_true
 
 _MAX_RESOURCES = 2_000
 _PROMOTED = ("promoted", "master")  # the second name of each role was used before Pacemaker 2.1
 _UNPROMOTED = ("unpromoted", "slave")
-_ACTIVE = ("started", *_PROMOTED, *_UNPROMOTED, *Transition)
+_ACTIVE = ("started", *_PROMOTED, *_UNPROMOTED, *PendingAction)
 _COLLECTIONS = ("group", "clone", "bundle")
 _PENDING = "193"  # PCMK_OCF_UNKNOWN, the result of an operation that has not finished
 
 
 @dataclass(frozen=True, slots=True)
-class Operation:
+class HistoryOperation:
     """An entry of the operation history. crm_mon omits probes that found the resource stopped."""
 
     node: str
@@ -37,7 +37,7 @@ class Operation:
     """The duration of the operation."""
 
 
-History = dict[str, list[Operation]]
+History = dict[str, list[HistoryOperation]]
 """The operations by resource. The operations of each node are in the order in which they ran."""
 
 
@@ -67,7 +67,7 @@ def read_history(root: ET.Element, now: float) -> History:
             for element in resource.iterfind("operation_history"):
                 at = _time(element.get("last-rc-change", ""))
                 duration = re.fullmatch(r"(\d{1,9})ms", element.get("exec-time", ""), re.ASCII)
-                operation = Operation(
+                operation = HistoryOperation(
                     attribute_of(node, "name"),
                     attribute_of(element, "task"),
                     is_pending=element.get("rc") == _PENDING and element.get("call") == "-1",
@@ -107,7 +107,7 @@ def _ancestors(element: ET.Element, parent_of: dict[ET.Element, ET.Element]) -> 
 
 
 def _resource(
-    name: str, instances: Sequence[ET.Element], parents: Sequence[ET.Element], operations: Sequence[Operation]
+    name: str, instances: Sequence[ET.Element], parents: Sequence[ET.Element], operations: Sequence[HistoryOperation]
 ) -> Resource:
     def any_has(*flags: str) -> bool:
         return any(flag_of(instance, flag) for instance in instances for flag in flags)
@@ -116,9 +116,9 @@ def _resource(
     failed = [item for item in instances if flag_of(item, "failed") and not flag_of(item, "failure_ignored")]
     nodes = _nodes_with_role(instances, _ACTIVE)
     is_clone = any(parent.tag != "group" for parent in parents)
-    transitions = {node: role for role in Transition for node in _nodes_with_role(instances, (role,))}
+    transitions = {node: role for role in PendingAction for node in _nodes_with_role(instances, (role,))}
     if not is_clone and not failed and _is_between_migration_steps(nodes, operations):
-        transitions = dict.fromkeys(nodes, Transition.MIGRATING)
+        transitions = dict.fromkeys(nodes, PendingAction.MIGRATING)
     # A promotable bundle has no multi_state attribute.
     is_promotable = any(flag_of(parent, "multi_state") for parent in parents) or any(
         _role(instance) in (*_PROMOTED, *_UNPROMOTED) for instance in instances
@@ -158,14 +158,14 @@ def _nodes_with_role(instances: Sequence[ET.Element], roles: Collection[str]) ->
     return tuple(dict.fromkeys(attribute_of(node, "name") for node in nodes))
 
 
-def _is_between_migration_steps(nodes: Sequence[str], operations: Sequence[Operation]) -> bool:
+def _is_between_migration_steps(nodes: Sequence[str], operations: Sequence[HistoryOperation]) -> bool:
     """After migrate_to, crm_mon shows a resource as started on both nodes until migrate_from has finished."""
     last = {operation.node: operation for operation in operations if operation.task != "monitor"}
     has_left = [last[node].task == "migrate_to" and last[node].succeeded for node in nodes if node in last]
     return len(nodes) == 2 and any(has_left)
 
 
-def _changes(operations: Sequence[Operation]) -> dict[str, float]:
+def _changes(operations: Sequence[HistoryOperation]) -> dict[str, float]:
     changes: dict[str, float] = {}
     for operation in operations:
         if operation.at is not None and operation.task in ("start", "stop", "promote", "demote"):
@@ -173,5 +173,5 @@ def _changes(operations: Sequence[Operation]) -> dict[str, float]:
     return changes
 
 
-def _slowest(operations: Sequence[Operation], task: str) -> float:
+def _slowest(operations: Sequence[HistoryOperation], task: str) -> float:
     return max((operation.seconds for operation in operations if operation.task == task), default=0.0)

@@ -8,7 +8,7 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
-from corotui.ring.pacemaker import Failure, Pacemaker, Resource, Transition
+from corotui.ring.pacemaker import Failure, Pacemaker, PendingAction, Resource
 from corotui.ring.pacemaker_commands import command_remedy
 
 _UNMANAGED = "The resource is unmanaged, so Pacemaker takes no action on it."
@@ -47,7 +47,11 @@ def _finding(state: Pacemaker, resource: Resource, severity: Severity) -> Findin
     failures = failures_of(state, resource.name)
     if resource in state.missing or resource.failed or resource.blocked:
         return _fault(state, resource, failures, severity)
-    if len(resource.nodes) > 1 and not resource.is_clone and Transition.MIGRATING not in resource.transitions.values():
+    if (
+        len(resource.nodes) > 1
+        and not resource.is_clone
+        and PendingAction.MIGRATING not in resource.transitions.values()
+    ):
         what = f"{resource.name} is running on {format_list(resource.nodes)} simultaneously."
         return Finding(Severity.ERROR, "resource-twice", what, why="The instances may write to the same data.")
     if resource.lacks_promotion:
