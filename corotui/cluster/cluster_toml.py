@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os.path
+import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -38,6 +39,7 @@ from corotui.errors import FileError
 KeyPath = tuple[str | int, ...]
 TomlTable = Mapping[str, Any]  # Any: what TOML can hold
 
+_ACKNOWLEDGEMENT = re.compile(r"[a-z0-9-]{1,80}(:[\w.-]{1,255})?")
 _MAX_LISTED_NODES = 2_000
 """The maximum number of nodes in cluster.toml. A file that lists more nodes is rejected.
 
@@ -54,6 +56,14 @@ def _no_fault(value: object) -> str:
     return ""
 
 
+def _acknowledgement_fault(entries: object) -> str:
+    if isinstance(entries, list) and all(
+        isinstance(entry, str) and _ACKNOWLEDGEMENT.fullmatch(entry) for entry in entries
+    ):
+        return ""
+    return 'must list finding codes, such as ["single-link", "node-unfenceable:node3"]'
+
+
 _SSH: Mapping[str, tuple[type, Callable[[Any], str]]] = {
     "user": (str, user_fault),
     "port": (int, port_fault),
@@ -62,7 +72,8 @@ _SSH: Mapping[str, tuple[type, Callable[[Any], str]]] = {
     "key": (str, _unless_empty(path_fault)),
 }
 _KEYS: Mapping[str, Mapping[str, tuple[type, Callable[[Any], str]]]] = {
-    "cluster.toml": dict.fromkeys(("cluster", "ssh", "install"), (dict, _no_fault)) | {"node": (list, _no_fault)},
+    "cluster.toml": dict.fromkeys(("cluster", "ssh", "install", "review"), (dict, _no_fault))
+    | {"node": (list, _no_fault)},
     "cluster": {"name": (str, name_fault)},
     "ssh": _SSH,
     "node": {"name": (str, name_fault), "host": (str, host_fault), "local": (bool, _no_fault), **_SSH},
@@ -74,9 +85,13 @@ _KEYS: Mapping[str, Mapping[str, tuple[type, Callable[[Any], str]]]] = {
         "pacemaker": (bool, _no_fault),
         "archive": (list, _no_fault),
     },
+    "review": {"acknowledge": (object, _acknowledgement_fault)},
     "archive": {"url": (str, path_fault), "sha256": (str, sha256_fault)},
 }
-"""The type and validator of each setting in cluster.toml, by table name and setting name."""
+"""The type and validator of each setting in cluster.toml, by table name and setting name.
+
+The type `object` leaves the check to the validator.
+"""
 _TYPE_NAMES: Mapping[type, str] = {
     str: "a quoted string",
     bool: "true or false",
@@ -117,13 +132,13 @@ def parse_cluster(data: bytes, path: str) -> Cluster:
 
 def _cluster(root: TomlTable, path: str) -> Cluster:
     _check((), root, "cluster.toml")
-    for section in ("cluster", "ssh", "install"):
+    for section in ("cluster", "ssh", "install", "review"):
         _check((section,), root.get(section, {}), section)
     name = _required(("cluster",), root.get("cluster", {}), "name")
     defaults = _ssh(root.get("ssh", {}), Ssh(), path)
     nodes = _nodes(root.get("node", []), defaults, path)
     install = _install(root.get("install", {}), [node.name for node in nodes])
-    return Cluster(name, nodes, install, defaults)
+    return Cluster(name, nodes, install, defaults, tuple(root.get("review", {}).get("acknowledge", ())))
 
 
 def _nodes(tables: list[TomlTable], defaults: Ssh, path: str) -> tuple[Node, ...]:
@@ -156,7 +171,7 @@ def _check(where: KeyPath, table: object, section: str) -> None:
             hint = did_you_mean(key, known) or f"; valid keys are {', '.join(known)}"
             raise _InvalidValue(key_path, f"is not a valid key in {section}{hint}")
         kind, fault = known[key]
-        if type(value) is not kind:
+        if kind is not object and type(value) is not kind:
             name = ".".join(part for part in key_path if isinstance(part, str))
             actual = _TYPE_NAMES.get(type(value), "a date or time")
             hint = f"; use the header {_TABLE_HEADERS[kind].format(name)}" if kind in _TABLE_HEADERS else ""

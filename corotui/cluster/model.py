@@ -89,6 +89,8 @@ class Cluster:
     install: Install = field(default_factory=Install)
     ssh: Ssh = field(default_factory=Ssh)
     """The [ssh] table, which holds the defaults for all nodes."""
+    acknowledged: tuple[str, ...] = ()
+    """The findings of `corotui review` that the operator accepts, each as CODE or CODE:NODE."""
 
     def node(self, name: str) -> Node:
         """Return the node with this name. Raises KeyError if there is none."""

@@ -12,7 +12,7 @@ from corotui.conf.diagnostic import Severity
 from corotui.conf.document import parse
 from corotui.conf.effects import new_ring_port
 from corotui.conf.host import address_problem, parse_address
-from corotui.conf.lint.cluster import CLOUD_TOKEN
+from corotui.conf.platforms import platform_for
 from corotui.conf.version import Version
 from corotui.errors import UsageError
 
@@ -42,8 +42,8 @@ class ClusterSpec:
     """True to encrypt cluster traffic."""
     networks: tuple[str, ...] = ()
     """The network of each link, such as "10.0.0.0/24". Only corosync 1.x needs the networks."""
-    cloud: bool = False
-    """True to use a longer token timeout, because cloud instances can pause for seconds."""
+    cloud: str = ""
+    """The cloud provider, which determines the token timeout, or "" outside a cloud."""
 
 
 def generate_conf(spec: ClusterSpec) -> bytes:
@@ -78,14 +78,19 @@ def _totem(spec: ClusterSpec) -> str:
     """Return the text of a new corosync.conf, from the first line to the end of the totem section."""
     grammar = spec.release.grammar
     links = range(len(spec.nodes[0].addresses))
+    platform = platform_for(spec.cloud)
     text = "# Keep this file identical on all nodes. Put comments on separate lines.\n"
     if grammar == 1:
-        text += "compatibility: whitetank\n\ntotem {\n    version: 2\n    token: 10000\n    transport: udpu\n"
+        token = platform.token if platform else 10_000
+        text += f"compatibility: whitetank\n\ntotem {{\n    version: 2\n    token: {token}\n    transport: udpu\n"
     else:
         text += f"totem {{\n    version: 2\n    cluster_name: {spec.cluster_name}\n    config_version: 1\n"
         text += f"    transport: {'knet' if grammar >= 3 else 'udpu'}\n"
-        if spec.cloud:
-            text += f"    # Cloud instances can pause for several seconds.\n    token: {CLOUD_TOKEN}\n"
+        if platform is not None:
+            text += (
+                f"    # Instances on {platform.name} can pause for many seconds. consensus is 1.2 times the token.\n"
+            )
+            text += f"    token: {platform.token}\n"
     if grammar >= 3:
         return text + (_ENCRYPTED if spec.crypto else _UNENCRYPTED) + "}\n"
     if len(links) > 1:

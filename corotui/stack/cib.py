@@ -27,17 +27,38 @@ class FenceDevice:
     """The nodes that the device can fence, or None if the configuration does not restrict them."""
     is_disabled: bool = False
     options: Mapping[str, str] = field(default_factory=dict)
-    """The pcmk_* options of the device."""
+    """The pcmk_* options of the device, and the agent's own delay."""
 
     @property
     def is_watchdog(self) -> bool:
         """True if the device only waits for diskless SBD to reset the node."""
         return self.agent == "fence_watchdog"
 
+    @property
+    def is_sbd(self) -> bool:
+        """True if the device writes a fence message to SBD's disks."""
+        return self.agent in ("fence_sbd", "external/sbd")
+
+    @property
+    def has_delay(self) -> bool:
+        """True if the device waits before it fences, which decides a race between two nodes."""
+        delays = (self.options.get(name, "0") for name in ("pcmk_delay_base", "pcmk_delay_max", "delay"))
+        return any(parse_seconds(delay) != 0 for delay in delays)
+
     def covers(self, node: str) -> bool:
         """True if Pacemaker would try to fence the node with this device. Pacemaker ignores the case of node names."""
         is_listed = self.hosts is None or node.lower() in map(str.lower, self.hosts)
         return is_listed and not self.is_disabled
+
+
+@dataclass(frozen=True, slots=True)
+class FencingLevel:
+    """One level of a fencing topology. Pacemaker tries the levels in order, and all devices of a level must succeed."""
+
+    index: int
+    devices: tuple[str, ...]
+    target: str = ""
+    """The node to which the level applies, or "" if it selects nodes by pattern or attribute."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +90,7 @@ class Cib:
     """How long Pacemaker waits for a lost node to reset itself. 0 disables this; a negative value is automatic."""
     priority_fencing_delay: float = 0.0
     devices: tuple[FenceDevice, ...] = ()
+    levels: tuple[FencingLevel, ...] = ()
     tickets: tuple[TicketRule, ...] = ()
     node_names: Mapping[int, str] = field(default_factory=dict)
     """The Pacemaker names of the cluster nodes, by node ID."""
@@ -85,6 +107,10 @@ class Cib:
     def devices_for(self, node: str) -> tuple[FenceDevice, ...]:
         """Return the devices that can reset or power off a node, given its Pacemaker name."""
         return tuple(device for device in self.devices if device.covers(node) and not device.is_watchdog)
+
+    def levels_for(self, node: str) -> list[FencingLevel]:
+        """Return the topology levels that name a node, in the order in which Pacemaker tries them."""
+        return sorted((level for level in self.levels if level.target == node), key=lambda level: level.index)
 
 
 def parse_cib(text: str) -> Cib | None:
@@ -115,6 +141,7 @@ def parse_cib(text: str) -> Cib | None:
         watchdog_timeout=parse_seconds(fencing("watchdog-timeout")) or 0.0,
         priority_fencing_delay=parse_seconds(options.get("priority-fencing-delay")) or 0.0,
         devices=tuple(_devices(root, agents)),
+        levels=tuple(map(_level, root.iter("fencing-level"))),
         tickets=tuple(_ticket_rules(root)),
         node_names=dict(_node_names(root)),
         remote_nodes=tuple(_remote_nodes(root, agents)),
@@ -157,7 +184,7 @@ def _devices(root: ET.Element, agents: Mapping[str, str]) -> Iterator[FenceDevic
             agent,
             _hosts(options),
             is_disabled=options.get("target-role", "").lower() == "stopped",
-            options={key: value for key, value in options.items() if key.startswith("pcmk_")},
+            options={key: value for key, value in options.items() if key.startswith("pcmk_") or key == "delay"},
         )
 
 
@@ -170,6 +197,11 @@ def _hosts(options: Mapping[str, str]) -> tuple[str, ...] | None:
     listed = _SEPARATOR.split(options.get("pcmk_host_list", ""))
     mapped = _MAPPED_HOST.findall(options.get("pcmk_host_map", ""))
     return tuple(dict.fromkeys(filter(None, (*listed, *mapped))))
+
+
+def _level(element: ET.Element) -> FencingLevel:
+    devices = tuple(filter(None, _SEPARATOR.split(_text(element, "devices"))))
+    return FencingLevel(parse_int(element.get("index")) or 0, devices, _text(element, "target"))
 
 
 def _ticket_rules(root: ET.Element) -> Iterator[TicketRule]:

@@ -42,7 +42,7 @@ reduced_cib() {
         /^\/?(cib|crm_config|node|primitive|template|clone|master|group|bundle)[ \t\n\/>]/ { printf "<%s", $0 }
         /^\/?(rsc_ticket|resource_ref|fencing-level|node_state|ticket_state)[ \t\n\/>]/ { printf "<%s", $0 }
         /^nvpair.*[ \t\n]name="(stonith-|fencing-|pcmk_|startup-fencing"|no-quorum-policy"|have-watchdog")/ ||
-        /^nvpair.*[ \t\n]name="(priority-fencing-delay|target-role|remote-node)"/ {
+        /^nvpair.*[ \t\n]name="(priority-fencing-delay|delay|target-role|remote-node)"/ {
             sub(/\/?>[ \t\r\n]*$/, "")
             print "<" $0 "/>"
         }'

@@ -126,8 +126,8 @@ def conf_from_links(cluster: Cluster, links: Sequence[LinkProposal], facts: Mapp
             f"No single bindnetaddr makes corosync {release} bind to these addresses of {link.network} on every node.",
             next_step="Choose another link, or use a newer corosync, which is configured with explicit addresses.",
         )
-    in_cloud = any(node_facts.cloud is not None for node_facts in facts.values())
-    return generate_conf(ClusterSpec(cluster.name, nodes, release=release, networks=networks, cloud=in_cloud))
+    cloud = next((node.cloud.provider for node in facts.values() if node.cloud is not None), "")
+    return generate_conf(ClusterSpec(cluster.name, nodes, release=release, networks=networks, cloud=cloud))
 
 
 def conf_with_links(state: WorkflowState) -> bytes:

@@ -21,6 +21,7 @@ if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.incidents.model import IncidentReport
     from corotui.network.model import LinkProposal
     from corotui.network.probe_report import ProbeReport
+    from corotui.review.model import Review
     from corotui.ring.model import Ring, RingEvent
     from corotui.rollout.history.journal import RunState
     from corotui.rollout.members import MemberRecord, PendingChange
@@ -216,6 +217,8 @@ class WorkflowState:
     """The progress of the running work, or of the last work that ended."""
     ring: Ring | None = None
     """The last observed cluster state; None until the nodes are queried."""
+    review: Review | None = None
+    """The latest resilience review, or None if there has been none."""
     doctor: tuple[Finding, ...] | None = None
     """The doctor's findings, most likely cause first; None until the doctor has run."""
     evidence: tuple[NodeEvidence, ...] = ()
@@ -365,6 +368,7 @@ class StateChanges(TypedDict, total=False):
     plan: Plan | None
     progress: Progress | None
     ring: Ring | None
+    review: Review | None
     doctor: tuple[Finding, ...] | None
     evidence: tuple[NodeEvidence, ...]
     incidents: IncidentReport | None

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from corotui.workflow.pull import Pull
     from corotui.workflow.qdevice import Qdevice
     from corotui.workflow.recovery import Recovery
+    from corotui.workflow.review import Resilience
     from corotui.workflow.ring import WatchedRing
     from corotui.workflow.rollout import Rollout
 
@@ -80,6 +81,13 @@ class Workflow(StateStore):
         from corotui.workflow.nodes import Nodes
 
         return Nodes(self, self.saved, self.shells, self.local)
+
+    @cached_property
+    def resilience(self) -> Resilience:
+        """Reviews what happens if one component fails."""
+        from corotui.workflow.review import Resilience
+
+        return Resilience(self, self.shells, self.local, self.nodes)
 
     @cached_property
     def edit(self) -> Edit:

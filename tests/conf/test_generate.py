@@ -80,10 +80,10 @@ def test_invalid_node_specification_is_rejected(nodes: tuple[NodeSpec, ...]) -> 
 
 @pytest.mark.parametrize("corosync", ["1.4.2", "2.4.6", "3.1.7"])
 def test_cloud_cluster_gets_longer_token_timeout(corosync: str) -> None:
-    document = parse(generate_conf(replace(ring(3, corosync=corosync), cloud=True)))
+    document = parse(generate_conf(replace(ring(3, corosync=corosync), cloud="ec2")))
     found = check(document, release=parse_version(corosync), environment=Environment(cloud="ec2"))
     assert [diagnostic for diagnostic in found if diagnostic.severity != "info"] == []
-    assert compute_effects(document, release=parse_version(corosync)).token_ms >= 10_000
+    assert compute_effects(document, release=parse_version(corosync)).token_ms >= 30_000
 
 
 def ring_of(corosync: str, *addresses: str) -> ClusterSpec:

@@ -326,7 +326,7 @@ EXAMPLES: dict[str, Example] = {
     "token-short": Example(
         conf("token: 999", nodes=TWO, quorum=TWO_NODE), conf("token: 1000", nodes=TWO, quorum=TWO_NODE)
     ),
-    "token-cloud": Example(conf("token: 9999"), conf("token: 10000"), environment=CLOUD),
+    "token-cloud": Example(conf("token: 29999"), conf("token: 30000"), environment=CLOUD),
     "token-latency": Example(VALID, conf("token: 10000"), environment=HIGH_LATENCY),
     "ping-timeout-long": Example(
         conf("interface {\nknet_ping_timeout: 3000\n}", nodes=LINKS),

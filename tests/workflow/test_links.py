@@ -210,5 +210,5 @@ def test_corosync_1_4_needs_a_common_bindnetaddr() -> None:
 
 
 def test_cloud_nodes_get_longer_token_timeout() -> None:
-    assert "token: 10000" in conf(build_nodes(2, "eth0 10.0.0.{n}/24"), "3.1.7", Cloud("ec2"))
+    assert "token: 30000" in conf(build_nodes(2, "eth0 10.0.0.{n}/24"), "3.1.7", Cloud("ec2"))
     assert "token:" not in conf(build_nodes(2, "eth0 10.0.0.{n}/24"), "3.1.7")

@@ -247,7 +247,7 @@ def _explain(args: argparse.Namespace, out: Output) -> int:
 
 def _new(args: argparse.Namespace, out: Output) -> int:
     nodes = tuple(_parse_nodes(args.nodes))
-    spec = ClusterSpec(args.cluster, nodes, _release(args), not args.no_crypto, tuple(args.network), bool(args.cloud))
+    spec = ClusterSpec(args.cluster, nodes, _release(args), not args.no_crypto, tuple(args.network), args.cloud)
     return _print_conf(generate_conf(spec), out, {})
 
 

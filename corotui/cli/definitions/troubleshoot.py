@@ -99,6 +99,21 @@ def why(parser: Parser) -> None:
 
 
 @GROUP.command(
+    module="review",
+    summary="Show what happens if a node, a link or the quorum device fails",
+    description="""For the failure of each node, each link and the quorum device, shows whether quorum holds, who fences
+the lost node with which device, which services move or stay down, and after about how many seconds. It also checks
+fencing, the timeouts of corosync, SBD and the quorum device, and the links. Nothing is changed.
+
+The exit code is 1 if one failure keeps a service down, if a node cannot be fenced, or if another finding is an error.
+To accept a finding, list its code in cluster.toml under [review], as in acknowledge = ["single-link"].""",
+    examples={"corotui review db": "Review the cluster", "corotui review db --json": "Print the review for a program"},
+)
+def review(parser: Parser) -> None:
+    add_cluster_arguments(parser)
+
+
+@GROUP.command(
     module="doctor",
     summary="Save diagnostic data and findings to a file",
     description="""Writes the data that the doctor collects from all nodes, including configurations, logs, past changes

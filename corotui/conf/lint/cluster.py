@@ -13,6 +13,7 @@ from corotui.conf.diagnostic import Diagnostic, Fix, Part, Severity, add_below, 
 from corotui.conf.effects import CRYPTO_RELOADS_SINCE, LONGER_TOKEN_SINCE, effective_crypto
 from corotui.conf.host import Address, address_problem, intended_address, is_host_name, parse_address
 from corotui.conf.lint.context import LintContext, PlacedAddress
+from corotui.conf.platforms import Platform, platform_for
 from corotui.conf.syntax import to_display
 
 _MANY_NODES = 32  # clusters with more nodes are rare
@@ -286,8 +287,6 @@ def _multicast(context: LintContext) -> Iterator[Diagnostic]:
         yield place.info("multicast", "The udp transport requires multicast.", why)
 
 
-CLOUD_TOKEN = 10_000
-"""The token timeout in ms for cloud instances, which can pause for several seconds."""
 _SHORT_TOKEN = 1000  # ms; a busy host can miss a shorter timeout
 
 
@@ -324,6 +323,23 @@ def lint_timers(context: LintContext) -> Iterator[Diagnostic]:
             yield context.at(line, "value").error("ping-interval-long", message, why, fix=remove_line(line))
 
 
+def _cloud_fix(context: LintContext, platform: Platform) -> Fix | None:
+    """Return the fix that sets a cloud's token. It removes consensus, which corosync then derives from the token."""
+    token = context.option("totem.token")
+    version = context.option("totem.version")
+    consensus = context.option("totem.consensus")
+    if token is not None:
+        fix = write_value(token, str(platform.token))
+    elif version is not None:
+        fix = add_below(context.document, version, f"token: {platform.token}")
+    else:
+        return None
+    if consensus is None:
+        return fix
+    edits = sorted((*fix.edits, consensus.without()), key=lambda edit: (edit.start, edit.end))
+    return Fix(f"{fix.title}, and let corosync calculate consensus", tuple(edits))
+
+
 def _token(context: LintContext) -> Iterator[Diagnostic]:
     times = context.timers
     line = context.option("totem.token")
@@ -333,14 +349,17 @@ def _token(context: LintContext) -> Iterator[Diagnostic]:
     part: Part = "key" if line is None else "value"
     place = context.at(line or version, part)
     latency = context.environment.latency_ms
-    if context.environment.cloud and base < CLOUD_TOKEN:
-        why = f"Cloud instances can pause for several seconds. A timeout of {CLOUD_TOKEN} ms tolerates such pauses."
-        fix = None
-        if line is not None:
-            fix = write_value(line, str(CLOUD_TOKEN))
-        elif version is not None:
-            fix = add_below(context.document, version, f"token: {CLOUD_TOKEN}")
-        yield place.warning("token-cloud", f"A token timeout of {base} ms is too short for a cloud.", why, fix=fix)
+    platform = platform_for(context.environment.cloud)
+    if platform is not None and base < platform.token:
+        why = "Cloud instances can pause for many seconds, for example during maintenance of their host."
+        values = f"token {platform.token} and consensus {platform.consensus}"
+        why += (
+            f" According to {platform.source}, {platform.name} needs {values}."
+            if platform.source
+            else f" Use {values}."
+        )
+        message = f"A token timeout of {base} ms is too short for {platform.name}."
+        yield place.warning("token-cloud", message, why, fix=_cloud_fix(context, platform))
     elif 30 <= times.token < _SHORT_TOKEN and line is not None:
         default = 3000 if context.release >= LONGER_TOKEN_SINCE else 1000
         why = f"A busy host can be delayed for that long. The default in this release is {default} ms."

@@ -1,0 +1,1 @@
+"""The resilience review: what happens if one node, one link or the quorum device fails."""

@@ -1,0 +1,1 @@
+"""Checks of the settings on which a cluster's resilience depends. Pure."""

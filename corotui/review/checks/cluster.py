@@ -1,0 +1,111 @@
+"""Checks the cluster's current state, votes, links and boot settings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import combinations
+
+from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.phrasing import format_latency, format_list
+from corotui.review.evidence import ReviewEvidence
+from corotui.review.failures import link_wires
+
+_LAN_LATENCY_MS = 5.0
+"""The highest latency that Proxmox VE's guide recommends (pve-docs, 2026). Other vendors give no general limit."""
+_DLM_LATENCY_MS = 2.0
+"""The highest latency at which Red Hat supports DLM and GFS2 (Red Hat article 3163171)."""
+
+
+def cluster_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
+    """Yield the findings about corosync and the network."""
+    yield from _current_state(evidence)
+    yield from _forced_quorum(evidence)
+    yield from _shared_interfaces(evidence)
+    yield from _latency(evidence)
+    yield from _boot(evidence)
+
+
+def _current_state(evidence: ReviewEvidence) -> Iterator[Finding]:
+    doctor = (Remedy("find the cause", manual="Run `corotui doctor`."),)
+    status = evidence.stack.status
+    if not evidence.ring.quorate:
+        what = "The cluster has no quorum, so further failures cannot be reviewed."
+        yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor)
+        return
+    if not evidence.ring.healthy:
+        what = "The cluster is already degraded. The review assumes one more failure."
+        yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor)
+    if status is not None and status.missing:
+        names = format_list([resource.name for resource in status.missing], most=6)
+        what = f"The review omits these resources, because they are already stopped: {names}."
+        yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor)
+    cib = evidence.stack.cib
+    if status is None and cib is not None and cib.agents:
+        what = "Pacemaker is stopped or has no coordinator yet, so the effects on its resources are unknown."
+        yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor)
+    for name in evidence.ring.members:
+        if name not in evidence.stack.nodes or evidence.stack.of(name).unreadable:
+            what = f"The fencing settings of {name} could not be read."
+            why = "The review needs root on each node."
+            yield Finding(Severity.ERROR, "review-incomplete", what, name, why=why, remedies=doctor)
+
+
+def _forced_quorum(evidence: ReviewEvidence) -> Iterator[Finding]:
+    configured = evidence.configured_votes
+    running = min((view.expected_votes for view in evidence.views if view.expected_votes), default=None)
+    if configured is not None and running is not None and running < configured:
+        yield Finding(
+            Severity.ERROR,
+            "quorum-forced",
+            f"The cluster expects only {running} of the {configured} votes in corosync.conf.",
+            why="The expected votes were lowered by hand. The absent nodes could form a second partition with quorum.",
+            remedies=(Remedy("restore the votes", manual="Start the absent nodes, or run `corotui member remove`."),),
+        )
+
+
+def _shared_interfaces(evidence: ReviewEvidence) -> Iterator[Finding]:
+    shared: dict[tuple[int, int], dict[str, frozenset[str]]] = {}
+    for name, facts in evidence.facts.items():
+        wires = {link: link_wires(facts, address) for link, address in evidence.addresses.get(name, {}).items()}
+        for one, other in combinations(sorted(wires), 2):
+            if common := wires[one] & wires[other]:
+                shared.setdefault((one, other), {})[name] = common
+    for (one, other), nodes in shared.items():
+        interfaces = format_list(sorted({wire for common in nodes.values() for wire in common}))
+        yield Finding(
+            Severity.WARNING,
+            "links-share-interface",
+            f"Links {one} and {other} both use {interfaces} on {format_list(list(nodes), most=6)}.",
+            why="One failed card, cable or switch port takes down both links.",
+            remedies=(Remedy("separate the links", manual="Move one link to another network card and switch."),),
+        )
+
+
+def _latency(evidence: ReviewEvidence) -> Iterator[Finding]:
+    limit = _DLM_LATENCY_MS if evidence.stack.uses_dlm else _LAN_LATENCY_MS
+    source = "Red Hat supports DLM up to" if evidence.stack.uses_dlm else "Proxmox VE recommends less than"
+    for link in evidence.ring.links:
+        if link.latency is not None and link.latency / 1000 > limit:
+            yield Finding(
+                Severity.WARNING,
+                "link-latency",
+                f"Link {link.link} has an average round-trip time of {format_latency(link.latency / 1000)}.",
+                why=f"Every cluster message waits for the token to pass all nodes. {source} {limit:g} ms.",
+            )
+
+
+def _boot(evidence: ReviewEvidence) -> Iterator[Finding]:
+    for unit, program in (("corosync", "corosync"), ("pacemaker", "Pacemaker")):
+        names = [name for name, fencing in evidence.fencing.items() if unit in fencing.disabled_units]
+        if unit == "pacemaker":
+            names = [name for name in names if evidence.stack.of(name).runs_pacemaker]
+        else:  # pacemaker.service starts corosync
+            names = [name for name in names if "pacemaker" in evidence.fencing[name].disabled_units]
+        if names:
+            yield Finding(
+                Severity.WARNING,
+                "not-started-at-boot",
+                f"{program} does not start at boot on {format_list(names, most=6)}.",
+                why="A node that was fenced stays out until an operator starts it. Some sites want that.",
+                remedies=(Remedy(f"enable {program}", manual=f"Run `systemctl enable {unit}` on these nodes."),),
+            )

@@ -1,0 +1,108 @@
+"""Checks Pacemaker's fencing settings, and the leftovers that restrict its resources."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from corotui.cluster.commands import command
+from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.phrasing import format_list
+from corotui.conf.platforms import platform_for
+from corotui.review.evidence import ReviewEvidence
+from corotui.review.fencing import failing_devices
+from corotui.stack.cib import Cib
+
+_DEFAULT_FENCING_TIMEOUT = 60
+"""Pacemaker's default stonith-timeout in seconds, which crmsh also uses as the minimum (sbd.py)."""
+
+
+def pacemaker_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
+    """Yield the findings about Pacemaker. A Pacemaker without resources has none."""
+    cib = evidence.stack.cib
+    if cib is None or not cib.agents:
+        return
+    if cib.is_fencing_enabled:
+        yield from _devices(evidence, cib)
+        yield from _timeout(evidence, cib)
+    else:
+        yield Finding(
+            Severity.ERROR,
+            "fencing-off",
+            "Fencing is disabled (stonith-enabled=false).",
+            why="Pacemaker starts a lost node's resources elsewhere while that node may still be running them.",
+            remedies=(
+                Remedy("enable fencing", manual="Configure a fence device or SBD, then set stonith-enabled=true."),
+            ),
+        )
+    if cib.no_quorum_policy == "ignore" and len(evidence.settings.node_ids) > 2:
+        what = "no-quorum-policy is ignore, so a partition without quorum can fence the majority."
+        yield Finding(Severity.WARNING, "quorum-policy", what)
+    yield from _leftovers(evidence)
+
+
+def _devices(evidence: ReviewEvidence, cib: Cib) -> Iterator[Finding]:
+    for name in sorted(failing_devices(evidence)):
+        advice = (
+            f"Read the agent's error in the journal, correct it, and run `{command('crm_resource', '-C', '-r', name)}`."
+        )
+        what = f"The fence device {name} has failed and is not running on any node."
+        yield Finding(Severity.ERROR, "fence-device-failing", what, remedies=(Remedy("fix the device", manual=advice),))
+    has_delay = cib.priority_fencing_delay > 0 or any(device.has_delay for device in cib.devices)
+    if evidence.settings.two_node and cib.devices and not has_delay:
+        yield Finding(
+            Severity.WARNING,
+            "fence-race",
+            "No fence device has a delay, so the two nodes can fence each other at the same time.",
+            why="With two_node, both nodes keep quorum when the network splits.",
+            remedies=(Remedy("add a delay", manual="Set priority-fencing-delay, or pcmk_delay_max on the device."),),
+        )
+
+
+def _timeout(evidence: ReviewEvidence, cib: Cib) -> Iterator[Finding]:
+    if not cib.devices:
+        return
+    platform = platform_for(next((facts.cloud.provider for facts in evidence.facts.values() if facts.cloud), ""))
+    wanted = _DEFAULT_FENCING_TIMEOUT
+    source = "Pacemaker's default is"
+    if platform is not None and platform.fencing_timeout and not any(device.is_sbd for device in cib.devices):
+        wanted = platform.fencing_timeout
+        source = f"For {platform.name}, {platform.source} gives"
+    if cib.fencing_timeout < wanted:
+        yield Finding(
+            Severity.WARNING,
+            "fencing-timeout-short",
+            f"stonith-timeout is only {cib.fencing_timeout:g} s.",
+            why=f"Fencing fails if the device needs longer. {source} {wanted} s.",
+            remedies=(set_property("stonith-timeout", wanted),),
+        )
+
+
+def set_property(name: str, seconds: int) -> Remedy:
+    """Return the instructions for setting one of Pacemaker's timeouts."""
+    return Remedy(f"set {name} to {seconds} s", manual=f"Run `crm_attribute -n {name} -v {seconds}s` on one node.")
+
+
+def _leftovers(evidence: ReviewEvidence) -> Iterator[Finding]:
+    constraints: dict[str, list[str]] = {}
+    for constraint, resource in evidence.leftovers.constraints.items():
+        constraints.setdefault(resource, []).append(constraint)
+    for resource, names in constraints.items():
+        clear = command("crm_resource", "--clear", "--resource", resource)
+        yield Finding(
+            Severity.WARNING,
+            "constraint-left-over",
+            f"A move or ban command still restricts {resource}: {format_list(names, most=6)}.",
+            why="These constraints stay until they are cleared, and a ban also applies in a failover.",
+            remedies=(Remedy("clear the constraints", manual=f"Run `{clear}`. The resource may then move."),),
+        )
+    for resource, nodes in evidence.leftovers.failed_on.items():
+        cleanup = command("crm_resource", "--cleanup", "--resource", resource)
+        yield Finding(
+            Severity.WARNING,
+            "fail-count-left-over",
+            f"{resource} has a fail count on {format_list(nodes, most=6)}.",
+            why="A failed start, or reaching migration-threshold, keeps the resource off that node.",
+            remedies=(
+                Remedy("clear the failures", manual=f"Fix the cause, then run `{cleanup}`. The resource may move."),
+            ),
+        )

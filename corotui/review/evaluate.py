@@ -1,0 +1,116 @@
+"""Derives the review from the evidence and the simulations. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from corotui.cluster.finding import Finding, Remedy, Severity, by_severity
+from corotui.cluster.phrasing import format_list
+from corotui.review.checks.cluster import cluster_findings
+from corotui.review.checks.pacemaker import pacemaker_findings
+from corotui.review.checks.sbd import sbd_findings
+from corotui.review.evidence import ReviewEvidence
+from corotui.review.model import Component, Failure, Fate, FencingMethod, Outcome, Review
+from corotui.review.outcomes import evaluate_failure
+from corotui.review.text import describe_failure, describe_fate
+from corotui.stack.simulation import Simulation
+
+
+def make_review(
+    evidence: ReviewEvidence,
+    simulations: Mapping[Failure, Simulation | None],
+    other_findings: Sequence[Finding] = (),
+    acknowledged: Collection[str] = (),
+) -> Review:
+    """Return the review of the failures in `simulations`.
+
+    `other_findings` come from `corotui check`. Each entry in `acknowledged` is a finding code, or CODE:NODE.
+    """
+    outcomes = tuple(evaluate_failure(evidence, failure, simulation) for failure, simulation in simulations.items())
+    findings = by_severity(
+        (
+            *(finding for outcome in outcomes for finding in _outcome_findings(evidence, outcome)),
+            *cluster_findings(evidence),
+            *pacemaker_findings(evidence),
+            *sbd_findings(evidence),
+            *other_findings,
+        )
+    )
+
+    def is_acknowledged(finding: Finding) -> bool:
+        return finding.code in acknowledged or f"{finding.code}:{finding.node}" in acknowledged
+
+    return Review(
+        outcomes,
+        findings=tuple(finding for finding in findings if not is_acknowledged(finding)),
+        acknowledged=tuple(filter(is_acknowledged, findings)),
+        unreachable=tuple(view.name for view in evidence.ring.nodes if not view.reachable),
+    )
+
+
+def _outcome_findings(evidence: ReviewEvidence, outcome: Outcome) -> Iterator[Finding]:
+    """Yield one finding for a failure that the cluster does not survive. Its code names the cause."""
+    failure = outcome.failure
+    node = failure.subject if failure.component is Component.NODE else None
+    consequence = _consequence(outcome)
+    if node is not None and any(fencing.method is FencingMethod.NO_DEVICE for fencing in outcome.fencing):
+        yield Finding(
+            Severity.ERROR,
+            "node-unfenceable",
+            f"No working fence device covers {node}.",
+            node,
+            why=consequence
+            or f"If {node} fails, Pacemaker recovers nothing until an operator confirms that it is off.",
+            remedies=(_manual("make the node fenceable", _FENCE_ADVICE.format(evidence.pacemaker_name(node))),),
+        )
+    elif failure.component is Component.LINK and (failure.lost or not failure.keeps_quorum):
+        yield Finding(
+            Severity.ERROR if consequence else Severity.WARNING,
+            "single-link",
+            f"The cluster splits if link {failure.subject} fails, because no other link connects all nodes.",
+            why=consequence,
+            remedies=(_manual("add a link", "Run `corotui link add NETWORK` with a network on separate hardware."),),
+        )
+    elif not failure.keeps_quorum:
+        yield Finding(
+            Severity.ERROR if consequence else Severity.WARNING,
+            "failure-loses-quorum",
+            f"The cluster loses quorum if {_subject(failure)} fails.",
+            node,
+            why=consequence,
+            remedies=(_manual("add votes", "Start any stopped nodes, add a node, or run `corotui qdevice add HOST`."),),
+        )
+    elif consequence:
+        advice = "Check the constraints, fail counts and standby nodes with `crm_mon -1 -rfL`."
+        yield Finding(
+            Severity.ERROR, "failure-stops-service", consequence, node, remedies=(_manual("allow recovery", advice),)
+        )
+    if any(service.fate is Fate.UNKNOWN for service in outcome.services):
+        what = f"Pacemaker's reaction to a failure of {_subject(failure)} is unknown, because `crm_simulate` failed."
+        yield Finding(Severity.ERROR, "review-incomplete", what, node)
+
+
+_FENCE_ADVICE = (
+    "Add the node to the pcmk_host_list or pcmk_host_map of a working device. `stonith_admin --list {}` on a peer "
+    "must then show the device."
+)
+
+
+def _consequence(outcome: Outcome) -> str:
+    """Return a sentence about the services and nodes that a failure takes down, or "" if there are none."""
+    by_fate: dict[Fate, list[str]] = {}
+    for service in outcome.outages:
+        by_fate.setdefault(service.fate, []).append(service.service)
+    effects = [describe_fate(names, fate) for fate, names in by_fate.items()]
+    if outcome.resets:
+        effects.insert(0, f"{format_list([reset.node for reset in outcome.resets], most=4)} will be reset")
+    return f"If {_subject(outcome.failure)} fails, {', and '.join(effects)}." if effects else ""
+
+
+def _subject(failure: Failure) -> str:
+    name = describe_failure(failure)
+    return f"the {name}" if failure.component is Component.DEVICE else name
+
+
+def _manual(title: str, instructions: str) -> Remedy:
+    return Remedy(title, manual=instructions)

@@ -1,0 +1,100 @@
+"""Predicts who fences a lost node, with which device, and when. Pure."""
+
+from __future__ import annotations
+
+from math import ceil
+
+from corotui.review.evidence import ReviewEvidence
+from corotui.review.model import Failure, Fencing, FencingMethod
+from corotui.stack.cib import Cib, FenceDevice
+from corotui.stack.values import parse_seconds
+
+PROXMOX_FENCING_SECONDS = 120
+"""How long Proxmox HA waits for a lost node's lock to expire before it recovers the guests."""
+
+
+def predict_fencing(evidence: ReviewEvidence, failure: Failure, node: str) -> Fencing:
+    """Return how one of the nodes that a failure cuts off is fenced."""
+    cib = evidence.stack.cib
+    proxmox = evidence.stack.of(node).proxmox
+    if proxmox is not None and proxmox.is_armed:
+        return Fencing(node, FencingMethod.WATCHDOG, earliest=PROXMOX_FENCING_SECONDS, latest=PROXMOX_FENCING_SECONDS)
+    if cib is None or not cib.agents or not evidence.stack.of(node).runs_pacemaker:
+        return Fencing(node, FencingMethod.NOT_USED)
+    detection = detection_seconds(evidence)
+    if not cib.is_fencing_enabled:
+        return Fencing(node, FencingMethod.DISABLED, earliest=detection, latest=detection)
+    if not failure.keeps_quorum and cib.no_quorum_policy != "ignore":
+        return Fencing(node, FencingMethod.NO_QUORUM)
+
+    usable = {survivor: _usable_devices(evidence, cib, survivor, node) for survivor in failure.survivors}
+    devices = _chosen_devices(cib, evidence.pacemaker_name(node), {name for names in usable.values() for name in names})
+    if devices:
+        names = tuple(device.name for device in devices)
+        executors = [survivor for survivor in failure.survivors if set(names) & set(usable[survivor])]
+        executors.sort(key=lambda survivor: not _monitors(evidence, survivor, names))
+        shortest, longest = _delay(evidence, devices[0], node)
+        return Fencing(node, FencingMethod.DEVICE, names, tuple(executors), detection + shortest, detection + longest)
+    sbd = evidence.stack.of(node).sbd
+    if sbd is not None and cib.relies_on_watchdog:
+        wait = ceil(cib.watchdog_timeout) if cib.watchdog_timeout > 0 else 2 * sbd.watchdog_timeout
+        return Fencing(node, FencingMethod.WATCHDOG, earliest=detection + wait, latest=detection + wait)
+    return Fencing(node, FencingMethod.NO_DEVICE)
+
+
+def detection_seconds(evidence: ReviewEvidence) -> int:
+    """Return the time until a lost node is removed from the membership."""
+    return ceil(evidence.settings.failure_ms / 1000)
+
+
+def failing_devices(evidence: ReviewEvidence) -> set[str]:
+    """Return the fence devices that have failed and run on no node."""
+    status = evidence.stack.status
+    if status is None:
+        return set()
+    failed = {failure.resource for failure in status.failures}
+    devices = (resource for resource in status.resources if resource.is_fence_device)
+    return {device.name for device in devices if device.failed or (device.name in failed and not device.nodes)}
+
+
+def _usable_devices(evidence: ReviewEvidence, cib: Cib, executor: str, target: str) -> tuple[str, ...]:
+    """Return the devices with which one node can fence another, according to `stonith_admin` or else the CIB."""
+    name = evidence.pacemaker_name(target)
+    if not evidence.stack.of(executor).runs_pacemaker:
+        return ()
+    configured = tuple(device.name for device in cib.devices_for(name))
+    reported = evidence.fencing[executor].devices.get(name) if executor in evidence.fencing else None
+    failing = failing_devices(evidence)
+    return tuple(device for device in configured if device not in failing and (reported is None or device in reported))
+
+
+def _chosen_devices(cib: Cib, target: str, usable: set[str]) -> list[FenceDevice]:
+    """Return the devices that Pacemaker tries first. A level of a fencing topology needs all of its devices."""
+    by_name = {device.name: device for device in cib.devices}
+    levels = cib.levels_for(target)
+    if not levels:
+        return [device for device in cib.devices if device.name in usable]
+    complete = next((level.devices for level in levels if usable.issuperset(level.devices)), ())
+    return [by_name[name] for name in complete]
+
+
+def _monitors(evidence: ReviewEvidence, node: str, devices: tuple[str, ...]) -> bool:
+    status = evidence.stack.status
+    running = [resource for resource in status.resources if resource.name in devices] if status else []
+    return any(evidence.pacemaker_name(node) in resource.nodes for resource in running)
+
+
+def _delay(evidence: ReviewEvidence, device: FenceDevice, node: str) -> tuple[int, int]:
+    """Return the shortest and the longest time for which a device waits before the node counts as fenced."""
+    base = fixed_delay(device, evidence.pacemaker_name(node))
+    longest = max(base, parse_seconds(device.options.get("pcmk_delay_max")) or 0)
+    sbd = evidence.stack.of(node).sbd
+    message = (sbd.msgwait or 0) if sbd is not None and device.is_sbd else 0
+    return ceil(base) + message, ceil(longest) + message
+
+
+def fixed_delay(device: FenceDevice, target: str) -> float:
+    """Return pcmk_delay_base, which is either one time or a list such as "node1:5s;node2:0"."""
+    setting = device.options.get("pcmk_delay_base", "")
+    by_node = dict(entry.strip().partition(":")[::2] for entry in setting.replace(" ", ";").split(";") if ":" in entry)
+    return parse_seconds(by_node.get(target) if by_node else setting) or 0.0

@@ -1,0 +1,124 @@
+"""Collects the evidence for a review, and lets Pacemaker simulate each failure. Changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from corotui.cluster.model import Node
+from corotui.cluster.text import lines_of
+from corotui.conf.summary import summarize
+from corotui.conf.version import Version
+from corotui.errors import CorotuiError
+from corotui.facts.model import NodeFacts
+from corotui.review.evidence import Leftovers, NodeFencing, ReviewEvidence
+from corotui.review.failures import list_failures
+from corotui.review.leftovers import find_leftovers
+from corotui.review.model import Failure
+from corotui.review.outcomes import scenario_of
+from corotui.ring.expected import expected_ring
+from corotui.ring.query import query_ring
+from corotui.ssh.fanout import Shells, on_each, on_nodes
+from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
+from corotui.ssh.shell import Shell
+from corotui.stack.model import Stack
+from corotui.stack.query import fetch_stack
+from corotui.stack.simulation import CibCopy, Simulation, fetch_cib, simulate
+from corotui.stack.transition import corosync_settings, with_running_values
+
+# `stonith_admin --list` shows the devices of the local node only. It asks a device without a host list for its hosts.
+_SCRIPT = FramedScript(
+    """\
+shift
+disabled_units() {
+    for unit in corosync pacemaker; do
+        [ ! -d /run/systemd/system ] || limit 5 systemctl -q is-enabled "$unit" || echo "$unit"
+    done
+}
+section disabled disabled_units
+number=0
+for peer; do
+    [ -n "$silent" ] || section "devices-$number" limit 20 stonith_admin --list "$peer"
+    number=$((number + 1))
+done
+""",
+    name="fencing",
+    seconds=60.0,
+)
+
+
+async def gather_review(
+    shells: Shells, nodes: Sequence[Node], conf: bytes, release: Version, facts: Mapping[str, NodeFacts]
+) -> tuple[ReviewEvidence, dict[Failure, Simulation | None]]:
+    """Return the evidence, and each single failure with Pacemaker's reaction. Nodes that fail are left out."""
+    expected = expected_ring(nodes, conf, release)
+    ring = await query_ring(shells, expected)
+    # Without root, the scripts would see no layer at all, which must not look like a cluster without fencing.
+    stack = await fetch_stack(shells.for_nodes(name for name in facts if facts[name].root))
+    running = next((view.settings for view in ring.nodes if view.name in ring.members and view.settings), {})
+    names = {**expected.names, **{view.node_id: view.name for view in ring.nodes if view.node_id is not None}}
+    addresses = summarize(conf, release).addresses
+    cib = await _fetch_cib(shells, stack)
+    evidence = ReviewEvidence(
+        ring,
+        with_running_values(corosync_settings(conf, release), running),
+        stack,
+        facts,
+        addresses={names[number]: links for number, links in addresses.items() if number in names},
+        configured_votes=expected.expected_votes,
+        leftovers=Leftovers() if cib is None else find_leftovers(cib),
+    )
+    fencing = await on_nodes(shells.for_nodes(stack.nodes), lambda shell: _fetch_fencing(shell, stack))
+    evidence = replace(evidence, fencing=fencing.ok)
+    return evidence, await _simulate_failures(shells, evidence, cib)
+
+
+def _pacemaker_nodes(stack: Stack) -> list[str]:
+    """Return the nodes that report Pacemaker's state, those with quorum first."""
+    states = {name: node.status for name, node in stack.nodes.items() if node.status is not None}
+    return sorted(states, key=lambda name: not states[name].quorate)
+
+
+async def _fetch_cib(shells: Shells, stack: Stack) -> CibCopy | None:
+    for name in _pacemaker_nodes(stack):
+        with suppress(CorotuiError):
+            return await fetch_cib(shells.shell(name))
+    return None
+
+
+async def _fetch_fencing(shell: Shell, stack: Stack) -> NodeFencing:
+    peers = []
+    if stack.of(shell.node).runs_pacemaker and stack.cib is not None and stack.cib.devices:
+        peers = [
+            node.pacemaker_name for name, node in stack.nodes.items() if name != shell.node and node.pacemaker_name
+        ]
+    return parse_fencing(await _SCRIPT.run(shell, *peers), peers)
+
+
+def parse_fencing(sections: Mapping[str, OutputSection], peers: Sequence[str]) -> NodeFencing:
+    """Parse the output of the fencing script. The tool prints one device per line, and then their number."""
+    devices = {}
+    for number, peer in enumerate(peers):
+        section = sections.get(f"devices-{number}")
+        if section is not None and section.is_complete and section.exit_code == 0:
+            devices[peer] = tuple(line.strip() for line in lines_of(section.text) if len(line.split()) == 1)
+    return NodeFencing(devices, tuple(text_of(sections, "disabled").split()))
+
+
+async def _simulate_failures(
+    shells: Shells, evidence: ReviewEvidence, cib: CibCopy | None
+) -> dict[Failure, Simulation | None]:
+    """Spread the simulations over the nodes, each of which runs one at a time."""
+    simulations: dict[Failure, Simulation | None] = dict.fromkeys(list_failures(evidence))
+    pending = [(failure, scenario) for failure in simulations if (scenario := scenario_of(evidence, failure))]
+    workers = _pacemaker_nodes(evidence.stack)
+    if cib is None:
+        return simulations
+
+    async def work(name: str) -> None:
+        for failure, scenario in pending[workers.index(name) :: len(workers)]:
+            simulations[failure] = await simulate(shells.shell(name), cib, scenario)
+
+    await on_each(workers, work)  # a failed simulation stays None, and is reported as unknown
+    return simulations

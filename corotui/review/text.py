@@ -1,0 +1,115 @@
+"""Renders the outcome of a failure as the cells of a table row."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from corotui.cluster.phrasing import format_list
+from corotui.review.model import Component, Failure, Fate, Fencing, FencingMethod, Outcome
+from corotui.stack.resets import ResetReason
+
+HEADINGS = ("if this fails", "quorum", "fencing", "services")
+
+_MAX_NAMES = 4
+_RESET_BY = {ResetReason.QUORUM_POLICY: "no-quorum-policy", ResetReason.PROXMOX_HA: "Proxmox HA"}
+_FATES = {
+    Fate.MOVES: ("moves to {node}", "move to {node}"),
+    Fate.PROMOTED: ("is promoted on {node}", "are promoted on {node}"),
+    Fate.RESTARTS: ("restarts on {node}", "restart on {node}"),
+    Fate.DOWN: ("stays down", "stay down"),
+    Fate.NO_PRIMARY: ("has no primary", "have no primary"),
+    Fate.TWICE: ("runs twice", "run twice"),
+    Fate.UNKNOWN: ("could not be simulated", "could not be simulated"),
+}
+"""The singular and the plural phrase for each fate."""
+
+
+class Phrase(NamedTuple):
+    """One statement in a table cell."""
+
+    text: str
+    is_bad: bool = False
+
+
+def outcome_cells(outcome: Outcome) -> tuple[tuple[Phrase, ...], ...]:
+    """Return the statements for each column in HEADINGS."""
+    return (
+        (Phrase(describe_failure(outcome.failure)),),
+        (_quorum(outcome.failure),),
+        tuple(_fencing(outcome)) or (Phrase("none"),),
+        tuple(_services(outcome)) or (Phrase("not affected"),),
+    )
+
+
+def describe_failure(failure: Failure) -> str:
+    """Return the name of the failed component, such as "node1" or "link 0"."""
+    if failure.component is Component.DEVICE:
+        return "quorum device"
+    return f"link {failure.subject}" if failure.component is Component.LINK else failure.subject
+
+
+def _quorum(failure: Failure) -> Phrase:
+    if not failure.keeps_quorum:
+        return Phrase("lost", is_bad=True)
+    if failure.is_race:
+        return Phrase("kept on each side")
+    counted = "" if failure.votes is None else f", {failure.votes} of {failure.total_votes}"
+    where = f" on {_names(failure.survivors)}" if failure.lost and failure.component is Component.LINK else ""
+    return Phrase(f"kept{where}{counted}")
+
+
+def _fencing(outcome: Outcome) -> Iterator[Phrase]:
+    groups: dict[FencingMethod, list[Fencing]] = {}
+    for fencing in outcome.fencing:
+        groups.setdefault(fencing.method, []).append(fencing)
+    for group in groups.values():
+        yield from _method(outcome.failure, group)
+    if outcome.resets:
+        cause = _RESET_BY.get(outcome.resets[0].reason, "SBD")
+        yield Phrase(f"{cause} resets {_names([reset.node for reset in outcome.resets])}", is_bad=True)
+
+
+def _method(failure: Failure, group: Sequence[Fencing]) -> Iterator[Phrase]:
+    first = group[0]
+    nodes = _names([fencing.node for fencing in group])
+    latest = max(fencing.latest for fencing in group)
+    after = f"after {first.earliest} s" if first.earliest == latest else f"after {first.earliest} to {latest} s"
+    match first.method:
+        case FencingMethod.DEVICE if failure.is_race:
+            yield Phrase(f"the faster side fences the other with {_names(first.devices)}, {after}")
+        case FencingMethod.DEVICE:
+            target = "" if failure.component is Component.NODE else f"{nodes} "
+            executors = " or ".join(first.executors[:2])
+            yield Phrase(f"{target}by {executors} with {_names(first.devices)}, {after}")
+        case FencingMethod.WATCHDOG:
+            yield Phrase(f"{nodes} by watchdog, {after}")
+        case FencingMethod.NO_DEVICE:
+            yield Phrase(f"no working device covers {nodes}", is_bad=True)
+        case FencingMethod.NO_QUORUM:
+            yield Phrase("impossible without quorum", is_bad=True)
+        case FencingMethod.DISABLED:
+            yield Phrase("disabled", is_bad=True)
+        case FencingMethod.NOT_USED:
+            pass
+
+
+def _services(outcome: Outcome) -> Iterator[Phrase]:
+    groups: dict[tuple[Fate, str], list[str]] = {}
+    for service in sorted(outcome.services, key=lambda service: not service.fate.is_outage):
+        groups.setdefault((service.fate, service.node), []).append(service.service)
+    for (fate, node), names in groups.items():
+        yield Phrase(describe_fate(names, fate, node), fate.is_outage)
+    if outcome.recovery_seconds is not None:
+        yield Phrase(f"down for about {outcome.recovery_seconds} s")
+
+
+def describe_fate(services: Sequence[str], fate: Fate, node: str = "") -> str:
+    """Return what happens to some services, such as "db and vip move to node2"."""
+    singular, plural = _FATES[fate]
+    is_plural = len(services) > 1 or " " in services[0]  # a resource ID has no spaces, but "HA guests" does
+    return f"{_names(services)} {(plural if is_plural else singular).format(node=node)}"
+
+
+def _names(names: Sequence[str]) -> str:
+    return format_list(names, most=_MAX_NAMES)

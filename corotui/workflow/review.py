@@ -1,0 +1,67 @@
+"""Reviews the resilience of the running cluster."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+
+from corotui.cluster.finding import Finding
+from corotui.errors import RefusedError
+from corotui.review.evaluate import make_review
+from corotui.review.gather import gather_review
+from corotui.review.model import Review
+from corotui.workflow.findings import collect_findings
+from corotui.workflow.local_state import LocalState
+from corotui.workflow.node_shells import NodeShells
+from corotui.workflow.nodes import Nodes
+from corotui.workflow.operations import Operations
+
+_CHECK_CODES = frozenset(
+    {
+        "bond-lacp-slow",
+        "bond-mode",
+        "conf-consensus-short",
+        "conf-proxmox-two-node",
+        "conf-proxmox-watchdog",
+        "conf-token-cloud",
+        "conf-token-short",
+    }
+)
+"""The findings of `corotui check` that also concern resilience."""
+
+
+@dataclass
+class Resilience(Operations):
+    """Runs the review and stores it in `state.review`."""
+
+    shells: NodeShells
+    local: LocalState
+    nodes: Nodes
+
+    async def review(self) -> Review:
+        """Query the nodes and return the review. Changes nothing.
+
+        Raises the nodes' errors if none of them responds, and RefusedError if there is no corosync.conf.
+        """
+        async with self.store.busy("reviewing the cluster"):
+            self.local.refresh_if_changed()
+            await self.nodes.refresh_facts()
+            state = self.state
+            facts = {node.name: node.facts for node in state.nodes if node.facts is not None and node.live}
+            if not facts:
+                self.store.require_reachable()
+            # The review concerns the running cluster, even if the directory has changes that are not rolled out.
+            confs = Counter(
+                node.corosync.conf.encode("latin-1", "replace") for node in facts.values() if node.corosync.conf
+            )
+            if not confs:
+                raise RefusedError("No node has a corosync.conf, so there is no cluster to review.")
+            conf = confs.most_common(1)[0][0]
+            shells = await self.shells.opening()
+            evidence, simulations = await gather_review(shells, state.cluster.nodes, conf, self.release, facts)
+            checked: list[Finding] = []
+            for findings in collect_findings(facts, state.cluster.install, conf).values():
+                checked += [finding for finding in findings if finding.code in _CHECK_CODES]
+            review = make_review(evidence, simulations, checked, state.cluster.acknowledged)
+            self.store.update(review=review)
+            return review
