@@ -102,7 +102,7 @@ def test_device_that_failed_everywhere_covers_no_node():
     resources = (DB, Resource("power", "stonith:fence_ipmilan"))
     result = review(cluster(resources=resources, failures=(Failure("power", "node1", "start", ""),)))
     assert {outcome.fencing[0].method for outcome in result.outcomes[:3]} == {"no-device"}
-    assert "fence-device-failing" in codes(result)
+    assert "fence-device-down" in codes(result)
 
 
 def test_topology_level_needs_all_of_its_devices():

@@ -46,7 +46,7 @@ def _devices(evidence: ReviewEvidence, cib: Cib) -> Iterator[Finding]:
             f"Read the agent's error in the journal, correct it, and run `{command('crm_resource', '-C', '-r', name)}`."
         )
         what = f"The fence device {name} has failed and is not running on any node."
-        yield Finding(Severity.ERROR, "fence-device-failing", what, remedies=(Remedy("fix the device", manual=advice),))
+        yield Finding(Severity.ERROR, "fence-device-down", what, remedies=(Remedy("fix the device", manual=advice),))
     has_delay = cib.priority_fencing_delay > 0 or any(device.has_delay for device in cib.devices)
     if evidence.settings.two_node and cib.devices and not has_delay:
         yield Finding(
