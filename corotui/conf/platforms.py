@@ -9,7 +9,7 @@ from importlib.resources import files
 
 
 @dataclass(frozen=True, slots=True)
-class Platform:
+class CloudPlatform:
     """The recommended timeouts for one cloud."""
 
     name: str
@@ -23,18 +23,18 @@ class Platform:
     """The document that gives these values, with its year, or "" for corotui's own values."""
 
 
-_OTHER_CLOUD = Platform("a cloud", 10_000, 12_000)
+_OTHER_CLOUD = CloudPlatform("a cloud", 10_000, 12_000)
 
 
 @cache
-def _platforms() -> dict[str, Platform]:
-    platforms: dict[str, Platform] = {}
+def _platforms() -> dict[str, CloudPlatform]:
+    platforms: dict[str, CloudPlatform] = {}
     for key, values in tomllib.loads(files("corotui.conf").joinpath("platforms.toml").read_text("utf-8")).items():
         aliases = values.pop("aliases")
-        platforms |= dict.fromkeys((key, *aliases), Platform(**values))
+        platforms |= dict.fromkeys((key, *aliases), CloudPlatform(**values))
     return platforms
 
 
-def platform_for(cloud: str) -> Platform | None:
+def platform_for(cloud: str) -> CloudPlatform | None:
     """Return the timeouts for a cloud provider, or None if `cloud` is empty."""
     return _platforms().get(cloud.lower(), _OTHER_CLOUD) if cloud else None

@@ -10,7 +10,7 @@ from corotui.review.checks.cluster import cluster_findings
 from corotui.review.checks.pacemaker import pacemaker_findings
 from corotui.review.checks.sbd import sbd_findings
 from corotui.review.evidence import ReviewEvidence
-from corotui.review.model import Component, Failure, Fate, FencingMethod, Outcome, Review
+from corotui.review.model import Component, FailureOutcome, Fate, FencingMethod, Review, SingleFailure
 from corotui.review.outcomes import evaluate_failure
 from corotui.review.text import describe_failure, describe_fate
 from corotui.stack.simulation import Simulation
@@ -18,7 +18,7 @@ from corotui.stack.simulation import Simulation
 
 def make_review(
     evidence: ReviewEvidence,
-    simulations: Mapping[Failure, Simulation | None],
+    simulations: Mapping[SingleFailure, Simulation | None],
     other_findings: Sequence[Finding] = (),
     acknowledged: Collection[str] = (),
 ) -> Review:
@@ -48,7 +48,7 @@ def make_review(
     )
 
 
-def _outcome_findings(evidence: ReviewEvidence, outcome: Outcome) -> Iterator[Finding]:
+def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iterator[Finding]:
     """Yield one finding for a failure that the cluster does not survive. Its code names the cause."""
     failure = outcome.failure
     node = failure.subject if failure.component is Component.NODE else None
@@ -96,7 +96,7 @@ _FENCE_ADVICE = (
 )
 
 
-def _consequence(outcome: Outcome) -> str:
+def _consequence(outcome: FailureOutcome) -> str:
     """Return a sentence about the services and nodes that a failure takes down, or "" if there are none."""
     by_fate: dict[Fate, list[str]] = {}
     for service in outcome.outages:
@@ -107,7 +107,7 @@ def _consequence(outcome: Outcome) -> str:
     return f"If {_subject(outcome.failure)} fails, {', and '.join(effects)}." if effects else ""
 
 
-def _subject(failure: Failure) -> str:
+def _subject(failure: SingleFailure) -> str:
     name = describe_failure(failure)
     return f"the {name}" if failure.component is Component.DEVICE else name
 

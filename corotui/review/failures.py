@@ -11,13 +11,13 @@ from corotui.conf.host import parse_address
 from corotui.facts.interface_stack import stack_of
 from corotui.facts.model import NodeFacts
 from corotui.review.evidence import ReviewEvidence
-from corotui.review.model import Component, Failure
+from corotui.review.model import Component, SingleFailure
 from corotui.ring.tools import parse_int
 
 Partition = tuple[str, ...]
 
 
-def list_failures(evidence: ReviewEvidence) -> tuple[Failure, ...]:
+def list_failures(evidence: ReviewEvidence) -> tuple[SingleFailure, ...]:
     """Return the failure of each member, each link and the quorum device. A cluster without quorum has none."""
     members = evidence.ring.members
     if not evidence.ring.quorate or not evidence.views:
@@ -39,7 +39,7 @@ def list_failures(evidence: ReviewEvidence) -> tuple[Failure, ...]:
 
 def _failure(
     evidence: ReviewEvidence, component: Component, subject: str, partitions: Sequence[Partition], *, has_device: bool
-) -> Failure:
+) -> SingleFailure:
     view = evidence.views[0]
     device_votes = (view.device.votes or 0) if view.device and view.device.votes_here and has_device else 0
     favored = max(partitions, key=lambda partition: (_votes(evidence, partition), _wins_tie(evidence, partition)))
@@ -56,7 +56,7 @@ def _failure(
     active = partitions if cib is not None and cib.no_quorum_policy == "ignore" else quorate
     running = tuple(name for partition in partitions for name in partition)
     survivors = favored if favored in active else running
-    return Failure(
+    return SingleFailure(
         component,
         subject,
         lost=tuple(name for name in evidence.ring.members if name not in survivors),

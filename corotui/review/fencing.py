@@ -5,7 +5,7 @@ from __future__ import annotations
 from math import ceil
 
 from corotui.review.evidence import ReviewEvidence
-from corotui.review.model import Failure, Fencing, FencingMethod
+from corotui.review.model import FencingMethod, PredictedFencing, SingleFailure
 from corotui.stack.cib import Cib, FenceDevice
 from corotui.stack.values import parse_seconds
 
@@ -13,19 +13,21 @@ PROXMOX_FENCING_SECONDS = 120
 """How long Proxmox HA waits for a lost node's lock to expire before it recovers the guests."""
 
 
-def predict_fencing(evidence: ReviewEvidence, failure: Failure, node: str) -> Fencing:
+def predict_fencing(evidence: ReviewEvidence, failure: SingleFailure, node: str) -> PredictedFencing:
     """Return how one of the nodes that a failure cuts off is fenced."""
     cib = evidence.stack.cib
     proxmox = evidence.stack.of(node).proxmox
     if proxmox is not None and proxmox.is_armed:
-        return Fencing(node, FencingMethod.WATCHDOG, earliest=PROXMOX_FENCING_SECONDS, latest=PROXMOX_FENCING_SECONDS)
+        return PredictedFencing(
+            node, FencingMethod.WATCHDOG, earliest=PROXMOX_FENCING_SECONDS, latest=PROXMOX_FENCING_SECONDS
+        )
     if cib is None or not cib.agents or not evidence.stack.of(node).runs_pacemaker:
-        return Fencing(node, FencingMethod.NOT_USED)
+        return PredictedFencing(node, FencingMethod.NOT_USED)
     detection = detection_seconds(evidence)
     if not cib.is_fencing_enabled:
-        return Fencing(node, FencingMethod.DISABLED, earliest=detection, latest=detection)
+        return PredictedFencing(node, FencingMethod.DISABLED, earliest=detection, latest=detection)
     if not failure.keeps_quorum and cib.no_quorum_policy != "ignore":
-        return Fencing(node, FencingMethod.NO_QUORUM)
+        return PredictedFencing(node, FencingMethod.NO_QUORUM)
 
     usable = {survivor: _usable_devices(evidence, cib, survivor, node) for survivor in failure.survivors}
     devices = _chosen_devices(cib, evidence.pacemaker_name(node), {name for names in usable.values() for name in names})
@@ -34,12 +36,14 @@ def predict_fencing(evidence: ReviewEvidence, failure: Failure, node: str) -> Fe
         executors = [survivor for survivor in failure.survivors if set(names) & set(usable[survivor])]
         executors.sort(key=lambda survivor: not _monitors(evidence, survivor, names))
         shortest, longest = _delay(evidence, devices[0], node)
-        return Fencing(node, FencingMethod.DEVICE, names, tuple(executors), detection + shortest, detection + longest)
+        return PredictedFencing(
+            node, FencingMethod.DEVICE, names, tuple(executors), detection + shortest, detection + longest
+        )
     sbd = evidence.stack.of(node).sbd
     if sbd is not None and cib.relies_on_watchdog:
         wait = ceil(cib.watchdog_timeout) if cib.watchdog_timeout > 0 else 2 * sbd.watchdog_timeout
-        return Fencing(node, FencingMethod.WATCHDOG, earliest=detection + wait, latest=detection + wait)
-    return Fencing(node, FencingMethod.NO_DEVICE)
+        return PredictedFencing(node, FencingMethod.WATCHDOG, earliest=detection + wait, latest=detection + wait)
+    return PredictedFencing(node, FencingMethod.NO_DEVICE)
 
 
 def detection_seconds(evidence: ReviewEvidence) -> int:

@@ -15,7 +15,7 @@ from corotui.facts.model import NodeFacts
 from corotui.review.evidence import Leftovers, NodeFencing, ReviewEvidence
 from corotui.review.failures import list_failures
 from corotui.review.leftovers import find_leftovers
-from corotui.review.model import Failure
+from corotui.review.model import SingleFailure
 from corotui.review.outcomes import scenario_of
 from corotui.ring.expected import expected_ring
 from corotui.ring.query import query_ring
@@ -50,7 +50,7 @@ done
 
 async def gather_review(
     shells: Shells, nodes: Sequence[Node], conf: bytes, release: Version, facts: Mapping[str, NodeFacts]
-) -> tuple[ReviewEvidence, dict[Failure, Simulation | None]]:
+) -> tuple[ReviewEvidence, dict[SingleFailure, Simulation | None]]:
     """Return the evidence, and each single failure with Pacemaker's reaction. Nodes that fail are left out."""
     expected = expected_ring(nodes, conf, release)
     ring = await query_ring(shells, expected)
@@ -108,9 +108,9 @@ def parse_fencing(sections: Mapping[str, OutputSection], peers: Sequence[str]) -
 
 async def _simulate_failures(
     shells: Shells, evidence: ReviewEvidence, cib: CibCopy | None
-) -> dict[Failure, Simulation | None]:
+) -> dict[SingleFailure, Simulation | None]:
     """Spread the simulations over the nodes, each of which runs one at a time."""
-    simulations: dict[Failure, Simulation | None] = dict.fromkeys(list_failures(evidence))
+    simulations: dict[SingleFailure, Simulation | None] = dict.fromkeys(list_failures(evidence))
     pending = [(failure, scenario) for failure in simulations if (scenario := scenario_of(evidence, failure))]
     workers = _pacemaker_nodes(evidence.stack)
     if cib is None:

@@ -19,11 +19,10 @@ def find_leftovers(cib: CibCopy) -> Leftovers:
         if location.get("id", "").startswith(_COMMAND_CONSTRAINTS)
     }
     failed_on: dict[str, dict[str, None]] = {}
-    for node, attributes in cib.transient_attributes.items():
-        for name, value in attributes.items():
-            if name.startswith(_FAIL_COUNT) and value not in ("", "0"):
-                resource = name.removeprefix(_FAIL_COUNT).partition("#")[0].partition(":")[0]
-                failed_on.setdefault(_clean(resource), {})[_clean(node)] = None
+    for attribute in cib.attributes:
+        if attribute.name.startswith(_FAIL_COUNT) and attribute.value not in ("", "0"):
+            resource = attribute.name.removeprefix(_FAIL_COUNT).partition("#")[0].partition(":")[0]
+            failed_on.setdefault(_clean(resource), {})[_clean(attribute.node)] = None
     return Leftovers(constraints, {resource: tuple(nodes) for resource, nodes in failed_on.items()})
 
 

@@ -19,7 +19,7 @@ class Component(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class SingleFailure:
     """A supposed failure of one component, and the membership that results from it."""
 
     component: Component
@@ -54,7 +54,7 @@ class FencingMethod(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Fencing:
+class PredictedFencing:
     """How one lost node is fenced."""
 
     node: str
@@ -101,11 +101,11 @@ class ServiceOutcome:
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class FailureOutcome:
     """Everything that follows from one failure."""
 
-    failure: Failure
-    fencing: tuple[Fencing, ...] = ()
+    failure: SingleFailure
+    fencing: tuple[PredictedFencing, ...] = ()
     resets: tuple[Reset, ...] = ()
     """The nodes that reset themselves although they did not fail."""
     services: tuple[ServiceOutcome, ...] = ()
@@ -122,7 +122,7 @@ class Outcome:
 class Review:
     """The outcome of each single failure, and the findings about the cluster's resilience."""
 
-    outcomes: tuple[Outcome, ...] = ()
+    outcomes: tuple[FailureOutcome, ...] = ()
     findings: tuple[Finding, ...] = ()
     acknowledged: tuple[Finding, ...] = ()
     """The findings that cluster.toml acknowledges. They do not affect the exit code."""

@@ -7,7 +7,7 @@ from math import ceil
 
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import predict_fencing
-from corotui.review.model import Failure, Fate, Fencing, FencingMethod, Outcome, ServiceOutcome
+from corotui.review.model import FailureOutcome, Fate, FencingMethod, PredictedFencing, ServiceOutcome, SingleFailure
 from corotui.ring.pacemaker import Resource
 from corotui.stack.model import Layer
 from corotui.stack.resets import Reset, predict_resets
@@ -18,14 +18,14 @@ PROXMOX_GUESTS = "HA guests"
 """The name under which all guests of Proxmox HA appear as one service."""
 
 
-def scenario_of(evidence: ReviewEvidence, failure: Failure) -> Scenario | None:
+def scenario_of(evidence: ReviewEvidence, failure: SingleFailure) -> Scenario | None:
     """Return the scenario that Pacemaker must simulate for a failure, or None if no simulation is needed."""
     if not evidence.services or (failure.keeps_quorum and not failure.lost):
         return None
     return Scenario(failing=tuple(map(evidence.pacemaker_name, failure.lost)), quorum=failure.keeps_quorum)
 
 
-def evaluate_failure(evidence: ReviewEvidence, failure: Failure, simulation: Simulation | None) -> Outcome:
+def evaluate_failure(evidence: ReviewEvidence, failure: SingleFailure, simulation: Simulation | None) -> FailureOutcome:
     """Return the outcome of a failure. `simulation` is the result of `scenario_of`, or None if there is none."""
     fencing = tuple(predict_fencing(evidence, failure, node) for node in failure.lost)
     resets = _resets(evidence, failure)
@@ -37,10 +37,10 @@ def evaluate_failure(evidence: ReviewEvidence, failure: Failure, simulation: Sim
     if recovering:
         start = max((resource.seconds for resource in evidence.services if resource.name in recovering), default=0)
         seconds = max((lost.latest for lost in fencing), default=0) + ceil(start)
-    return Outcome(failure, fencing, resets, tuple(services), seconds)
+    return FailureOutcome(failure, fencing, resets, tuple(services), seconds)
 
 
-def _resets(evidence: ReviewEvidence, failure: Failure) -> tuple[Reset, ...]:
+def _resets(evidence: ReviewEvidence, failure: SingleFailure) -> tuple[Reset, ...]:
     """Return the surviving nodes that reset themselves."""
     if failure.keeps_quorum and not failure.lost:
         return ()
@@ -56,7 +56,9 @@ def _resets(evidence: ReviewEvidence, failure: Failure) -> tuple[Reset, ...]:
     return tuple(reset for reset in predict_resets(evidence.stack, transition) if reset.node in failure.survivors)
 
 
-def _proxmox_guests(evidence: ReviewEvidence, failure: Failure, resets: Sequence[Reset]) -> Iterator[ServiceOutcome]:
+def _proxmox_guests(
+    evidence: ReviewEvidence, failure: SingleFailure, resets: Sequence[Reset]
+) -> Iterator[ServiceOutcome]:
     if Layer.PROXMOX_HA not in evidence.stack.layers:
         return
     if resets or not failure.keeps_quorum:
@@ -67,8 +69,8 @@ def _proxmox_guests(evidence: ReviewEvidence, failure: Failure, resets: Sequence
 
 def _services(
     evidence: ReviewEvidence,
-    failure: Failure,
-    fencing: Sequence[Fencing],
+    failure: SingleFailure,
+    fencing: Sequence[PredictedFencing],
     resets: Sequence[Reset],
     simulation: Simulation | None,
 ) -> Iterator[ServiceOutcome]:

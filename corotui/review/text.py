@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from corotui.cluster.phrasing import format_list
-from corotui.review.model import Component, Failure, Fate, Fencing, FencingMethod, Outcome
+from corotui.review.model import Component, FailureOutcome, Fate, FencingMethod, PredictedFencing, SingleFailure
 from corotui.stack.resets import ResetReason
 
 HEADINGS = ("if this fails", "quorum", "fencing", "services")
@@ -32,7 +32,7 @@ class Phrase(NamedTuple):
     is_bad: bool = False
 
 
-def outcome_cells(outcome: Outcome) -> tuple[tuple[Phrase, ...], ...]:
+def outcome_cells(outcome: FailureOutcome) -> tuple[tuple[Phrase, ...], ...]:
     """Return the statements for each column in HEADINGS."""
     return (
         (Phrase(describe_failure(outcome.failure)),),
@@ -42,14 +42,14 @@ def outcome_cells(outcome: Outcome) -> tuple[tuple[Phrase, ...], ...]:
     )
 
 
-def describe_failure(failure: Failure) -> str:
+def describe_failure(failure: SingleFailure) -> str:
     """Return the name of the failed component, such as "node1" or "link 0"."""
     if failure.component is Component.DEVICE:
         return "quorum device"
     return f"link {failure.subject}" if failure.component is Component.LINK else failure.subject
 
 
-def _quorum(failure: Failure) -> Phrase:
+def _quorum(failure: SingleFailure) -> Phrase:
     if not failure.keeps_quorum:
         return Phrase("lost", is_bad=True)
     if failure.is_race:
@@ -59,8 +59,8 @@ def _quorum(failure: Failure) -> Phrase:
     return Phrase(f"kept{where}{counted}")
 
 
-def _fencing(outcome: Outcome) -> Iterator[Phrase]:
-    groups: dict[FencingMethod, list[Fencing]] = {}
+def _fencing(outcome: FailureOutcome) -> Iterator[Phrase]:
+    groups: dict[FencingMethod, list[PredictedFencing]] = {}
     for fencing in outcome.fencing:
         groups.setdefault(fencing.method, []).append(fencing)
     for group in groups.values():
@@ -70,7 +70,7 @@ def _fencing(outcome: Outcome) -> Iterator[Phrase]:
         yield Phrase(f"{cause} resets {_names([reset.node for reset in outcome.resets])}", is_bad=True)
 
 
-def _method(failure: Failure, group: Sequence[Fencing]) -> Iterator[Phrase]:
+def _method(failure: SingleFailure, group: Sequence[PredictedFencing]) -> Iterator[Phrase]:
     first = group[0]
     nodes = _names([fencing.node for fencing in group])
     latest = max(fencing.latest for fencing in group)
@@ -94,7 +94,7 @@ def _method(failure: Failure, group: Sequence[Fencing]) -> Iterator[Phrase]:
             pass
 
 
-def _services(outcome: Outcome) -> Iterator[Phrase]:
+def _services(outcome: FailureOutcome) -> Iterator[Phrase]:
     groups: dict[tuple[Fate, str], list[str]] = {}
     for service in sorted(outcome.services, key=lambda service: not service.fate.is_outage):
         groups.setdefault((service.fate, service.node), []).append(service.service)

@@ -13,7 +13,7 @@ from corotui.conf.diagnostic import Diagnostic, Fix, Part, Severity, add_below, 
 from corotui.conf.effects import CRYPTO_RELOADS_SINCE, LONGER_TOKEN_SINCE, effective_crypto
 from corotui.conf.host import Address, address_problem, intended_address, is_host_name, parse_address
 from corotui.conf.lint.context import LintContext, PlacedAddress
-from corotui.conf.platforms import Platform, platform_for
+from corotui.conf.platforms import CloudPlatform, platform_for
 from corotui.conf.syntax import to_display
 
 _MANY_NODES = 32  # clusters with more nodes are rare
@@ -323,7 +323,7 @@ def lint_timers(context: LintContext) -> Iterator[Diagnostic]:
             yield context.at(line, "value").error("ping-interval-long", message, why, fix=remove_line(line))
 
 
-def _cloud_fix(context: LintContext, platform: Platform) -> Fix | None:
+def _cloud_fix(context: LintContext, platform: CloudPlatform) -> Fix | None:
     """Return the fix that sets a cloud's token. It removes consensus, which corosync then derives from the token."""
     token = context.option("totem.token")
     version = context.option("totem.version")

@@ -16,11 +16,11 @@ from corotui.console.render.layout import (
     mark,
     table_row,
 )
-from corotui.review.model import Outcome
+from corotui.review.model import FailureOutcome
 from corotui.review.text import HEADINGS, Phrase, outcome_cells
 
 
-def render_outcomes(outcomes: Sequence[Outcome], context: RenderContext) -> list[Row]:
+def render_outcomes(outcomes: Sequence[FailureOutcome], context: RenderContext) -> list[Row]:
     """Return a table with one item per failure. Cells wrap, because a cut sentence could hide the bad news."""
     if not outcomes:
         return []
