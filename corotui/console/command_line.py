@@ -166,6 +166,7 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
         "save log": console.save_log,
         **{f"theme {name}": partial(screen.use_theme, name) for name in PALETTES},
         "refresh": console.discover,
+        "review": partial(console.show_extra_pane, "review"),
         "undo": console.undo,
         "why": partial(console.show_extra_pane, "incidents"),  # an alias, after the command
     }

@@ -88,6 +88,13 @@ TOPICS = (
         node_commands=("journalctl -u corosync", "corosync-cfgtool -n", "corosync-cmapctl -m stats"),
     ),
     HelpTopic(
+        "Review",
+        about="Shows what happens to quorum, fencing and services if one node, one link or the quorum device fails.",
+        why="The review changes nothing. Pacemaker simulates each failure on a copy of its state.",
+        commands=("corotui review",),
+        node_commands=("crm_simulate -SL --node-fail NODE", "stonith_admin --list NODE"),
+    ),
+    HelpTopic(
         "Incidents",
         about="Reconstructs past fencings, reboots and failures from the logs of all nodes. Each event of the timeline "
         "begins in the column of the node that logged it.",

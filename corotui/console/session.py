@@ -30,7 +30,7 @@ _FRAME_INTERVAL = 0.08  # minimum seconds between two frames
 _SLOW_FRAME_INTERVAL = 1.0  # the same with --slow
 _POLL_OTHERS_INTERVAL = 1.0  # seconds between checks for other processes that work on the cluster
 
-ExtraPane = Literal["doctor", "incidents"]
+ExtraPane = Literal["doctor", "incidents", "review"]
 """The panes that are not steps."""
 
 

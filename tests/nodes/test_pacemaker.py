@@ -185,3 +185,19 @@ def test_doctor_fix_that_would_move_a_resource_needs_the_flag(running: PracticeC
         assert running_resources(running, "node1", NODES)["db"] == "node3"
     finally:
         inside(running, "node1", "crm_standby -N node3 -D; crm_resource -r db --clear")
+
+
+def test_review_finds_the_node_that_no_device_covers(running: PracticeCluster, db: Path) -> None:
+    places = running_resources(running, "node1", NODES)
+    covered = " ".join(name for name in NODES if name != places["db"])
+    device = "crm_resource -r power -p"
+    inside(running, "node1", f"{device} pcmk_host_list -v '{covered}' && {device} pcmk_host_check -v static-list")
+    try:
+        inside(running, "node1", "crm_resource --wait")
+        done = corotui("review", db, "--json")
+    finally:
+        inside(running, "node1", f"{device} pcmk_host_check -v none && crm_resource --wait")
+    assert done.returncode == 1, done.stderr
+    outcomes = {outcome["failure"]["subject"]: outcome for outcome in documents(done)[-1]["outcomes"]}
+    assert [outcomes[name]["fencing"][0]["method"] == "device" for name in NODES] == [name in covered for name in NODES]
+    assert {"service": "db", "fate": "down", "node": ""} in outcomes[places["db"]]["services"]

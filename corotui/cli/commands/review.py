@@ -7,7 +7,7 @@ import argparse
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.cli.session import open_workflow
-from corotui.console.render.review import render_outcomes
+from corotui.console.render.review import describe_acknowledged, render_outcomes
 
 
 async def review(args: argparse.Namespace, out: Output) -> int:
@@ -20,8 +20,7 @@ async def review(args: argparse.Namespace, out: Output) -> int:
         out.data()
     out.findings(result.findings)
     if result.acknowledged:
-        codes = ", ".join(dict.fromkeys(finding.code for finding in result.acknowledged))
-        out.info(f"Acknowledged in cluster.toml: {codes}.")
+        out.info(describe_acknowledged(result))
     if result.unreachable:
         return exit_codes.UNREACHABLE
     return exit_codes.DONE if result.is_resilient else exit_codes.FAILED

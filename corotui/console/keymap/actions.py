@@ -10,7 +10,7 @@ CLUSTER_LIST = "clusters"
 """The name of the cluster list screen, which is also the name of that screen's table in keys.toml."""
 STEPS = tuple(step.value for step in Step)
 SCREENS = (*STEPS, CLUSTER_LIST)
-"""The names of all screens that have their own keys. The Doctor and Incidents panes use those of the Ring step."""
+"""The names of all screens that have their own keys. Panes that are not steps use those of the Ring step."""
 
 
 @dataclass(frozen=True, slots=True)

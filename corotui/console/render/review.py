@@ -16,7 +16,7 @@ from corotui.console.render.layout import (
     mark,
     table_row,
 )
-from corotui.review.model import FailureOutcome
+from corotui.review.model import FailureOutcome, Review
 from corotui.review.text import HEADINGS, Phrase, outcome_cells
 
 
@@ -36,6 +36,12 @@ def render_outcomes(outcomes: Sequence[FailureOutcome], context: RenderContext) 
         lines = zip_longest(*columns, fillvalue=EMPTY_LINE)
         rows += item(outcome.failure, [Row(table_row(line, widths)) for line in lines])
     return rows
+
+
+def describe_acknowledged(review: Review) -> str:
+    """Return a sentence that lists the codes of the acknowledged findings."""
+    codes = ", ".join(dict.fromkeys(finding.code for finding in review.acknowledged))
+    return f"Acknowledged in cluster.toml: {codes}."
 
 
 def _prefix(phrase: Phrase) -> StyledLine:
