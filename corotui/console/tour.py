@@ -28,7 +28,7 @@ _WHY_LINES = 2
 _LABEL = 7  # width of the label column, as in the help
 
 
-class Stage(Enum):
+class TourStage(Enum):
     """A stage of the tour."""
 
     SET_UP = auto()  # the six steps, up to a running cluster
@@ -48,27 +48,27 @@ class Tour:
 
     node: str
     """The node on which the tour injects the fault."""
-    stage: Stage = Stage.SET_UP
+    stage: TourStage = TourStage.SET_UP
     outcome: Outcome | None = None
     """The outcome of the last rollout before the current stage of the tour began."""
 
     def advance(self, state: WorkflowState) -> Tour:
         """Return the next state of the tour if the current stage is complete. Otherwise return the tour unchanged."""
         done = {
-            Stage.SET_UP: _is_healthy(state) and state.step is Step.RING,
-            Stage.NOTICE: state.ring is not None and not state.ring.healthy,
-            Stage.DIAGNOSE: any(finding.severity is Severity.ERROR for finding in state.doctor or ()),
-            Stage.FIX: _is_healthy(state) and not state.busy,
-            Stage.CHANGE: self._rolled_out(state),
-            Stage.ROLL_BACK: self._rolled_out(state),
+            TourStage.SET_UP: _is_healthy(state) and state.step is Step.RING,
+            TourStage.NOTICE: state.ring is not None and not state.ring.healthy,
+            TourStage.DIAGNOSE: any(finding.severity is Severity.ERROR for finding in state.doctor or ()),
+            TourStage.FIX: _is_healthy(state) and not state.busy,
+            TourStage.CHANGE: self._rolled_out(state),
+            TourStage.ROLL_BACK: self._rolled_out(state),
         }
         return self.next(state) if done.get(self.stage) else self
 
     def next(self, state: WorkflowState) -> Tour:
         """Return a copy of the tour that has advanced to the next stage."""
-        stage = Stage(self.stage.value + 1)
-        if stage is Stage.RESOURCES and (state.ring is None or state.ring.pacemaker is None):
-            stage = Stage.END
+        stage = TourStage(self.stage.value + 1)
+        if stage is TourStage.RESOURCES and (state.ring is None or state.ring.pacemaker is None):
+            stage = TourStage.END
         return replace(self, stage=stage, outcome=state.outcome)
 
     def _rolled_out(self, state: WorkflowState) -> bool:
@@ -94,42 +94,42 @@ def instructions(tour: Tour, state: WorkflowState) -> Instructions:
     """Return the instructions for the current stage of the tour."""
     flag = name_flag(state.cluster.name)
     match tour.stage:
-        case Stage.SET_UP:
+        case TourStage.SET_UP:
             topic = help_topic(state.step.title())
             action = "Press Enter to run this step. It prompts before changing a node."
             return Instructions(topic.title, action, topic.why, "; ".join(topic.commands))
-        case Stage.BREAK:
+        case TourStage.BREAK:
             action = f"Press Space to make {tour.node}'s firewall drop corosync traffic."
             why = "The cluster is healthy now. A practice cluster is a safe place to learn what a failure looks like."
             return Instructions("Break it", action, why, f"corotui practice fault{flag} {FAULT} {tour.node}")
-        case Stage.NOTICE:
+        case TourStage.NOTICE:
             action = "Wait a few seconds until the other nodes detect the failure."
             why = "corosync removes a silent node from the membership only after the token timeout has expired."
             return Instructions("Break it", action, why, "corotui watch")
-        case Stage.DIAGNOSE:
+        case TourStage.DIAGNOSE:
             why = "Many different faults look like a lost node. The doctor collects evidence to identify the cause."
             return Instructions("Diagnose", "Press d to run the doctor.", why, "corotui doctor")
-        case Stage.FIX:
+        case TourStage.FIX:
             action = "Press Enter to see the fix, then y to run it."
             why = "You see the exact commands before they run. Afterwards, the doctor verifies that the cause is gone."
             return Instructions("Fix it", action, why, f"corotui doctor --fix {FAULT}")
-        case Stage.CHANGE:
+        case TourStage.CHANGE:
             action = "4, e; add token: 5000 below version: 2; Ctrl+S, Esc, Enter twice, y."
             why = (
                 "A longer token timeout tolerates longer pauses. "
                 "The plan shows whether a running cluster needs a reload or a restart."
             )
             return Instructions("Change something", action, why, "corotui plan; corotui apply")
-        case Stage.ROLL_BACK:
+        case TourStage.ROLL_BACK:
             action = "Press 5, then b to see the rollback plan, then y to run it."
             why = "Each rollout is saved as a generation, so you can restore an earlier configuration on all nodes."
             return Instructions("Roll back", action, why, "corotui restore")
-        case Stage.RESOURCES:
+        case TourStage.RESOURCES:
             action = "Press 6, then Enter on the Pacemaker line. Space continues the tour."
             why = "Pacemaker runs your services on top of corosync. Each plan shows its impact on those resources."
             shell = f"crm_mon -1; corotui practice fault{flag} standby-left {tour.node}"
             return Instructions("Resources", action, why, shell)
-        case Stage.END:
+        case TourStage.END:
             action = "Space closes the tour, q quits. The practice cluster keeps running."
             why = f"A drill injects a hidden fault to diagnose. `corotui practice down{flag}` removes the cluster."
             shell = f"corotui practice drill{flag}; for your own machines: corotui new DIR USER@HOST"
@@ -142,9 +142,9 @@ def render_guide(tour: Tour, state: WorkflowState, context: RenderContext) -> li
     steps = list(Step)
     # SET_UP ends at the last step, Ring. BREAK has the number of that step, and each later stage the next one.
     number = steps.index(state.step) + 1
-    if tour.stage is not Stage.SET_UP:
-        number = len(steps) + tour.stage.value - Stage.BREAK.value
-    last = len(steps) + Stage.END.value - Stage.BREAK.value
+    if tour.stage is not TourStage.SET_UP:
+        number = len(steps) + tour.stage.value - TourStage.BREAK.value
+    last = len(steps) + TourStage.END.value - TourStage.BREAK.value
     lines = [context.rule(f"Tour, {number} of {last}: {title}")]
     lines.append(StyledLine((f"{'now':<{_LABEL}}", "context"), (now, "strong")))
     lines += _fit_sentences("why", why, context, most=_WHY_LINES)
@@ -193,13 +193,13 @@ class TourScreen(MainScreen):
         console = self.console
         if tour is None:
             return
-        if tour.stage is Stage.END:
+        if tour.stage is TourStage.END:
             self.tour = None
             self._guide.remove()
-        elif tour.stage is Stage.RESOURCES:
+        elif tour.stage is TourStage.RESOURCES:
             self.tour = tour.next(console.state)
             self.render_all()
-        elif tour.stage is Stage.BREAK and not self._is_breaking:
+        elif tour.stage is TourStage.BREAK and not self._is_breaking:
             if console.readonly:
                 console.show_message(READONLY_REASON)
                 return

@@ -292,7 +292,7 @@ def _without_access(name: str) -> Finding:
     """Return the finding for a user without access to corosync. A non-root user needs a uidgid entry."""
     manual = (
         f"Run this as root on {name}, replacing USER with the SSH user from cluster.toml: `printf 'uidgid {{\\n  "
-        "uid: USER\\n}}\\n' >/etc/corosync/uidgid.d/USER; corosync-cmapctl -s uidgid.uid.$(id -u USER) u8 1`. "
+        "uid: USER\\n}\\n' >/etc/corosync/uidgid.d/USER; corosync-cmapctl -s uidgid.uid.$(id -u USER) u8 1`. "
         "The file keeps the access after corosync restarts. Alternatively, set sudo = true in [ssh]."
     )
     return Finding(

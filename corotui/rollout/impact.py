@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from corotui.stack.model import Layer
 from corotui.stack.resets import Reset
-from corotui.stack.risks import Risk
+from corotui.stack.risks import StackRisk
 from corotui.stack.simulation import Action
 
 
@@ -135,7 +135,7 @@ class Impact:
     """True if no node of the cluster escapes a reset."""
     rollback_resets: tuple[Reset, ...] = ()
     """Further nodes that are reset if the change fails and is rolled back."""
-    risks: tuple[Risk, ...] = ()
+    risks: tuple[StackRisk, ...] = ()
     """The conditions that the change introduces, under which a later event resets nodes or stops services."""
     resources: tuple[ResourceImpact, ...] = ()
     actions: tuple[Action, ...] = ()

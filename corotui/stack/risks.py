@@ -18,7 +18,7 @@ _DEVICE_MARGIN = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Risk:
+class StackRisk:
     """A condition under which a later event resets nodes or stops services."""
 
     code: str
@@ -28,12 +28,12 @@ class Risk:
     advice: str
 
 
-def find_risks(stack: Stack, settings: CorosyncSettings) -> tuple[Risk, ...]:
+def find_risks(stack: Stack, settings: CorosyncSettings) -> tuple[StackRisk, ...]:
     """Return the risks of running this stack on these corosync settings."""
     return (*_vote_risks(stack, settings), *_device_risks(stack, settings), *_dlm_risks(stack, settings))
 
 
-def transition_risks(stack: Stack, transition: Transition) -> tuple[Risk, ...]:
+def transition_risks(stack: Stack, transition: Transition) -> tuple[StackRisk, ...]:
     """Return the risks that a transition introduces. Risks that exist already do not block a change."""
     existing = {risk.code for risk in find_risks(stack, transition.before)} if transition.before else set()
     if any(reset.reason is ResetReason.SBD_QUORUM_DEVICE for reset in predict_resets(stack, transition)):
@@ -47,20 +47,20 @@ def transition_risks(stack: Stack, transition: Transition) -> tuple[Risk, ...]:
     )
 
 
-def _vote_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[Risk]:
+def _vote_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[StackRisk]:
     if not any(sbd.resets_when_unhealthy for sbd in stack.sbd.values()):
         return
     advice = "Add a quorum device (`corotui qdevice add`) or set quorum.auto_tie_breaker to 1 first."
     has_tie_breaker = settings.auto_tie_breaker or settings.sync_timeout_ms is not None
     if settings.two_node:
         message = "With two_node and diskless SBD, each node is reset when the other one stops or fails."
-        yield Risk("sbd-two-node", Severity.ERROR, message, advice)
+        yield StackRisk("sbd-two-node", Severity.ERROR, message, advice)
     elif settings.node_votes and settings.node_votes % 2 == 0 and not has_tie_breaker:
         message = f"With {settings.node_votes} votes and diskless SBD, an even network split resets all nodes."
-        yield Risk("sbd-even-votes", Severity.ERROR, message, advice)
+        yield StackRisk("sbd-even-votes", Severity.ERROR, message, advice)
 
 
-def _device_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[Risk]:
+def _device_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[StackRisk]:
     if settings.sync_timeout_ms is None:
         return
     sync_timeout = settings.sync_timeout_ms // 1000
@@ -75,16 +75,18 @@ def _device_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[Risk]:
     advice = _raise_watchdog(sbd, needed)
     if not sbd.is_in_use:
         message = f"{times} SBD is not enabled, but enabling it with these settings would reset nodes."
-        yield Risk("sbd-quorum-device-unused", Severity.WARNING, message, advice)
+        yield StackRisk("sbd-quorum-device-unused", Severity.WARNING, message, advice)
     elif sbd.watchdog_timeout > sync_timeout:
         message = f"{times} SBD may reset a node while corosync waits for the quorum device."
-        yield Risk("sbd-quorum-device-margin", Severity.WARNING, message, advice)
+        yield StackRisk("sbd-quorum-device-margin", Severity.WARNING, message, advice)
     elif sbd.resets_when_unhealthy:
         moment = "as soon as it runs" if device_outlasts_watchdog(settings, sbd) else "while corosync waits for it"
-        yield Risk("sbd-quorum-device", Severity.ERROR, f"{times} The device makes SBD reset nodes {moment}.", advice)
+        yield StackRisk(
+            "sbd-quorum-device", Severity.ERROR, f"{times} The device makes SBD reset nodes {moment}.", advice
+        )
     else:
         message = f"{times} SBD therefore distrusts quorum, and an outage of the SBD disks resets all nodes."
-        yield Risk("sbd-quorum-device", Severity.ERROR, message, advice)
+        yield StackRisk("sbd-quorum-device", Severity.ERROR, message, advice)
 
 
 def _raise_watchdog(sbd: Sbd, seconds: int) -> str:
@@ -95,7 +97,7 @@ def _raise_watchdog(sbd: Sbd, seconds: int) -> str:
     return f"{change}, then run `corotui restart --together`."
 
 
-def _dlm_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[Risk]:
+def _dlm_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[StackRisk]:
     if not stack.uses_dlm:
         return
     # dlm_controld selects SCTP only if rrp_mode is set, which corosync 3 does not do (action.c, detect_protocol).
@@ -103,7 +105,7 @@ def _dlm_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[Risk]:
     detected = "tcp" if settings.rrp_mode in ("", "none") else "sctp"
     protocols = {node.dlm.protocol for node in stack.nodes.values() if node.dlm} or {"detect"}
     if settings.links > 1 and any(protocol.replace("detect", detected) != "sctp" for protocol in protocols):
-        yield Risk(
+        yield StackRisk(
             "dlm-multiple-links",
             Severity.ERROR,
             "DLM uses TCP, which supports only one link. With more links, DLM fails at its next start or, on newer "
@@ -112,16 +114,16 @@ def _dlm_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[Risk]:
         )
     if not settings.cluster_name:
         message = "DLM does not start without totem.cluster_name."
-        yield Risk("dlm-cluster-name", Severity.ERROR, message, "Set totem.cluster_name.")
+        yield StackRisk("dlm-cluster-name", Severity.ERROR, message, "Set totem.cluster_name.")
 
 
-def _changed_timeouts(stack: Stack, transition: Transition) -> Iterator[Risk]:
+def _changed_timeouts(stack: Stack, transition: Transition) -> Iterator[StackRisk]:
     before = transition.before
     after = transition.after
     if before is None or not stack.sbd or after.failure_ms <= before.failure_ms:
         return
     increase = format_duration((after.failure_ms - before.failure_ms) / 1000)
-    yield Risk(
+    yield StackRisk(
         "sbd-timeouts-follow-token",
         Severity.WARNING,
         f"Detecting a failed node (token + consensus) will take {increase} longer. stonith-timeout and SBD_DELAY_START "
@@ -130,12 +132,12 @@ def _changed_timeouts(stack: Stack, transition: Transition) -> Iterator[Risk]:
     )
 
 
-def _blocked_services(stack: Stack, transition: Transition) -> Iterator[Risk]:
+def _blocked_services(stack: Stack, transition: Transition) -> Iterator[StackRisk]:
     cib = stack.cib
     if cib is not None and cib.agents and not cib.relies_on_watchdog:
         unclean = unclean_nodes(stack, transition)
         if names := [name for name in unclean if not cib.devices_for(pacemaker_name(stack, transition, name))]:
-            yield Risk(
+            yield StackRisk(
                 "unclean-unfenceable",
                 Severity.WARNING,
                 f"Pacemaker will start no resources without {format_list(names)}, which no device can fence.",
@@ -143,7 +145,7 @@ def _blocked_services(stack: Stack, transition: Transition) -> Iterator[Risk]:
             )
     frozen = [name for stop in transition.stops if stop.loses_quorum for name in stop.staying]
     if names := [name for name in dict.fromkeys(frozen) if stack.of(name).lockspaces]:
-        yield Risk(
+        yield StackRisk(
             "dlm-freezes",
             Severity.WARNING,
             f"Without quorum, DLM will block the shared file systems on {format_list(names)}.",
@@ -151,7 +153,7 @@ def _blocked_services(stack: Stack, transition: Transition) -> Iterator[Risk]:
         )
 
 
-def _pmxcfs_risks(stack: Stack, transition: Transition) -> Iterator[Risk]:
+def _pmxcfs_risks(stack: Stack, transition: Transition) -> Iterator[StackRisk]:
     """After a change of members, writes to /etc/pve hang on all nodes until every pmxcfs has answered."""
     restarted = [name for name in transition.stopping if name in transition.present]
     if not restarted and set(transition.members) == set(transition.present):
@@ -162,22 +164,22 @@ def _pmxcfs_risks(stack: Stack, transition: Transition) -> Iterator[Risk]:
         restart = f"Run `systemctl restart pve-cluster` on {name} first."
         if state is PmxcfsState.FROZEN:
             message = f"pmxcfs on {name} does not respond, so this change would make /etc/pve hang on all nodes."
-            yield Risk("pmxcfs-unhealthy", Severity.ERROR, message, restart)
+            yield StackRisk("pmxcfs-unhealthy", Severity.ERROR, message, restart)
         elif state is PmxcfsState.BLOCKED:
             message = f"Writes to /etc/pve hang on {name}, because a pmxcfs has not answered."
-            yield Risk("pmxcfs-unhealthy", Severity.ERROR, message, "Run `corotui doctor` to find that node.")
+            yield StackRisk("pmxcfs-unhealthy", Severity.ERROR, message, "Run `corotui doctor` to find that node.")
         elif restarted and state in (PmxcfsState.STOPPED, PmxcfsState.FAILED, PmxcfsState.LOCAL):
             message = f"pmxcfs on {name} is not connected, so Proxmox VE already counts the node as offline."
-            yield Risk("pmxcfs-unhealthy", Severity.ERROR, message, restart)
+            yield StackRisk("pmxcfs-unhealthy", Severity.ERROR, message, restart)
 
 
-def _unreadable_layers(stack: Stack, transition: Transition) -> Iterator[Risk]:
+def _unreadable_layers(stack: Stack, transition: Transition) -> Iterator[StackRisk]:
     """Report nodes for which no prediction is possible, if the transition could make them reset."""
     if not transition.stops and transition.before == transition.after:
         return
     for name, node in stack.nodes.items():
         if node.unreadable:
-            yield Risk(
+            yield StackRisk(
                 "fencing-unknown",
                 Severity.ERROR,
                 f"The query of {format_list(node.unreadable)} on {name} is incomplete, so resets cannot be predicted.",

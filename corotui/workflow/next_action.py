@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from corotui.workflow.workflow import Workflow
 
 
-class ActionKind(StrEnum):
+class NextActionKind(StrEnum):
     """The kind of action that the Enter key starts. `run_action` runs the kinds that need no approved plan."""
 
     NONE = "none"
@@ -31,44 +31,48 @@ class ActionKind(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Action:
+class NextAction:
     """The main action of a setup step, which the Enter key triggers."""
 
     label: str
     """The text that describes the action and how many nodes it affects."""
-    kind: ActionKind
+    kind: NextActionKind
     reason: str = ""
     """Why the action is unavailable; empty if it is available."""
 
 
 _NEXT_STEP = dict(pairwise(Step))
-_CONTINUE = Action("Continue", ActionKind.NEXT)
+_CONTINUE = NextAction("Continue", NextActionKind.NEXT)
 
 
-def main_action(state: WorkflowState) -> Action:
+def main_action(state: WorkflowState) -> NextAction:
     """Return the action of the Enter key at the current step."""
     if state.busy:
-        return Action(state.busy, ActionKind.NONE, reason=f"Wait for the current operation to finish ({state.busy}).")
+        return NextAction(
+            state.busy, NextActionKind.NONE, reason=f"Wait for the current operation to finish ({state.busy})."
+        )
     return _ACTION_BY_STEP[state.step](state)
 
 
-def _nodes(state: WorkflowState) -> Action:
+def _nodes(state: WorkflowState) -> NextAction:
     if not state.nodes:
-        return Action("Connect", ActionKind.DISCOVER, reason="Add a node first.")
+        return NextAction("Connect", NextActionKind.DISCOVER, reason="Add a node first.")
     if all(node.live for node in state.nodes):
         return _CONTINUE
-    return Action(f"Connect to {format_count(len(state.nodes), 'node')}", ActionKind.DISCOVER)
+    return NextAction(f"Connect to {format_count(len(state.nodes), 'node')}", NextActionKind.DISCOVER)
 
 
-def _software(state: WorkflowState) -> Action:
+def _software(state: WorkflowState) -> NextAction:
     errors = fixable_errors(state)
     if not errors or _nodes(state) is not _CONTINUE:
         return _install(state)
     nodes = {node for node, _ in remedy_commands(errors)}
-    return Action(f"Fix {format_count(len(errors), 'error')} on {format_count(len(nodes), 'node')}", ActionKind.FIX)
+    return NextAction(
+        f"Fix {format_count(len(errors), 'error')} on {format_count(len(nodes), 'node')}", NextActionKind.FIX
+    )
 
 
-def _install(state: WorkflowState) -> Action:
+def _install(state: WorkflowState) -> NextAction:
     if (connect := _nodes(state)) is not _CONTINUE:
         return connect
     missing = state.nodes_without_corosync
@@ -77,57 +81,63 @@ def _install(state: WorkflowState) -> Action:
         return _CONTINUE
     method = state.cluster.install.method
     if missing and method is InstallMethod.PRESENT:
-        return Action(
+        return NextAction(
             "Install",
-            ActionKind.INSTALL,
+            NextActionKind.INSTALL,
             reason=(
                 f"corosync is not installed on {', '.join(missing)}, but the install method in cluster.toml is "
                 "`present`."
             ),
         )
     count = len(set().union(*missing_packages.values()))
-    return Action(f"Install {' and '.join(missing_packages)} on {format_count(count, 'node')}", ActionKind.INSTALL)
+    return NextAction(
+        f"Install {' and '.join(missing_packages)} on {format_count(count, 'node')}", NextActionKind.INSTALL
+    )
 
 
-def _network(state: WorkflowState) -> Action:
+def _network(state: WorkflowState) -> NextAction:
     links = state.selected_links
     if state.conf is not None and links == state.conf_links:
         return _CONTINUE
     if not state.links:
-        return Action("Use links", ActionKind.USE_LINKS, reason="No subnets are known yet. Connect to the nodes first.")
+        return NextAction(
+            "Use links", NextActionKind.USE_LINKS, reason="No subnets are known yet. Connect to the nodes first."
+        )
     if not links:
-        return Action("Use links", ActionKind.USE_LINKS, reason="No subnet has exactly one address on every node.")
+        return NextAction(
+            "Use links", NextActionKind.USE_LINKS, reason="No subnet has exactly one address on every node."
+        )
     networks = ", ".join(str(link.network) for link in links.values())
-    return Action(f"Use {networks}", ActionKind.USE_LINKS)
+    return NextAction(f"Use {networks}", NextActionKind.USE_LINKS)
 
 
-def _configuration(state: WorkflowState) -> Action:
+def _configuration(state: WorkflowState) -> NextAction:
     if state.conf is not None and state.proposed_conf in (None, state.conf):
         errors = state.errors_of(Step.CONFIGURATION)
         return replace(_CONTINUE, reason=errors[0].what) if errors else _CONTINUE
     if state.proposed_conf is None:
-        return Action("Save", ActionKind.SAVE_CONF, reason="Choose links first.")
-    return Action("Save corosync.conf and continue", ActionKind.SAVE_CONF)
+        return NextAction("Save", NextActionKind.SAVE_CONF, reason="Choose links first.")
+    return NextAction("Save corosync.conf and continue", NextActionKind.SAVE_CONF)
 
 
-def _rollout(state: WorkflowState) -> Action:
+def _rollout(state: WorkflowState) -> NextAction:
     plan = state.plan
     if state.interrupted:
-        return Action("Recover the interrupted change", ActionKind.RECOVER)
+        return NextAction("Recover the interrupted change", NextActionKind.RECOVER)
     if plan is None or state.conf is None:
         reason = "Press r to make a plan." if state.conf is not None else "Save the configuration first."
-        return Action("Roll out", ActionKind.APPLY, reason=reason)
+        return NextAction("Roll out", NextActionKind.APPLY, reason=reason)
     if plan.is_empty:
         return _CONTINUE
     if state.packages_to_install:  # for example, on a node that is being added
         return _install(state)
     label = f"Roll out to {format_count(len(state.cluster.nodes), 'node')}"
     final = [refusal.sentence for refusal in plan.refusals if refusal.override is None]
-    return Action(label, ActionKind.APPLY, reason=final[0] if final else "")
+    return NextAction(label, NextActionKind.APPLY, reason=final[0] if final else "")
 
 
-def _ring(state: WorkflowState) -> Action:
-    return Action("Watch", ActionKind.NONE, reason="The cluster is monitored automatically.")
+def _ring(state: WorkflowState) -> NextAction:
+    return NextAction("Watch", NextActionKind.NONE, reason="The cluster is monitored automatically.")
 
 
 _ACTION_BY_STEP = {
@@ -140,22 +150,22 @@ _ACTION_BY_STEP = {
 }
 
 
-async def run_action(workflow: Workflow, action: Action) -> None:
+async def run_action(workflow: Workflow, action: NextAction) -> None:
     """Run an action that needs no approved plan. Advance to the next setup step if the current step is complete."""
     if action.reason:
         return
-    is_complete = action.kind in (ActionKind.NEXT, ActionKind.USE_LINKS, ActionKind.SAVE_CONF)
+    is_complete = action.kind in (NextActionKind.NEXT, NextActionKind.USE_LINKS, NextActionKind.SAVE_CONF)
     match action.kind:
-        case ActionKind.DISCOVER:
+        case NextActionKind.DISCOVER:
             await workflow.nodes.discover(again=True)
             is_complete = workflow.state.step is Step.NODES and all(node.live for node in workflow.state.nodes)
-        case ActionKind.USE_LINKS:
+        case NextActionKind.USE_LINKS:
             if not workflow.state.chosen_links:
                 workflow.edit.choose_links([link.network for link in workflow.state.selected_links.values()])
             workflow.edit.propose_conf()
-        case ActionKind.SAVE_CONF if workflow.state.proposed_conf is not None:
+        case NextActionKind.SAVE_CONF if workflow.state.proposed_conf is not None:
             workflow.edit.save_conf(workflow.state.proposed_conf)
-        case ActionKind.FIX | ActionKind.INSTALL | ActionKind.APPLY | ActionKind.RECOVER:
+        case NextActionKind.FIX | NextActionKind.INSTALL | NextActionKind.APPLY | NextActionKind.RECOVER:
             raise ValueError(f"the action {action.kind} needs an approved plan")
     if is_complete:
         workflow.go_to(_NEXT_STEP.get(workflow.state.step, Step.RING))

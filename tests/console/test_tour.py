@@ -10,7 +10,7 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.console import tour as tour_screen
 from corotui.console.help_topics import help_topic
 from corotui.console.render.layout import RenderContext
-from corotui.console.tour import FAULT, HEIGHT, Stage, Tour, TourScreen, instructions, render_guide
+from corotui.console.tour import FAULT, HEIGHT, Tour, TourScreen, TourStage, instructions, render_guide
 from corotui.practice.faults import FAULTS_BY_NAME
 from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.rollout.model import Outcome, RolloutStatus
@@ -33,36 +33,36 @@ def test_each_tour_stage_advances_when_its_goal_is_reached() -> None:
     assert tour.advance(console_states.discovered()) is tour
     assert tour.advance(replace(RING, step=Step.ROLLOUT)) is tour
     tour = tour.advance(RING)
-    assert tour.stage is Stage.BREAK
+    assert tour.stage is TourStage.BREAK
     assert tour.advance(LOST) is tour, "only Space advances this stage"
     tour = tour.next(RING)
     assert tour.advance(RING) is tour
     tour = tour.advance(LOST)
-    assert tour.stage is Stage.DIAGNOSE
+    assert tour.stage is TourStage.DIAGNOSE
     tour = tour.advance(replace(LOST, doctor=(CAUSE,)))
-    assert tour.stage is Stage.FIX
+    assert tour.stage is TourStage.FIX
     tour = tour.advance(rolled_out("the first"))
-    assert tour.stage is Stage.CHANGE
+    assert tour.stage is TourStage.CHANGE
     assert tour.advance(replace(RING, outcome=tour.outcome)) is tour
     tour = tour.advance(rolled_out("another token"))
-    assert tour.stage is Stage.ROLL_BACK
+    assert tour.stage is TourStage.ROLL_BACK
     tour = tour.advance(rolled_out("the one before"))
-    assert tour.stage is Stage.END
+    assert tour.stage is TourStage.END
     assert tour.advance(RING) is tour
 
 
 def test_tour_includes_the_resources_stage_only_with_pacemaker() -> None:
     above = replace(rolled_out("the one before"), ring=replace(RING.ring, pacemaker=Pacemaker(PacemakerStatus.KNOWN)))
-    tour = Tour("node3", Stage.ROLL_BACK).advance(above)
-    assert tour.stage is Stage.RESOURCES
-    assert tour.next(above).stage is Stage.END
+    tour = Tour("node3", TourStage.ROLL_BACK).advance(above)
+    assert tour.stage is TourStage.RESOURCES
+    assert tour.next(above).stage is TourStage.END
 
 
 @pytest.mark.parametrize("size", [(80, 24), (40, 12), (1, 1), (160, 48)], ids=str)
 async def test_tour_instructions_fit_their_panel_at_every_terminal_size(size: tuple[int, int]) -> None:
     async with console(console_states.discovered(), size, screen_type=TourScreen) as ui:
         context = ui.app.style_context.render_context(size[0])
-        for stage in Stage:
+        for stage in TourStage:
             for step in Step:
                 rows = render_guide(Tour("node3", stage), console_states.at(step, RING), context)
                 assert len(rows) <= HEIGHT
@@ -80,7 +80,7 @@ async def test_tour_shows_the_purpose_and_shell_commands_of_a_step() -> None:
 
 def test_every_tour_page_has_a_distinct_explanation_and_fits_80_columns() -> None:
     pages = [instructions(Tour("node3"), console_states.at(step, RING)) for step in Step]
-    pages += [instructions(Tour("node3", stage), RING) for stage in Stage if stage is not Stage.SET_UP]
+    pages += [instructions(Tour("node3", stage), RING) for stage in TourStage if stage is not TourStage.SET_UP]
     first_sentences = [page.why.partition(". ")[0] for page in pages]
     assert len(set(first_sentences)) == len(pages)
     assert [page.action for page in pages if len(page.action) > 71] == []
@@ -89,7 +89,7 @@ def test_every_tour_page_has_a_distinct_explanation_and_fits_80_columns() -> Non
 def test_commands_shown_in_the_tour_include_the_practice_cluster_name() -> None:
     """Without --name, `corotui practice down` would remove a different cluster."""
     context = RenderContext(200, 0.0)
-    for stage in (Stage.BREAK, Stage.END):
+    for stage in (TourStage.BREAK, TourStage.END):
         guide = " ".join(row.line.plain for row in render_guide(Tour("node3", stage), RING, context))
         assert guide.count("corotui practice") == guide.count(f"--name {RING.cluster.name}") > 0
 
@@ -103,13 +103,13 @@ async def test_space_key_in_the_tour_injects_the_fault_only_once(monkeypatch: py
         await ui.press("space", "space")
         await ui.session.background.join()
         await ui.settle()
-        assert ui.session.screen.tour.stage is Stage.NOTICE
+        assert ui.session.screen.tour.stage is TourStage.NOTICE
     assert injected == [("host-firewall", "node3", "db")]
     assert FAULT in FAULTS_BY_NAME
 
 
 async def test_keys_suggested_by_the_tour_roll_out_a_new_token_timeout() -> None:
-    guide = render_guide(Tour("node3", Stage.CHANGE), RING, RenderContext(78, NOW))[1].line.plain
+    guide = render_guide(Tour("node3", TourStage.CHANGE), RING, RenderContext(78, NOW))[1].line.plain
     assert guide.endswith("Ctrl+S, Esc, Enter twice, y.")
     async with console(replace(console_states.planned(), conf=console_states.CONF), screen_type=TourScreen) as ui:
         await ui.press("4", "e", "down", "end", "enter", *"token: 5000", "ctrl+s", "escape", "enter", "enter", "y")
@@ -120,4 +120,4 @@ async def test_keys_suggested_by_the_tour_roll_out_a_new_token_timeout() -> None
 async def test_tour_does_not_inject_a_fault_in_readonly_mode() -> None:
     async with console(RING, screen_type=TourScreen, readonly=True) as ui:
         await ui.press("space")
-        assert ui.session.screen.tour.stage is Stage.BREAK
+        assert ui.session.screen.tour.stage is TourStage.BREAK

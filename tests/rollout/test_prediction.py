@@ -20,9 +20,9 @@ from corotui.stack.cib import Cib, TicketRule
 from corotui.stack.sbd import Sbd
 from corotui.stack.simulation import Action, ActionKind, CibCopy, Simulation
 from corotui.stack.simulation_input import NodeAttribute
-from tests.stack.test_plan_resets import PAIR, cluster, service
 from tests.support.rollout.fake_pacemaker import running_on
 from tests.support.rollout.plan_builder import CONF, NAMES
+from tests.support.stacks import PAIR, cluster, service
 
 INTERRUPTED = QuorumImpact(QuorumEffect.INTERRUPTED)
 MOVE = Action(ActionKind.MOVE, "db", "node1", "node2")

@@ -8,12 +8,9 @@ import pytest
 
 from corotui.cluster.finding import Remedy
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.ring.model import NodeView, Ring
 from corotui.ring.pacemaker import Resource
 from corotui.rollout.approval import required_flags
-from corotui.rollout.model import ServiceRequest, StartOrder
-from corotui.rollout.plan.services import make_service_plan
-from corotui.rollout.plan.situation import Situation
+from corotui.rollout.model import StartOrder
 from corotui.stack.cib import FenceDevice
 from corotui.stack.dlm import Dlm
 from corotui.stack.sbd import Sbd
@@ -25,48 +22,18 @@ from tests.support.rollout.plan_builder import (
     STOPPED,
     TOKEN,
     everywhere,
-    inputs_of,
-    on_node,
     planned,
     ring_conf,
     with_device,
 )
-from tests.support.stacks import POWER, WATCHDOG, with_stack
+from tests.support.stacks import PAIR, POWER, WATCHDOG, cluster, ring_of, service, with_stack
 
 DISKLESS = {"sbd": Sbd(), "cib": WATCHDOG}
 DISKS = {"sbd": Sbd(disks=("/dev/sdb",)), "cib": POWER}
 SUICIDE = {"cib": replace(POWER, no_quorum_policy="fence")}
-PAIR = ring_conf(2)
 CONTROLD = Resource("dlm", "ocf:pacemaker:controld", NAMES, is_clone=True)
 GFS2 = Resource("shared", "ocf:heartbeat:Filesystem", NAMES, is_clone=True)
 LOCKS = Dlm(("shared",))
-
-
-def cluster(conf=CONF, count=3, stopped=(), **layers):
-    members = tuple(number for number in range(1, count + 1) if f"node{number}" not in stopped)
-    names = [f"node{number}" for number in range(1, count + 1)]
-    nodes = {name: on_node(name, conf, None if name in stopped else conf, members) for name in names}
-    return with_stack(nodes, **layers)
-
-
-def ring_of(snapshots):
-    members = tuple(name for name, snapshot in snapshots.items() if snapshot.running)
-    needed = 1 if len(snapshots) == 2 else len(snapshots) // 2 + 1
-    is_quorate = len(members) >= needed
-    member = {"quorate": is_quorate, "members": members, "votes": 1, "total_votes": len(members), "quorum": needed}
-    views = tuple(
-        NodeView(name, True, 1.0, running=True, ring_id="1.2", **member)
-        if name in members
-        else NodeView(name, True, 1.0)
-        for name in snapshots
-    )
-    return Ring(False, is_quorate, len(snapshots), members if is_quorate else (), views)
-
-
-def service(snapshots, verb, *names, order=None):
-    ring = ring_of(snapshots)
-    inputs = inputs_of(snapshots["node1"].conf, snapshots, ring=ring)
-    return make_service_plan(Situation(inputs, ring), names or tuple(snapshots), ServiceRequest(verb, order=order))
 
 
 def resets(plan):

@@ -5,12 +5,18 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from corotui.ring.model import NodeView, Ring
 from corotui.ring.pacemaker import Pacemaker, PacemakerNode, PacemakerStatus, Resource
+from corotui.rollout.model import ServiceRequest
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.rollout.plan.services import make_service_plan
+from corotui.rollout.plan.situation import Situation
 from corotui.stack.cib import Cib, FenceDevice
 from corotui.stack.model import NodeStack
+from tests.support.rollout.plan_builder import CONF, inputs_of, on_node, ring_conf
 
+PAIR = ring_conf(2)
 POWER = Cib(devices=(FenceDevice("power", "fence_ipmilan"),), agents={"db": "ocf:heartbeat:pgsql"})
 """A configuration with one resource, and one fence device that covers all nodes."""
 WATCHDOG = Cib(has_watchdog=True, watchdog_timeout=10, agents={"db": "ocf:heartbeat:pgsql"})
@@ -35,3 +41,33 @@ def with_stack(
         state = PacemakerState(running=is_running, follows="cib" in layers)
         result[name] = replace(snapshot, stack=stack, pacemaker=state)
     return result
+
+
+def cluster(conf=CONF, count=3, stopped=(), **layers):
+    """Return the snapshots of `count` nodes with these layers."""
+    members = tuple(number for number in range(1, count + 1) if f"node{number}" not in stopped)
+    names = [f"node{number}" for number in range(1, count + 1)]
+    nodes = {name: on_node(name, conf, None if name in stopped else conf, members) for name in names}
+    return with_stack(nodes, **layers)
+
+
+def ring_of(snapshots):
+    """Return the cluster that the running nodes form."""
+    members = tuple(name for name, snapshot in snapshots.items() if snapshot.running)
+    needed = 1 if len(snapshots) == 2 else len(snapshots) // 2 + 1
+    is_quorate = len(members) >= needed
+    member = {"quorate": is_quorate, "members": members, "votes": 1, "total_votes": len(members), "quorum": needed}
+    views = tuple(
+        NodeView(name, True, 1.0, running=True, ring_id="1.2", **member)
+        if name in members
+        else NodeView(name, True, 1.0)
+        for name in snapshots
+    )
+    return Ring(False, is_quorate, len(snapshots), members if is_quorate else (), views)
+
+
+def service(snapshots, verb, *names, order=None):
+    """Return the plan that starts, stops or restarts the named nodes, or all nodes."""
+    ring = ring_of(snapshots)
+    inputs = inputs_of(snapshots["node1"].conf, snapshots, ring=ring)
+    return make_service_plan(Situation(inputs, ring), names or tuple(snapshots), ServiceRequest(verb, order=order))

@@ -14,7 +14,7 @@ from corotui.ring.model import Ring
 from corotui.rollout.overrides import Override, Refusal
 from corotui.workflow.findings import collect_findings
 from corotui.workflow.fix_plan import installation_plan
-from corotui.workflow.next_action import ActionKind, main_action
+from corotui.workflow.next_action import NextActionKind, main_action
 from corotui.workflow.setup_errors import fixable_errors
 from corotui.workflow.state import Progress, ProgressKind, StateChanges, Step, StepState, WorkflowState
 from corotui.workflow.step_status import step_statuses
@@ -146,19 +146,22 @@ def test_rollout_step_is_done_if_nodes_already_use_the_file() -> None:
     assert step_states(other)[Step.ROLLOUT] is StepState.TODO
 
 
-def kind(state: WorkflowState) -> tuple[ActionKind, bool]:
+def kind(state: WorkflowState) -> tuple[NextActionKind, bool]:
     action = main_action(state)
     return action.kind, not action.reason
 
 
 def test_main_action_of_nodes_step_changes_from_connect_to_next_once_nodes_are_connected() -> None:
-    assert kind(workflow_state(live=False, known=False)) == (ActionKind.DISCOVER, True)
+    assert kind(workflow_state(live=False, known=False)) == (NextActionKind.DISCOVER, True)
     assert main_action(workflow_state(live=False, known=False)).label == "Connect to 3 nodes"
-    assert kind(workflow_state()) == (ActionKind.NEXT, True)
+    assert kind(workflow_state()) == (NextActionKind.NEXT, True)
 
 
 def test_connect_action_is_disabled_without_nodes() -> None:
-    assert kind(replace(workflow_state(), nodes=(), cluster=replace(CLUSTER, nodes=()))) == (ActionKind.DISCOVER, False)
+    assert kind(replace(workflow_state(), nodes=(), cluster=replace(CLUSTER, nodes=()))) == (
+        NextActionKind.DISCOVER,
+        False,
+    )
 
 
 def test_main_action_is_disabled_while_busy() -> None:
@@ -169,7 +172,7 @@ def test_main_action_is_disabled_while_busy() -> None:
 def test_fixable_prerequisite_makes_fix_the_main_action() -> None:
     found = {Step.SOFTWARE: (finding(commands=("ufw allow 5405/udp",)),)}
     action = main_action(at(Step.SOFTWARE, findings_by_step=found))
-    assert action.kind is ActionKind.FIX
+    assert action.kind is NextActionKind.FIX
     assert action.label == "Fix 1 error on 1 node"
 
 
@@ -178,7 +181,7 @@ def test_fix_action_skips_manual_remedies_and_warnings() -> None:
     warning = replace(finding(), severity=Severity.WARNING)
     found = at(Step.SOFTWARE, findings_by_step={Step.SOFTWARE: (manual, warning)})
     assert fixable_errors(found) == ()
-    assert kind(found) == (ActionKind.NEXT, True)
+    assert kind(found) == (NextActionKind.NEXT, True)
 
 
 def test_missing_corosync_makes_install_the_main_action() -> None:
@@ -186,12 +189,12 @@ def test_missing_corosync_makes_install_the_main_action() -> None:
         workflow_state(corosync=""), step=Step.SOFTWARE, findings_by_step={Step.SOFTWARE: (finding(COROSYNC_MISSING),)}
     )
     action = main_action(bare)
-    assert (action.kind, action.reason) == (ActionKind.INSTALL, "")
+    assert (action.kind, action.reason) == (NextActionKind.INSTALL, "")
     assert action.label == "Install corosync on 3 nodes"
     assert installation_plan(bare, {}).commands == (("node2", "true"),)
     present = replace(bare, cluster=replace(CLUSTER, install=Install(InstallMethod.PRESENT)))
-    assert kind(present) == (ActionKind.INSTALL, False)
-    assert kind(at(Step.SOFTWARE)) == (ActionKind.NEXT, True)
+    assert kind(present) == (NextActionKind.INSTALL, False)
+    assert kind(at(Step.SOFTWARE)) == (NextActionKind.NEXT, True)
 
 
 def test_source_install_plan_lists_nodes_where_installed_corosync_will_be_replaced() -> None:
@@ -209,30 +212,30 @@ def test_source_install_plan_lists_nodes_where_installed_corosync_will_be_replac
 
 def test_main_action_of_network_step_selects_recommended_links() -> None:
     assert main_action(at(Step.NETWORK)).label == "Use 10.77.0.0/24"
-    assert kind(at(Step.NETWORK, links=(link(recommended=False),))) == (ActionKind.USE_LINKS, False)
-    assert kind(at(Step.NETWORK, conf=b"x")) == (ActionKind.NEXT, True)
+    assert kind(at(Step.NETWORK, links=(link(recommended=False),))) == (NextActionKind.USE_LINKS, False)
+    assert kind(at(Step.NETWORK, conf=b"x")) == (NextActionKind.NEXT, True)
 
 
 def test_main_action_of_configuration_step_changes_from_save_to_next_once_conf_is_saved() -> None:
-    assert kind(at(Step.CONFIGURATION)) == (ActionKind.SAVE_CONF, False)
-    assert kind(at(Step.CONFIGURATION, proposed_conf=b"x")) == (ActionKind.SAVE_CONF, True)
-    assert kind(at(Step.CONFIGURATION, conf=b"x")) == (ActionKind.NEXT, True)
+    assert kind(at(Step.CONFIGURATION)) == (NextActionKind.SAVE_CONF, False)
+    assert kind(at(Step.CONFIGURATION, proposed_conf=b"x")) == (NextActionKind.SAVE_CONF, True)
+    assert kind(at(Step.CONFIGURATION, conf=b"x")) == (NextActionKind.NEXT, True)
     broken = {Step.CONFIGURATION: (finding("conf-line"),)}
-    assert kind(at(Step.CONFIGURATION, conf=b"x", findings_by_step=broken)) == (ActionKind.NEXT, False)
+    assert kind(at(Step.CONFIGURATION, conf=b"x", findings_by_step=broken)) == (NextActionKind.NEXT, False)
 
 
 def test_main_action_of_rollout_step_is_apply_unless_plan_is_empty() -> None:
     written = plan(summary=("corosync.conf is written on node1.",))
     action = main_action(at(Step.ROLLOUT, conf=b"x", plan=written))
-    assert (action.kind, action.reason) == (ActionKind.APPLY, "")
-    assert kind(at(Step.ROLLOUT, conf=b"x", plan=plan(empty=True))) == (ActionKind.NEXT, True)
+    assert (action.kind, action.reason) == (NextActionKind.APPLY, "")
+    assert kind(at(Step.ROLLOUT, conf=b"x", plan=plan(empty=True))) == (NextActionKind.NEXT, True)
 
 
 def test_main_action_of_rollout_step_installs_missing_corosync_first() -> None:
     """This applies to a node that is being added to a cluster."""
     bare = replace(workflow_state(corosync=""), step=Step.ROLLOUT, conf=b"x", plan=plan())
     action = main_action(bare)
-    assert (action.kind, action.reason, action.label) == (ActionKind.INSTALL, "", "Install corosync on 3 nodes")
+    assert (action.kind, action.reason, action.label) == (NextActionKind.INSTALL, "", "Install corosync on 3 nodes")
 
 
 def test_overridable_refusal_does_not_disable_rollout() -> None:
@@ -244,8 +247,8 @@ def test_overridable_refusal_does_not_disable_rollout() -> None:
 
 @pytest.mark.parametrize("changes", [{"plan": None}, {"plan": plan(failed_checks=(Refusal("x", "no"),))}])
 def test_main_action_of_rollout_step_is_disabled_without_acceptable_plan(changes: StateChanges) -> None:
-    assert kind(replace(at(Step.ROLLOUT, conf=b"x"), **changes)) == (ActionKind.APPLY, False)
+    assert kind(replace(at(Step.ROLLOUT, conf=b"x"), **changes)) == (NextActionKind.APPLY, False)
 
 
 def test_interrupted_rollout_makes_recover_the_main_action() -> None:
-    assert kind(at(Step.ROLLOUT, conf=b"x", plan=plan(), interrupted="Rollout")) == (ActionKind.RECOVER, True)
+    assert kind(at(Step.ROLLOUT, conf=b"x", plan=plan(), interrupted="Rollout")) == (NextActionKind.RECOVER, True)

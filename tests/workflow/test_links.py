@@ -16,7 +16,7 @@ from corotui.errors import RefusedError, UsageError
 from corotui.facts.model import Cloud, Corosync, NodeFacts
 from corotui.network.proposals import propose_links
 from corotui.workflow.link_selection import conf_from_links
-from corotui.workflow.next_action import ActionKind, main_action
+from corotui.workflow.next_action import NextActionKind, main_action
 from corotui.workflow.state import Step
 from corotui.workflow.workflow import Workflow
 from tests.support.command_line import CommandLine
@@ -92,7 +92,7 @@ def shown(workflow: Workflow) -> dict[int, str]:
 async def test_links_in_conf_override_recommended_and_saved_links(tmp_path: Path) -> None:
     workflow = await at_network(tmp_path)
     assert shown(workflow) == {0: "10.0.0.0/24"}
-    assert main_action(workflow.state).kind is ActionKind.NEXT
+    assert main_action(workflow.state).kind is NextActionKind.NEXT
     await chosen(workflow, "10.2.0.0/24")
     await workflow.close()
     again = opened(workflow.directory)

@@ -32,7 +32,7 @@ from corotui.rollout.qdevice.plan import DeviceRequest
 from corotui.source.releases import release_for
 from corotui.ssh.fanout import Shells
 from corotui.workflow.findings import conf_findings
-from corotui.workflow.next_action import ActionKind, main_action, run_action
+from corotui.workflow.next_action import NextActionKind, main_action, run_action
 from corotui.workflow.state import Step, StepState, WorkflowState
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import gatherer, use
@@ -72,22 +72,22 @@ def first(ring: Workflow) -> bytes:
 async def test_main_actions_lead_from_first_step_to_healthy_cluster(
     workflow: Workflow, machines: dict[str, Machine]
 ) -> None:
-    kinds: list[ActionKind] = []
+    kinds: list[NextActionKind] = []
     while workflow.state.step is not Step.RING:
         action = main_action(workflow.state)
         assert not action.reason
         assert len(kinds) < 20
         kinds.append(action.kind)
-        if action.kind is ActionKind.APPLY:
+        if action.kind is NextActionKind.APPLY:
             assert (await workflow.rollout.execute(approve(workflow.state.plan))).healthy
             break
         await run_action(workflow, action)
     assert kinds == [
-        ActionKind.DISCOVER,
-        ActionKind.NEXT,
-        ActionKind.USE_LINKS,
-        ActionKind.SAVE_CONF,
-        ActionKind.APPLY,
+        NextActionKind.DISCOVER,
+        NextActionKind.NEXT,
+        NextActionKind.USE_LINKS,
+        NextActionKind.SAVE_CONF,
+        NextActionKind.APPLY,
     ]
     state = workflow.state
     assert {status.state for status in state.steps} == {StepState.DONE}
@@ -181,7 +181,7 @@ async def test_interrupted_rollout_offers_recovery(workflow: Workflow, machines:
     machines["node3"].lost = False
     machines["node3"].lost_at = ""
     action = main_action(workflow.state)
-    assert action.kind is ActionKind.RECOVER
+    assert action.kind is NextActionKind.RECOVER
     await recovered(workflow)
     assert workflow.state.outcome.status is RolloutStatus.UNDONE
     assert not workflow.state.interrupted

@@ -23,7 +23,7 @@ from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList, StatusLine
 from corotui.errors import UsageError
 from corotui.rollout.approval import P
-from corotui.workflow.next_action import Action, ActionKind, main_action, run_action
+from corotui.workflow.next_action import NextAction, NextActionKind, main_action, run_action
 from corotui.workflow.setup_errors import fixable_errors
 from corotui.workflow.state import Step, WorkflowState
 
@@ -199,31 +199,31 @@ class StepPane(ConsolePart, Vertical):
             self.console.render_now()
         return True
 
-    def action(self) -> Action:
+    def action(self) -> NextAction:
         """Return the step's main action."""
         return main_action(self.state)
 
     def enter_key(self) -> KeyBinding:
         """Return the binding that runs the step's main action. Its label is empty if there is no action."""
         action = self.action()
-        label = "" if action.kind is ActionKind.NONE else action.label[:1].lower() + action.label[1:]
-        is_change = action.kind not in (ActionKind.NEXT, ActionKind.DISCOVER, ActionKind.NONE)
+        label = "" if action.kind is NextActionKind.NONE else action.label[:1].lower() + action.label[1:]
+        is_change = action.kind not in (NextActionKind.NEXT, NextActionKind.DISCOVER, NextActionKind.NONE)
         reason = self.console.refusal(changes=is_change) or action.reason
         return KeyBinding("enter", label, partial(self._run, action), disabled_reason=reason)
 
-    def _run(self, action: Action) -> None:
+    def _run(self, action: NextAction) -> None:
         """Run an action. If the action changes nodes, show its plan and prompt for confirmation first."""
         console = self.console
         match action.kind:
-            case ActionKind.FIX:
+            case NextActionKind.FIX:
                 self.fix(*fixable_errors(self.state))
-            case ActionKind.INSTALL:
+            case NextActionKind.INSTALL:
                 self.confirm_change(partial(changes.plan_install, console, action.label))
-            case ActionKind.APPLY:
+            case NextActionKind.APPLY:
                 assert self.state.plan is not None
                 dialog = changes.rollout_dialog(console, action.label, self.state.plan)
                 confirm_plan(console, dialog, partial(changes.plan_rollout, console, action.label))
-            case ActionKind.RECOVER:
+            case NextActionKind.RECOVER:
                 self.start(changes.recover, console)
             case _:
                 self.start(run_action, self.workflow, action)

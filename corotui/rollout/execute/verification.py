@@ -24,7 +24,7 @@ _STATUS = RemoteScript(
 
 
 @dataclass(frozen=True, slots=True)
-class Fencing:
+class RecordedFencing:
     """A completed fence action."""
 
     target: str
@@ -37,16 +37,16 @@ class History:
     """What Pacemaker has done so far. It is empty while Pacemaker is stopped."""
 
     operations: frozenset[RecordedOperation] = frozenset()
-    fencings: frozenset[Fencing] = frozenset()
+    fencings: frozenset[RecordedFencing] = frozenset()
     failures: frozenset[Failure] = frozenset()
 
 
-def parse_fencings(status: bytes) -> frozenset[Fencing]:
+def parse_fencings(status: bytes) -> frozenset[RecordedFencing]:
     """Return the successful resets and power-offs in the XML output of `crm_mon`."""
     for tag in ("pacemaker-result", "crm_mon"):
         if (root := parse_xml(status, tag)) is not None:
             return frozenset(
-                Fencing(event.get("target", ""), event.get("completed", ""))
+                RecordedFencing(event.get("target", ""), event.get("completed", ""))
                 for event in root.iterfind("fence_history/fence_event")
                 if event.get("status", event.get("state")) == "success" and event.get("action") != "on"
             )
