@@ -19,7 +19,7 @@ from corotui.conf.constants import MAX_NODES
 from corotui.errors import FileError
 from corotui.logs.limits import InputLimitError
 from corotui.logs.text_input import read_chunks, text_blocks
-from corotui.logs.unpack import DAMAGE, FileWalk, OpenFile, Place, UnreadableFile, describe_damage
+from corotui.logs.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, UnreadableFile, describe_damage
 from corotui.ssh.remote_script import OutputSection
 
 _MAX_FILE = 4 << 20
@@ -116,7 +116,7 @@ def _read_nodes(file: BufferedReader, path: str) -> list[ArchivedNode]:
     nodes: dict[str, ArchivedNode] = {}
     kept = 0
     walk = FileWalk(lambda member: bool(_classify_path(str(member))[1]))
-    for item in walk.stream(file, Place(path, PurePosixPath(), 0.0)):
+    for item in walk.stream(file, ArchivePlace(path, PurePosixPath(), 0.0)):
         if isinstance(item, UnreadableFile):
             raise FileError(path, f"the archive cannot be read: {item.reason}") from item.error
         folder, kind = _classify_path(str(item.place.path))

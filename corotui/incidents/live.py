@@ -14,7 +14,7 @@ from corotui.cluster.commands import command
 from corotui.cluster.text import one_line
 from corotui.errors import AuthenticationError, CommandStoppedError, CorotuiError, WorkError
 from corotui.logs.assemble import assemble, scan_text
-from corotui.logs.dating import Clock, RawLog
+from corotui.logs.dating import LogClock, RawLog
 from corotui.logs.fence_history import missing_from, parse_fence_history
 from corotui.logs.model import Boot, GapKind, LogEvent, LogGap, LogLine, LogSet, LogSource, NodeLogs
 from corotui.logs.parser import KEY_PHRASES, PROGRAMS, parse_events
@@ -114,7 +114,7 @@ def parse_output(node: str, output: bytes, sentinel: str, age: int) -> NodeEvent
         # The user can read only their own entries, which would make the node look silent.
         sections.pop(JOURNAL, None)
         sections.pop("boots", None)
-    raw_logs, numbers = _scan(node, sections, Clock(now, datetime.strptime(header[2], "%z").tzinfo))
+    raw_logs, numbers = _scan(node, sections, LogClock(now, datetime.strptime(header[2], "%z").tzinfo))
     logs, lines = _assemble(node, raw_logs)
     gaps = [*_gaps(sections, is_root=is_root), *logs.gaps]
     listed = list(_listed_boots(sections.get("boots", b"")))
@@ -133,7 +133,7 @@ def parse_output(node: str, output: bytes, sentinel: str, age: int) -> NodeEvent
     )
 
 
-def _scan(node: str, sections: Mapping[str, bytes], clock: Clock) -> tuple[list[RawLog], dict[str, list[int]]]:
+def _scan(node: str, sections: Mapping[str, bytes], clock: LogClock) -> tuple[list[RawLog], dict[str, list[int]]]:
     """Return the logs in the output, and the original line numbers of each file."""
     raw_logs = []
     numbers = {}

@@ -10,7 +10,7 @@ from itertools import pairwise
 
 from corotui.logs.boots import BootStart, boot_starts, with_boots
 from corotui.logs.copies import merge_copies, short_name
-from corotui.logs.dating import Clock, DatedLog, RawLog, date_logs
+from corotui.logs.dating import DatedLog, LogClock, RawLog, date_logs
 from corotui.logs.formats import ParsedLine
 from corotui.logs.model import GapKind, LogGap, LogLine, LogSource, NodeLogs
 from corotui.logs.scan import LogScanner, key_phrase_search
@@ -29,18 +29,20 @@ class NodeLines:
     lines: list[LogLine]
 
 
-def raw_log(name: str, scanner: LogScanner, *, modified: float, node: str = "", clock: Clock | None = None) -> RawLog:
+def raw_log(
+    name: str, scanner: LogScanner, *, modified: float, node: str = "", clock: LogClock | None = None
+) -> RawLog:
     """Return what a scanner kept of a file. `node` is the node to which the file belongs, if that is known."""
-    clock = clock or Clock()
+    clock = clock or LogClock()
     if end := scanner.journal_end:
         zone = None if end.offset is None else timezone(timedelta(seconds=end.offset))
-        clock = Clock(end.wall(0), clock.zone or zone)
+        clock = LogClock(end.wall(0), clock.zone or zone)
     lines = _oldest_first(list(scanner.lines))
     _fill_hosts(lines, node)
     return RawLog(name, lines, modified, clock, is_truncated=scanner.is_truncated)
 
 
-def scan_text(name: str, data: bytes, phrases: Iterable[str], *, node: str, clock: Clock) -> RawLog:
+def scan_text(name: str, data: bytes, phrases: Iterable[str], *, node: str, clock: LogClock) -> RawLog:
     """Return the lines with a key phrase in a log that is already in memory, such as one that a node sent."""
     scanner = LogScanner(key_phrase_search(tuple(phrases)))
     for block in text_blocks([data]):

@@ -33,7 +33,7 @@ _FAILURE_DATE = re.compile(r" was recorded for .* at (\w{3} +[0-9]+ [0-9:]{8}) (
 
 
 @dataclass(frozen=True, slots=True)
-class Clock:
+class LogClock:
     """What is known about the time of a log, apart from its lines."""
 
     reference: float | None = None
@@ -49,7 +49,7 @@ class RawLog:
     lines: list[ParsedLine]
     modified: float
     """The file's modification time. The year is guessed from it if there is no better evidence."""
-    clock: Clock = field(default_factory=Clock)
+    clock: LogClock = field(default_factory=LogClock)
     is_truncated: bool = False
 
 

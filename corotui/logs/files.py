@@ -31,9 +31,9 @@ from corotui.logs.scan import LogScanner, key_phrase_search
 from corotui.logs.text_input import BLOCK_SIZE, TextBlock, decode_line, read_chunks, text_blocks
 from corotui.logs.unpack import (
     DAMAGE,
+    ArchivePlace,
     FileWalk,
     OpenFile,
-    Place,
     SymbolicLink,
     UnreadableFile,
     WalkItem,
@@ -79,13 +79,13 @@ def read_logs(paths: Sequence[str], zone: tzinfo | None = None) -> LogSet:
 def walk_path(walk: FileWalk, path: str) -> Iterator[WalkItem]:
     """Walk through a path from the command line. The path "-" is standard input."""
     if path == "-":
-        return walk.stream(sys.stdin.buffer, Place(STDIN_NAME, PurePosixPath(), time.time(), is_named=True))
+        return walk.stream(sys.stdin.buffer, ArchivePlace(STDIN_NAME, PurePosixPath(), time.time(), is_named=True))
     return walk.path(path)
 
 
 @dataclass(frozen=True, slots=True)
 class _ScannedFile:
-    place: Place
+    place: ArchivePlace
     scanner: LogScanner
     node: str
 
@@ -134,7 +134,7 @@ class _Reader:
         elif role in (FileRole.LOG, FileRole.UNKNOWN) and _leads_outside(link):
             self._add_gap(link.place, "it is a link to another place, and was not followed")
 
-    def _add_gap(self, place: Place, reason: str) -> None:
+    def _add_gap(self, place: ArchivePlace, reason: str) -> None:
         gap = LogGap(GapKind.UNREADABLE, f"{place.name}: {reason}")
         if len(self.gaps) < _MAX_GAPS and gap not in self.gaps:
             self.gaps.append(gap)
@@ -154,7 +154,7 @@ class _Reader:
             else:
                 self._add_log(place, role, as_log_lines(text_blocks(chain([first], chunks))), node_of(place.path))
 
-    def _add_log(self, place: Place, role: FileRole, blocks: Iterable[TextBlock], node: str) -> None:
+    def _add_log(self, place: ArchivePlace, role: FileRole, blocks: Iterable[TextBlock], node: str) -> None:
         scanner = LogScanner(key_phrase_search(KEY_PHRASES))
         is_expected = role is FileRole.LOG or place.is_named
         is_pvereport = False
@@ -175,7 +175,7 @@ class _Reader:
         elif place.is_named and not is_log:
             self._add_gap(place, "it has no line of the system or cluster log with a date and time")
 
-    def _add_report(self, place: Place, data: bytes) -> None:
+    def _add_report(self, place: ArchivePlace, data: bytes) -> None:
         """Read the logs in a file from `corotui report`."""
         page = _REPORT_DATA.search(data)
         count = len(self.logs)
@@ -185,7 +185,7 @@ class _Reader:
             for node in report["nodes"]:
                 for log in ("journal", "log"):
                     text = "\n".join(node.get(log, ())).encode("utf-8", "replace")
-                    inner = Place(f"{place.name}:{node['name']}/{log}", place.path, place.modified)
+                    inner = ArchivePlace(f"{place.name}:{node['name']}/{log}", place.path, place.modified)
                     self._add_log(inner, FileRole.LOG, text_blocks([text]), str(node["name"]))
         if len(self.logs) > count:
             self._add_gap(place, "a corotui report has only the last lines of corosync's log; the rest is missing")

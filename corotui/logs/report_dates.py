@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from datetime import timedelta, timezone, tzinfo
 
-from corotui.logs.dating import Clock
+from corotui.logs.dating import LogClock
 from corotui.logs.timestamps import Stamp, parse_stamp, parse_zone
 
 _LOG_END = re.compile(r"^LOG_END=['\"]?([0-9]{9,10})\b", re.MULTILINE)
@@ -43,19 +43,19 @@ class ReportDates:
         if (match := _ZONE_NAME.search(text)) and (zone := parse_zone(match[1])):
             self._zones[root] = zone
 
-    def clock(self, name: str) -> Clock:
+    def clock(self, name: str) -> LogClock:
         """Return what the reports that contain a file say. The innermost report takes precedence."""
         roots = {root for known in (self._local, self._ends, self._zones) for root in known if name.startswith(root)}
         clocks = [self._clock(root) for root in sorted(roots, key=len, reverse=True)]
         reference = next((clock.reference for clock in clocks if clock.reference), None)
-        return Clock(reference, next((clock.zone for clock in clocks if clock.zone), None))
+        return LogClock(reference, next((clock.zone for clock in clocks if clock.zone), None))
 
-    def _clock(self, root: str) -> Clock:
+    def _clock(self, root: str) -> LogClock:
         stamp = self._local.get(root)
         if stamp is None:
-            return Clock(self._ends.get(root), self._zones.get(root))
+            return LogClock(self._ends.get(root), self._zones.get(root))
         offset = stamp.offset
         if root in self._utc and abs(stamp.wall(0) - self._utc[root]) < 15 * 3600:
             offset = round((stamp.wall(0) - self._utc[root]) / _ZONE_STEP) * _ZONE_STEP
         fixed = None if offset is None else timezone(timedelta(seconds=offset))
-        return Clock(stamp.wall(0), self._zones.get(root, fixed))
+        return LogClock(stamp.wall(0), self._zones.get(root, fixed))

@@ -52,7 +52,7 @@ Read = Callable[[int], bytes]
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class ArchivePlace:
     """Where a file is."""
 
     name: str
@@ -67,21 +67,21 @@ class Place:
 class OpenFile(NamedTuple):
     """A regular file. `read` returns its decompressed content, and is valid until the walk continues."""
 
-    place: Place
+    place: ArchivePlace
     read: Read
 
 
 class SymbolicLink(NamedTuple):
     """A link, which is not followed."""
 
-    place: Place
+    place: ArchivePlace
     target: str
 
 
 class UnreadableFile(NamedTuple):
     """A file that cannot be read, or not to its end."""
 
-    place: Place
+    place: ArchivePlace
     reason: str
     error: Exception | None = None
 
@@ -119,9 +119,9 @@ class FileWalk:
             return
         with path.open("rb") as file:
             modified = path.stat().st_mtime if path.is_file() else time.time()
-            yield from self.stream(file, Place(name, PurePosixPath(path.absolute()), modified, is_named=True))
+            yield from self.stream(file, ArchivePlace(name, PurePosixPath(path.absolute()), modified, is_named=True))
 
-    def stream(self, file: IO[bytes], place: Place) -> Iterator[WalkItem]:
+    def stream(self, file: IO[bytes], place: ArchivePlace) -> Iterator[WalkItem]:
         """Walk through an open file or pipe."""
         content = _Stream(file.read, self._budget.add_input)
         try:
@@ -138,7 +138,7 @@ class FileWalk:
         while pending:
             path = pending.pop()
             self._budget.add_member()
-            place = Place(str(path), PurePosixPath(top.resolve().name, path.relative_to(top)), 0.0)
+            place = ArchivePlace(str(path), PurePosixPath(top.resolve().name, path.relative_to(top)), 0.0)
             try:
                 if path != top and path.is_symlink():
                     yield SymbolicLink(place, str(path.readlink()))
@@ -153,7 +153,7 @@ class FileWalk:
                 if self._is_wanted(place.path):
                     yield UnreadableFile(place, describe_damage(error), error)
 
-    def _content(self, content: _Stream, place: Place, depth: int) -> Iterator[WalkItem]:
+    def _content(self, content: _Stream, place: ArchivePlace, depth: int) -> Iterator[WalkItem]:
         if depth > limits.MAX_NESTING:
             raise InputLimitError(f"{limits.MAX_NESTING} levels of archives and compression")
         head = content.head()
@@ -166,7 +166,7 @@ class FileWalk:
         elif head:
             yield OpenFile(place, content.read)
 
-    def _tar(self, content: _Stream, place: Place, depth: int) -> Iterator[WalkItem]:
+    def _tar(self, content: _Stream, place: ArchivePlace, depth: int) -> Iterator[WalkItem]:
         with tarfile.TarFile(fileobj=cast("IO[bytes]", _ForwardOnly(content))) as archive:
             while member := archive.next():
                 self._budget.add_member()
@@ -180,7 +180,7 @@ class FileWalk:
                 if is_plain and self._is_wanted(inner.path) and (file := archive.extractfile(member)):
                     yield from self._member(_Stream(file.read, lambda size: None), inner, depth)
 
-    def _zip(self, file: IO[bytes], place: Place) -> Iterator[WalkItem]:
+    def _zip(self, file: IO[bytes], place: ArchivePlace) -> Iterator[WalkItem]:
         with zipfile.ZipFile(file) as archive:
             for member in archive.infolist():
                 self._budget.add_member()
@@ -194,17 +194,17 @@ class FileWalk:
                 with archive.open(member) as content:
                     yield from self._member(_Stream(content.read, self._budget.add_unpacked), inner, 1)
 
-    def _member(self, content: _Stream, place: Place, depth: int) -> Iterator[WalkItem]:
+    def _member(self, content: _Stream, place: ArchivePlace, depth: int) -> Iterator[WalkItem]:
         try:
             yield from self._content(content, place, depth)
         except DAMAGE as error:
             yield UnreadableFile(place, describe_damage(error), error)
 
 
-def _member_place(archive: Place, name: str, modified: float) -> Place:
+def _member_place(archive: ArchivePlace, name: str, modified: float) -> ArchivePlace:
     path = PurePosixPath(name[-1000:])
     is_plausible = 0 < modified < time.time() + 10 * 365 * 86_400
-    return Place(f"{archive.name}:{path}", path, modified if is_plausible else archive.modified)
+    return ArchivePlace(f"{archive.name}:{path}", path, modified if is_plausible else archive.modified)
 
 
 def _is_tar(head: bytes) -> bool:
