@@ -57,7 +57,7 @@ def find_prevention(index: EventIndex, incident: Incident) -> Iterator[Preventio
     elif trigger.kind in _BY_TRIGGER:
         yield Prevention(_BY_TRIGGER[trigger.kind], trigger.node, trigger.subject)
     if trigger.kind in _NETWORK_TRIGGERS:
-        has_several = any(event.link for event in index.find((LogKind.LINK_DOWN, LogKind.LINK_UP), end=incident.end))
+        has_several = len(index.links) > 1
         yield Prevention(PreventionKind.SEPARATE_LINKS if has_several else PreventionKind.ADD_LINK, trigger.node)
     if LogKind.BACKUP_STARTED in kinds and trigger.kind in (*_NETWORK_TRIGGERS, TriggerKind.PAUSE):
         yield Prevention(PreventionKind.LIMIT_BACKUP)

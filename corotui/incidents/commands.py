@@ -62,7 +62,7 @@ def orderly_stop(index: EventIndex, episode: Episode, first: LogEvent) -> Trigge
         has_corosync = any(event.kind is LogKind.COROSYNC_STOPPING or "corosync" in event.unit for event in stops)
         subject = "corosync" if has_corosync else "pacemaker"
         started = LogKind.COROSYNC_STARTED if has_corosync else LogKind.PACEMAKER_STARTED
-        action = "restart" if any(event.node == node for event in index.following(started, first.at)) else "stop"
+        action = "restart" if next(index.following(started, first.at, node), None) else "stop"
     command = _stop_command(index, first, shutdowns)
     if command is None:
         return Trigger(

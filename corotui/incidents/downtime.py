@@ -28,7 +28,7 @@ from corotui.logs.model import LogEvent
 
 _PROMOTED_ROLES = ("Promoted", "Master")
 _PLACEMENT_KINDS = (LogKind.RESOURCE_ACTION, LogKind.PVE_SERVICE_RECOVERED)
-_HISTORY = 2000  # the number of earlier operations that are searched for the location of resources
+_HISTORY = 500  # the number of earlier operations that are searched for the location of resources
 
 
 class ResourceTypes:
@@ -194,8 +194,10 @@ class DowntimeSearch:
         )
         initiations = (
             event
-            for event in self.index.following(LogKind.OPERATION_STARTED, since)
-            if event.resource == resource and event.action == action and not self.index.has_log(event.target, event.at)
+            for event in self.events
+            if (event.kind, event.resource, event.action) == (LogKind.OPERATION_STARTED, resource, action)
+            and event.at >= since
+            and not self.index.has_log(event.target, event.at)
         )
         recovery = min(filter(None, (next(results, None), next(initiations, None))), key=TIME, default=None)
         # With logs missing, a much later start need not be the first one.
@@ -208,8 +210,7 @@ class DowntimeSearch:
         losses = [event for event in self.episode.of(Signal.LOSS) if event.kind is LogKind.QUORUM_LOST]
         groups: list[list[tuple[LogEvent, LogEvent | None]]] = []
         for loss in losses:
-            gains = self.index.following(LogKind.QUORUM_GAINED, loss.at)
-            gain = next((event for event in gains if event.node == loss.node), None)
+            gain = next(self.index.following(LogKind.QUORUM_GAINED, loss.at, loss.node), None)
             group = next((group for group in groups if _is_same_period(group[0], (loss, gain))), None)
             if group is None:
                 groups.append([(loss, gain)])

@@ -57,6 +57,7 @@ QUIET = 10.0
 _UNRESOLVED = 1200.0  # Pacemaker retries a failed fencing after its recheck interval of 15 minutes
 _UNTIL_NOTICED = 120.0  # an upper bound for the token and consensus timeouts together
 _UNTIL_RESPAWNED = 30.0
+_MAX_WAITING = 20  # the number of recent episodes that a node can end by rejoining
 
 
 class Signal(Enum):
@@ -279,7 +280,7 @@ class _Sweep:
                     episode.pending[_Pending.RESOURCE_START, event.resource] = event.at + _UNRESOLVED
 
     def _rejoin(self, event: LogEvent, nodes: set[str]) -> None:
-        for episode in self.episodes[-50:]:
+        for episode in self.episodes[-_MAX_WAITING:]:
             if any((_Pending.REJOIN, node) in episode.pending for node in nodes):
                 episode.rejoins.append(event)
             for node in nodes:
@@ -319,7 +320,8 @@ def _add_reboot(episodes: list[Episode], reboot: Reboot) -> None:
     """Add a boot to the episode in which the node went down. An unexplained boot becomes an episode."""
     last_line = -inf if reboot.last_line is None else reboot.last_line
     involved = [episode for episode in episodes if reboot.node in episode.nodes and episode.signals]
-    before = [episode for episode in involved if episode.first <= reboot.at and _was_down(episode, reboot, last_line)]
+    involved = [episode for episode in involved if episode.last >= last_line - _UNTIL_NOTICED]
+    before = [episode for episode in involved if episode.first <= reboot.at and _was_down(episode, reboot)]
     # A fast boot ends before the other nodes notice that the node was gone.
     after = [
         episode
@@ -341,10 +343,8 @@ def _add_reboot(episodes: list[Episode], reboot: Reboot) -> None:
     episodes.append(Episode(nodes={reboot.node}, reboots=[reboot]))
 
 
-def _was_down(episode: Episode, reboot: Reboot, last_line: float) -> bool:
+def _was_down(episode: Episode, reboot: Reboot) -> bool:
     """True if the node had not recovered from the episode before it booted."""
     if all(signal is Signal.RESOURCE and event.action != "stop" for signal, event in episode.signals):
         return False
-    if any(event.at < reboot.at for event in episode.rejoins if event.at >= episode.last):
-        return False
-    return episode.last >= last_line - _UNTIL_NOTICED
+    return not any(episode.last <= event.at < reboot.at for event in episode.rejoins)

@@ -53,19 +53,26 @@ class EventIndex:
         self.clocks = ClockOffsets(logs.events)
         ordered = sorted((self._correct(self.names.rename(event)) for event in logs.events), key=TIME)
         self.events = list(_without_repeated_quorum(_without_repeated_members(_without_test_runs(ordered))))
-        self._by_kind: dict[LogKind, list[LogEvent]] = defaultdict(list)
+        self._by_kind: dict[tuple[LogKind, str], list[LogEvent]] = defaultdict(list)  # the node "" is all nodes
         self._by_node: dict[str, list[LogEvent]] = defaultdict(list)
         for event in self.events:
-            self._by_kind[event.kind].append(event)
+            self._by_kind[event.kind, ""].append(event)
+            self._by_kind[event.kind, event.node].append(event)
             self._by_node[event.node].append(event)
         members = {self.names.of_id(node_id) for event in self.events for node_id in (*event.members, *event.left)}
         members.update(event.target for event in self.find((LogKind.NODE_LOST, LogKind.NODE_JOINED)))
         known = {*self._by_node, *(logs.node for logs in logs.nodes), *self.names.by_id.values()}
         # An ID without a name is a further node only if there are more members than names.
         self.nodes = sorted(known | members if len(members) > len(known) else known)
+        self.links = {event.link for event in self.events if event.link is not None}
         programs = {event.line.program for event in self.events}
         self.has_resource_manager = not programs.isdisjoint((*PACEMAKER_PROGRAMS, "pve-ha-lrm", "pve-ha-crm"))
         self._periods = {node: self._logged_periods(node) for node in self.nodes}
+        self._spans = {
+            node: (min(first for first, _ in periods), max(last for _, last in periods))
+            for node, periods in self._periods.items()
+            if periods
+        }
         self.reboots = sorted((reboot for node in self.nodes for reboot in self._reboots(node)), key=TIME)
 
     def _correct(self, event: LogEvent) -> LogEvent:
@@ -78,22 +85,22 @@ class EventIndex:
 
     def find(self, kinds: Collection[LogKind], start: float = -inf, end: float = inf, node: str = "") -> list[LogEvent]:
         """Return the events of the given kinds in a period, oldest first."""
-        found = [event for kind in kinds for event in _slice(self._by_kind[kind], start, end)]
-        return sorted((event for event in found if node in ("", event.node)), key=TIME)
+        found = [event for kind in kinds for event in _slice(self._by_kind[kind, node], start, end)]
+        return sorted(found, key=TIME)
 
-    def following(self, kind: LogKind, start: float) -> Iterator[LogEvent]:
+    def following(self, kind: LogKind, start: float, node: str = "") -> Iterator[LogEvent]:
         """Yield the events of a kind from `start` on."""
-        events = self._by_kind[kind]
+        events = self._by_kind[kind, node]
         return (events[position] for position in range(bisect_left(events, start, key=TIME), len(events)))
 
-    def preceding(self, kind: LogKind, end: float) -> Iterator[LogEvent]:
+    def preceding(self, kind: LogKind, end: float, node: str = "") -> Iterator[LogEvent]:
         """Yield the events of a kind up to `end`, newest first."""
-        events = self._by_kind[kind]
+        events = self._by_kind[kind, node]
         return (events[position] for position in reversed(range(bisect_right(events, end, key=TIME))))
 
     def latest(self, kinds: Collection[LogKind], node: str, end: float) -> LogEvent | None:
         """Return the node's last event of the given kinds up to `end`."""
-        newest = (next((event for event in self.preceding(kind, end) if event.node == node), None) for kind in kinds)
+        newest = (next(self.preceding(kind, end, node), None) for kind in kinds)
         return max(filter(None, newest), key=TIME, default=None)
 
     def has_quorum(self, node: str, at: float) -> bool:
@@ -108,9 +115,8 @@ class EventIndex:
 
     def has_log(self, node: str, at: float) -> bool:
         """True if the node's log began before `at` and did not end long before."""
-        periods = self._periods.get(node, [])
-        began = any(first < at for first, _ in periods)
-        return began and any(last > at - _LONGEST_SILENCE for _, last in periods)
+        first, last = self._spans.get(node, (inf, -inf))
+        return first < at < last + _LONGEST_SILENCE
 
     def _logged_periods(self, node: str) -> list[tuple[float, float]]:
         periods = []

@@ -327,4 +327,43 @@ CASES = (
     Case("restart by corotui", "db", _corotui_restart, ("planned-restart",), "administrator", "ec2-user"),
     Case("frozen, log in memory only", "db", _volatile_journal, FENCED, "silent"),
 )
-LATER_CASES = ()
+
+
+def _removed_by_peer(lab: Lab, node: str) -> None:
+    with lab.until_reset(node):
+        lab.run(lab.peer_of(node), f"{SUDO} corosync-cfgtool -k {NODES.index(node) + 1}")
+
+
+def _firewall_mistake(lab: Lab, node: str) -> None:
+    rules = "table inet mistake { chain input { type filter hook input priority 0; meta l4proto udp drop; }; }"
+    with lab.until_reset(node):
+        lab.run(node, f"echo '{rules}' >/tmp/rules; {SUDO} nft -f /tmp/rules")
+    lab.run(node, "nft delete table inet mistake")
+
+
+def _forced_reboot(lab: Lab, node: str) -> None:
+    with lab.until_reset(node):
+        lab.run(node, f"{SUDO} systemctl reboot --force --force")
+    time.sleep(20)
+
+
+# These cases were written after the analysis was finished.
+LATER_CASES = (
+    Case(
+        "resource dies and cannot restart",
+        "db",
+        _script(f"touch /run/fail-start; {_KILL_DB}; sleep 20; rm /run/fail-start", wait=5),
+        ("resource-failed",),
+        "resource-failed",
+    ),
+    Case("removed by another node", "db", _removed_by_peer, FENCED, "daemon-died", "ec2-user"),
+    Case(
+        "stop fails during a planned stop",
+        "db",
+        _script_until_reset(f"touch /run/fail-stop; {SUDO} systemctl stop --no-block pacemaker"),
+        FENCED,
+        "stop-failed",
+    ),
+    Case("firewall mistake", "pg", _firewall_mistake, FENCED, "network", "ec2-user"),
+    Case("forced reboot", "db", _forced_reboot, ("fenced", "unexpected-reboot"), "administrator", "ec2-user"),
+)
