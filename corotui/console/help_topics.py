@@ -98,8 +98,8 @@ TOPICS = (
         "Incidents",
         about="Reconstructs past fencings, reboots and failures from the logs of all nodes. Each event of the timeline "
         "begins in the column of the node that logged it.",
-        why="Reading the logs changes nothing, and needs no earlier monitoring. A cause that begins with "
-        '"Probably" is inferred, and Unknown lists what the logs cannot show.',
+        why="Reading the logs changes nothing, and needs no earlier monitoring. A cause with the word "
+        '"probably" is inferred, and Unknown lists what the logs cannot show.',
         commands=("corotui why", "corotui why -o incident.html", "corotui why --from ARCHIVE"),
         node_commands=("journalctl --list-boots", "stonith_admin --history '*' -V"),
     ),

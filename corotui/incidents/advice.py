@@ -26,7 +26,7 @@ _BY_TRIGGER = {
     TriggerKind.NIC_HANG: PreventionKind.CHECK_INTERFACE,
     TriggerKind.PACKETS_REJECTED: PreventionKind.CHECK_KEYS,
     TriggerKind.SILENT: PreventionKind.CHECK_MACHINE,
-    TriggerKind.UNREACHABLE: PreventionKind.CHECK_MACHINE,
+    TriggerKind.UNREACHABLE: PreventionKind.READ_LOG,
     TriggerKind.KERNEL_LOCKUP: PreventionKind.CHECK_MACHINE,
     TriggerKind.KERNEL_PANIC: PreventionKind.CHECK_MACHINE,
     TriggerKind.PAUSE: PreventionKind.AVOID_PAUSES,

@@ -32,7 +32,8 @@ thin_out() {
 read_files=yes
 if [ -d /run/systemd/system ] && command -v journalctl >/dev/null; then
     part boots
-    boots=$(limit 60 journalctl --list-boots --utc --no-pager 2>/dev/null)
+    # Some versions ignore --utc in this listing.
+    boots=$(export TZ=UTC; limit 60 journalctl --list-boots --no-pager 2>/dev/null)
     printf '%s\n' "$boots"
     # Any user can log with any tag, so accept the daemons' tags only from root and from Pacemaker's user.
     matches=

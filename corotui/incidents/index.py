@@ -18,7 +18,6 @@ from corotui.logs.model import LogEvent, LogLine, LogSet
 
 TIME = attrgetter("at")
 CONTROLLERS = ("pacemaker-controld", "crmd")
-_BOOT_STAGES = ("marker", "kernel", "init")
 _LONGEST_BOOT = 600.0  # seconds from the first to the last sign of one boot
 _SAME_BOOT_LINE = 2.5  # rsyslog stamps the first lines of a boot later than the journal does
 _LONGEST_SHUTDOWN = 1900.0  # pacemaker.service may take 30 minutes to stop
@@ -136,7 +135,8 @@ class EventIndex:
         previous = -inf
         for event in self._boot_events(node):
             before = [item for item in self.between(previous, event.at, node) if item.at < event.at]
-            ends = [last for first, last in self._periods[node] if first < event.at and previous < last < event.at]
+            # A single earlier line, such as the header of a file, does not show how a boot ended.
+            ends = [last for first, last in self._periods[node] if first + 1 < last and previous < last < event.at]
             times = [item.at for item in before if item.line.program != HISTORY_PROGRAM]
             if event.action == "init" and all(item.line.program.startswith("systemd") for item in before):
                 ends = times = []  # the earlier lines belong to the same boot
@@ -157,14 +157,15 @@ class EventIndex:
             previous = sign
 
     def _is_same_boot(self, earlier: LogEvent, later: LogEvent) -> bool:
-        if later.at - earlier.at <= _SAME_BOOT_LINE:
+        has_same_id = bool(later.line.boot) and later.line.boot == earlier.line.boot
+        if has_same_id or later.at - earlier.at <= _SAME_BOOT_LINE:
             return True
         if later.at - earlier.at > _LONGEST_BOOT:
             return False
         if self.find((LogKind.COROSYNC_STARTED, LogKind.SHUTDOWN), earlier.at, later.at - _SAME_BOOT_LINE, later.node):
             return False
-        # systemd reaches the same target in the initial RAM disk and again afterwards.
-        return later.action == "init" or _BOOT_STAGES.index(later.action) > _BOOT_STAGES.index(earlier.action)
+        # systemd reaches its targets twice if there is an initial RAM disk, and syslog repeats the first lines.
+        return later.action != "marker"
 
 
 def _slice(events: Sequence[LogEvent], start: float, end: float) -> list[LogEvent]:
@@ -181,8 +182,9 @@ def _ended_orderly(events: Sequence[LogEvent], last_line: float) -> bool | None:
     if any(event.kind is LogKind.SHUTDOWN for event in recent):
         return True
     # A log of only the cluster's units has no shutdown message, and ends when corosync stops.
-    stops = [event for event in recent if event.kind in (LogKind.COROSYNC_STOPPING, LogKind.COROSYNC_STARTED)]
-    if stops and stops[-1].kind is LogKind.COROSYNC_STOPPING and last_line - stops[-1].at < 5:
+    stops = [event for event in recent if event.kind in (LogKind.COROSYNC_STOPPING, LogKind.PACEMAKER_STOPPING)]
+    starts = [event for event in recent if event.kind in (LogKind.COROSYNC_STARTED, LogKind.PACEMAKER_STARTED)]
+    if stops and last_line - stops[-1].at < 5 and all(start.at < stops[-1].at for start in starts):
         return None
     return False
 

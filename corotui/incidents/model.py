@@ -210,6 +210,7 @@ class PreventionKind(StrEnum):
     CHECK_QDEVICE = "check-qdevice"
     RAISE_WATCHDOG = "raise-watchdog"
     STOP_CLEANLY = "stop-cleanly"
+    READ_LOG = "read-log"
     KEEP_JOURNAL = "keep-journal"
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os.path
 import time
 from collections.abc import Iterator, Mapping
 
@@ -43,24 +44,24 @@ _HEADLINES = {
     IncidentKind.PLANNED_STOP: "Planned stop of {subject} on {nodes}",
 }
 
-# The placeholders are fields of Trigger.
+# The placeholders are fields of Trigger, and `probably` for a trigger that is only inferred.
 _TRIGGERS = {
-    TriggerKind.NETWORK: "{node} was running, but lost its network connection to other nodes",
-    TriggerKind.NIC_DOWN: "The interface {subject} of {node} lost its carrier",
-    TriggerKind.NIC_HANG: "The interface {subject} of {node} hung",
-    TriggerKind.PACKETS_REJECTED: "Corosync could not authenticate the packets between {node} and other nodes",
-    TriggerKind.SILENT: "{node} or its corosync froze, crashed or lost power. It logged no failure of its own",
+    TriggerKind.NETWORK: "{node} was running, but was {probably}cut off from other nodes by a network failure",
+    TriggerKind.NIC_DOWN: "The interface {subject} of {node} lost its carrier, which {probably}cut off corosync",
+    TriggerKind.NIC_HANG: "The interface {subject} of {node} hung, which {probably}cut off corosync",
+    TriggerKind.PACKETS_REJECTED: "Corosync could not authenticate packets, which {probably}split the cluster",
+    TriggerKind.SILENT: "{node} or its corosync {probably}froze, crashed or lost power. It logged no cause",
     TriggerKind.UNREACHABLE: "The other nodes lost contact with {node}",
-    TriggerKind.PAUSE: "Corosync on {node} did not run for {duration}",
+    TriggerKind.PAUSE: "Corosync on {node} {probably}did not run for {duration}",
     TriggerKind.OUT_OF_MEMORY: "{node} ran out of memory, and the kernel killed {subject}",
-    TriggerKind.KERNEL_LOCKUP: "A CPU lockup stalled {node}",
+    TriggerKind.KERNEL_LOCKUP: "A CPU lockup {probably}stalled {node}",
     TriggerKind.KERNEL_PANIC: "The kernel of {node} panicked",
-    TriggerKind.DAEMON_DIED: "{subject} ended unexpectedly on {node}",
+    TriggerKind.DAEMON_DIED: "{subject} {probably}ended unexpectedly on {node}",
     TriggerKind.STOP_FAILED: "{subject} failed to stop on {node}",
     TriggerKind.RESOURCE_FAILED: "The {action} operation of {subject} failed on {node}",
     TriggerKind.NEVER_JOINED: "{node} had not joined when Pacemaker started, so its state was unknown",
     TriggerKind.SBD_DISK_LOST: "SBD on {node} lost access to {disk}",
-    TriggerKind.QDEVICE_LOST: "{node} lost contact with the quorum device",
+    TriggerKind.QDEVICE_LOST: "{node} lost contact with the quorum device, and {probably}lost quorum for that reason",
     TriggerKind.UNKNOWN: "The logs do not show what began this incident",
 }
 
@@ -122,6 +123,7 @@ _PREVENTION = {
     PreventionKind.CHECK_QDEVICE: "Check corosync-qnetd and the network between its host and {node}.",
     PreventionKind.RAISE_WATCHDOG: "Set SBD's watchdog timeout higher than the quorum device's sync_timeout.",
     PreventionKind.STOP_CLEANLY: "Use `corotui stop` or `corotui restart`, which show the effect before they act.",
+    PreventionKind.READ_LOG: "Find the cause first: run `corotui why` with the log of {node}, if it still exists.",
     PreventionKind.KEEP_JOURNAL: "Keep the journal of {node} across boots: set Storage=persistent in journald.conf.",
 }
 
@@ -200,7 +202,7 @@ def summary(incident: Incident) -> list[tuple[str, list[str]]]:
 
 
 def trigger_text(trigger: Trigger) -> str:
-    """Describe the trigger. A cause that is only inferred begins with "Probably"."""
+    """Describe the trigger. A cause that is only inferred contains the word "probably"."""
     quote = excerpt(trigger.detail, _MAX_QUOTE)
     if trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.FENCE_REQUEST):
         sentence = f"{_deliberate_action(trigger)}."
@@ -214,7 +216,7 @@ def trigger_text(trigger: Trigger) -> str:
         sentence += f" Immediately before, {trigger.user} ran `{excerpt(trigger.evidence[0].detail, _MAX_QUOTE)}`."
     elif trigger.user:
         sentence += f" {trigger.user} ran `{quote}`."
-    return f"Probably: {sentence}" if trigger.confidence is Confidence.LIKELY else sentence
+    return sentence
 
 
 def short_cause(trigger: Trigger) -> str:
@@ -231,13 +233,20 @@ def short_cause(trigger: Trigger) -> str:
     return f"probably: {cause}" if trigger.confidence is Confidence.LIKELY else cause
 
 
+def _probably(trigger: Trigger) -> str:
+    return "probably " if trigger.confidence is Confidence.LIKELY else ""
+
+
 def _failure(trigger: Trigger) -> str:
+    probably = _probably(trigger)
     if trigger.kind is TriggerKind.SILENT and trigger.action:
         return f"{trigger.node} went down without a shutdown and booted again"
     if trigger.kind is TriggerKind.SILENT and trigger.subject:
-        return f"Corosync on {trigger.node} stopped responding, while other programs continued to log"
+        return (
+            f"Corosync on {trigger.node} {probably}hung: it stopped responding, while other programs continued to log"
+        )
     if trigger.kind is TriggerKind.NETWORK and not trigger.node:
-        return "The nodes were running, but packets between them were lost or delayed"
+        return f"The nodes were running, but packets between them were {probably}lost or delayed"
     if trigger.kind is TriggerKind.RESOURCE_FAILED and not trigger.action:
         return f"{trigger.subject} failed on {trigger.node}"
     if trigger.kind is TriggerKind.DAEMON_DIED and trigger.action:
@@ -246,6 +255,7 @@ def _failure(trigger: Trigger) -> str:
         node=trigger.node,
         subject=trigger.subject,
         action=trigger.action,
+        probably=probably,
         disk=trigger.subject or "its disks",
         duration=format_seconds(trigger.seconds or 0.0),
     )
@@ -257,9 +267,12 @@ def _deliberate_action(trigger: Trigger) -> str:
             return f"An administrator confirmed that {trigger.node} was down"
         return f"{trigger.subject or 'An administrator or a script'} requested the fencing of {trigger.node}"
     done = {"reboot": "rebooted", "poweroff": "shut down", "restart": "restarted", "stop": "stopped"}[trigger.action]
+    probably = _probably(trigger)
     subject = _DAEMON_NAMES.get(trigger.subject, trigger.subject)
     what = f"{subject} on {trigger.node}" if subject else trigger.node
-    return f"An administrator {done} {what}" if trigger.user else f"{what} was {done} in an orderly way"
+    if trigger.user:
+        return f"An administrator {probably}{done} {what}"
+    return f"{what} was {probably}{done} in an orderly way"
 
 
 def fencing_text(fencing: Fencing) -> str:
@@ -305,7 +318,9 @@ def _fencing_result(fencing: Fencing) -> str:
     done = "powered off" if fencing.action in ("off", "poweroff") else "reset"
     means = " through the SBD disk" if fencing.method is FenceMethod.SBD_DISK else ""
     means += f" with {fencing.device}" if fencing.device else ""
-    done = done if fencing.action else "fenced"
+    # Without a result from the device, the logs show only that Pacemaker considered the node fenced.
+    is_executed = any(event.kind in _EXECUTIONS and event.ok is not False for event in fencing.evidence)
+    done = done if is_executed else "fenced"
     action = f"{fencing.executed_by} {done} {target}{means}" if fencing.executed_by else f"{target} was {done}{means}"
     # A confirmation can arrive long after the reset.
     is_exact = any(event.kind in _EXECUTIONS and event.at == fencing.at for event in fencing.evidence)
@@ -364,14 +379,19 @@ def line_location(line: LogLine) -> str:
 def coverage_text(report: IncidentReport) -> list[str]:
     """Describe which logs were read on each node, and what is missing."""
     general = [_gap_text(gap) for gap in report.gaps]
-    return [*(sentence for logs in report.nodes for sentence in _node_coverage(logs)), *general]
+    names = [source.name for logs in report.nodes for source in logs.sources]
+    common = os.path.commonprefix(names) if len(names) > 1 else ""  # noqa: RUF071 - cut at a slash below
+    folder = common[: common.rfind("/") + 1]
+    by_node = [sentence for logs in report.nodes for sentence in _node_coverage(logs, folder)]
+    return [f"In {folder}", *by_node, *general] if folder else [*by_node, *general]
 
 
-def _node_coverage(logs: NodeLogs) -> Iterator[str]:
+def _node_coverage(logs: NodeLogs, folder: str) -> Iterator[str]:
     times = [at for source in logs.sources for at in (source.first, source.last) if at is not None]
     if logs.sources:
         period = f", {format_datetime(min(times))} to {format_datetime(max(times))}" if times else ""
-        yield f"{logs.node}: {format_list([source.name for source in logs.sources], most=4)}{period}"
+        names = [source.name.removeprefix(folder) for source in logs.sources]
+        yield f"{logs.node}: {format_list(names, most=4)}{period}"
     elif not logs.gaps:
         yield f"{logs.node}: no log"
     for gap in logs.gaps:

@@ -323,6 +323,18 @@ def test_power_failure_of_all_nodes_is_one_incident() -> None:
     assert (incident.kind, incident.nodes) == (IncidentKind.UNEXPECTED_REBOOT, ("a", "b", "c"))
 
 
+def test_late_syslog_copy_of_a_boot_is_not_a_second_boot() -> None:
+    incident = only_incident(
+        """
+        0 b systemd-logind System is rebooting.
+        20 b boot -- Reboot --
+        22 b systemd Reached target System Initialization.
+        26 b kernel Linux version 6.1.0
+        """
+    )
+    assert incident.kind is IncidentKind.PLANNED_REBOOT
+
+
 def test_lost_quorum_device_is_the_trigger_if_no_member_left() -> None:
     lines = "0 a corosync lost contact with quorum device Qdevice\n0 a corosync within the non-primary component"
     incident = only_incident(lines)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from corotui.logs.event_text import describe_event
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent, LogLine
 from corotui.logs.parser import is_relevant, parse_event
@@ -189,6 +190,11 @@ def test_message_becomes_event(program: str, text: str, kind: str, fields: dict[
 @pytest.mark.parametrize(("program", "text"), NOT_EVENTS)
 def test_other_message_is_ignored(program: str, text: str) -> None:
     assert parse(program, text) is None
+
+
+@pytest.mark.parametrize("kind", LogKind)
+def test_every_kind_has_a_description(kind: LogKind) -> None:
+    assert describe_event(LogEvent(kind, LogLine(0.0, "a", "x", "")), {})
 
 
 def test_shutdown_of_a_user_session_is_not_a_system_shutdown() -> None:
