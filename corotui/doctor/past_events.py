@@ -16,10 +16,15 @@ from corotui.conf.version import Version, version_or_none
 from corotui.doctor.archives import ArchivedNode
 from corotui.doctor.context import choose_reference, differences, logged_at
 from corotui.doctor.diagnose import group_by_cause
+from corotui.doctor.incident_findings import archived_findings, incident_finding
+from corotui.incidents.cluster_events import LoggedEvents, fenced_departures
+from corotui.incidents.model import Incident
+from corotui.incidents.selection import nearest
+from corotui.logs.formats import parse_line
 from corotui.logs.summary import LoggedMessage, summarize_log
 from corotui.messages import explain_line
 from corotui.prerequisites.corosync import conf_diagnostics
-from corotui.ring.event_kinds import EventKind, EventSource
+from corotui.ring.event_kinds import FROM_LOGS, EventKind, EventSource
 from corotui.ring.expected import ExpectedRing, names_from_conf
 from corotui.ring.history.replay import replay
 from corotui.ring.links import LINK_DOWN
@@ -35,8 +40,8 @@ _MAX_ARCHIVE_MESSAGES = 20
 """Maximum number of findings from one node's archived log. The most recent messages are used."""
 
 
-def diagnose_archive(nodes: Sequence[ArchivedNode]) -> tuple[Finding, ...]:
-    """Return the findings for the archived nodes, errors first."""
+def diagnose_archive(nodes: Sequence[ArchivedNode], incidents: Sequence[Incident] = ()) -> tuple[Finding, ...]:
+    """Return the findings for the archived nodes: errors, then the incidents in their logs, then the rest."""
     findings = _cluster_findings(nodes)
     for node in nodes:
         findings += _conf_findings(node)
@@ -44,7 +49,8 @@ def diagnose_archive(nodes: Sequence[ArchivedNode]) -> tuple[Finding, ...]:
     for node in nodes:
         messages = summarize_log(node.log).problems[-_MAX_ARCHIVE_MESSAGES:]
         findings += [logged_finding(node.name, message) for message in messages]
-    return tuple(group_by_cause(sorted(findings, key=lambda finding: finding.severity.rank)))
+    grouped = group_by_cause(sorted(findings, key=lambda finding: finding.severity.rank))
+    return tuple(sorted((*archived_findings(incidents), *grouped), key=lambda finding: finding.severity.rank))
 
 
 def _release(node: ArchivedNode) -> Version | None:
@@ -115,6 +121,7 @@ SECONDS_BEFORE = 300.0
 """Length in seconds of the period that is examined before the time of a past incident."""
 SECONDS_AFTER = 120.0
 """Length in seconds of the period that is examined after the time of a past incident."""
+_INCIDENT_MARGIN = 5.0  # seconds
 _MAX_PAST_MESSAGES = 6
 """Maximum number of findings from one node's log. Messages that identify a cause are preferred."""
 _SHUTDOWN_MESSAGES = frozenset({"shut-down-by-sysadmin", "shut-down-by-signal"})
@@ -125,40 +132,63 @@ _SYMPTOM_MESSAGES = frozenset(
 """Message dictionary keys of the log messages that report a symptom rather than a cause."""
 
 
-def diagnose_past(
-    at: float, events: Sequence[RingEvent], logs: Mapping[str, Sequence[str]], names: Mapping[int, str] | None = None
-) -> tuple[Finding, ...]:
-    """Return the adverse cluster event closest to `at`, followed by log messages that may explain it.
+def incident_at(at: float, incidents: Sequence[Incident]) -> Incident | None:
+    """Return the incident closest to a past time, unless it is outside the period that is examined for that time."""
+    near = [item for item in incidents if item.end >= at - SECONDS_BEFORE and item.start <= at + SECONDS_AFTER]
+    is_whole_minute = at % 60 == 0
+    return nearest(near, at, at + (60 if is_whole_minute else 1))
 
-    `events` are the cluster events from SECONDS_BEFORE `at` to SECONDS_AFTER it, oldest first. If none of them is
-    adverse, events are reconstructed from the logs. `logs` maps each node to its log lines for that period, and `names`
-    maps node IDs to node names.
+
+def examined_period(at: float, incident: Incident | None) -> tuple[float, float]:
+    """Return the period to examine for a past time. It excludes the events of other incidents."""
+    if incident is None:
+        return at - SECONDS_BEFORE, at + SECONDS_AFTER
+    return incident.start - _INCIDENT_MARGIN, incident.end + _INCIDENT_MARGIN
+
+
+def diagnose_past(
+    at: float,
+    events: Sequence[RingEvent],
+    logs: Mapping[str, Sequence[str]],
+    names: Mapping[int, str] | None = None,
+    incident: Incident | None = None,
+) -> tuple[Finding, ...]:
+    """Return the incident at `at`, the adverse cluster event closest to it, and log messages that may explain it.
+
+    `events` are the cluster events of the `examined_period`, oldest first. If none of them is adverse, events are
+    reconstructed from the logs. `logs` maps each node to its log lines for that period, and `names` maps node IDs to
+    node names.
     """
     adverse = [*filter(_is_adverse, events)] or [*filter(_is_adverse, _replayed(logs, names or {}))]
     findings: list[Finding] = []
+    if incident is not None:
+        findings.append(incident_finding(incident))
+        adverse = LoggedEvents(departures=tuple(fenced_departures([incident]))).corrected(adverse)
+        adverse = [event for event in adverse if event.kind not in FROM_LOGS]
+        at = incident.start
+    # Pacemaker shuts corosync down after a fencing, which corosync logs as the work of an administrator.
+    lists_shutdowns = incident is None or not incident.fencings
     if adverse:
-        nearest = min(adverse, key=lambda event: abs(event.at - at))
-        around = sorted(adverse, key=lambda event: (event.node != nearest.node, abs(event.at - nearest.at)))[:8]
+        closest = min(adverse, key=lambda event: abs(event.at - at))
+        around = sorted(adverse, key=lambda event: (event.node != closest.node, abs(event.at - closest.at)))[:8]
         findings.append(
             Finding(
-                Severity.INFO if nearest.severity is Severity.INFO else Severity.WARNING,
+                Severity.INFO if closest.severity is Severity.INFO else Severity.WARNING,
                 "ring-changed",
-                f"{nearest.text}, {format_clock(nearest.at)}.",
-                node=nearest.node,
-                why=f"{nearest.detail[0].upper()}{nearest.detail[1:]}." if nearest.detail else "",
+                f"{closest.text}, {format_clock(closest.at)}.",
+                node=closest.node,
+                why=f"{closest.detail[0].upper()}{closest.detail[1:]}." if closest.detail else "",
                 evidence=tuple(
                     Evidence(f"{format_clock(event.at)} {event.text}", event.node, _source(event))
                     for event in sorted(around, key=lambda event: event.at)
                 ),
             )
         )
-    messages = [
-        (logged, _finding(node, logged))
-        for node, lines in logs.items()
-        for logged in sorted([*summarize_log(lines).problems, *_last_shutdown(node, lines, names or {})], key=_rank)[
-            :_MAX_PAST_MESSAGES
-        ]
-    ]
+    messages = []
+    for node, lines in logs.items():
+        shutdowns = _last_shutdown(node, lines, names or {}) if lists_shutdowns else []
+        ranked = sorted([*summarize_log(lines).problems, *shutdowns], key=_rank)
+        messages += [(logged, _finding(node, logged)) for logged in ranked[:_MAX_PAST_MESSAGES]]
     return (*findings, *group_by_cause([finding for _, finding in sorted(messages, key=lambda pair: _rank(pair[0]))]))
 
 
@@ -178,8 +208,14 @@ def _replayed(logs: Mapping[str, Sequence[str]], names: Mapping[int, str]) -> Se
         for number, name in names.items()
     ]
     expected = ExpectedRing(members, names)
-    lines = {node: [LoggedLine(logged_at(line), node, line) for line in log] for node, log in logs.items()}
+    lines = {node: list(_logged_lines(node, log)) for node, log in logs.items()}
     return replay(merge_views(views, expected), lines, expected, float("inf"))[0]
+
+
+def _logged_lines(node: str, log: Sequence[str]) -> Iterator[LoggedLine]:
+    for line in log:
+        if parsed := parse_line(line):
+            yield LoggedLine(logged_at(line), node, parsed.text, parsed.program)
 
 
 def _last_shutdown(node: str, lines: Sequence[str], names: Mapping[int, str]) -> list[LoggedMessage]:

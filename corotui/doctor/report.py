@@ -17,13 +17,16 @@ from typing import Any
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Cluster
-from corotui.cluster.phrasing import format_count, format_list
+from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.text import outgoing_json, outgoing_text
 from corotui.doctor.context import build_context
 from corotui.doctor.diagnose import diagnose
 from corotui.doctor.evidence import NodeEvidence
+from corotui.doctor.incident_findings import with_incidents
 from corotui.errors import FileError
 from corotui.facts.model import PortUse
+from corotui.incidents.model import Incident
+from corotui.incidents.text import headline, summary
 from corotui.logs.summary import summarize_log
 from corotui.ring.history.legacy import with_error_reason
 from corotui.ring.node_report import parse_report
@@ -58,10 +61,13 @@ class Bundle:
     """The corotui version that collected the evidence."""
     history: tuple[PastChange, ...] = ()
     """The cluster's past changes and events, newest first."""
+    incidents: tuple[Incident, ...] = ()
+    """The recent incidents in the nodes' logs, oldest first."""
 
     def diagnose(self) -> tuple[Finding, ...]:
         """Diagnose the stored evidence with the checks of the current corotui version."""
-        return diagnose(build_context(self.cluster, self.nodes, self.conf))
+        findings = diagnose(build_context(self.cluster, self.nodes, self.conf))
+        return with_incidents(findings, self.incidents, self.made_at)
 
 
 FORMAT = 1
@@ -91,6 +97,7 @@ def write_document(bundle: Bundle, findings: tuple[Finding, ...]) -> str:
             "findings": [finding.to_json() for finding in findings],
             "conf": None if bundle.conf is None else bundle.conf.decode("latin-1"),
             "history": encode(bundle.history),
+            "incidents": encode(bundle.incidents),
             "nodes": [_write_node(node) for node in bundle.nodes],
         }
     )
@@ -182,6 +189,7 @@ def render_page(bundle: Bundle, findings: Sequence[Finding]) -> str:
         _element("h2", "Findings"),
         *(_finding(finding) for finding in findings),
         *([] if findings else [_element("p", "No problems found.")]),
+        *_incidents(bundle),
         _element("h2", "Membership reported by each node"),
         _table(("node", "corosync", "ring ID", "members", "quorum", "links down"), map(_membership_row, bundle.nodes)),
         _element("h2", "Nodes"),
@@ -256,6 +264,15 @@ def _remedy(remedy: Remedy) -> str:
     where = f" on {remedy.node}" if remedy.node and remedy.node not in remedy.title else ""
     text = " ".join(filter(None, (f"Fix: {remedy.title}{where}.", remedy.manual)))
     return _element("p", text) + (_pre("\n".join(remedy.commands)) if remedy.commands else "")
+
+
+def _incidents(bundle: Bundle) -> Iterable[str]:
+    if bundle.incidents:
+        yield _element("h2", "Recent incidents")
+        yield _element("p", f"The times in this section are in the time zone {time.strftime('%Z')}.", "context")
+    for incident in reversed(bundle.incidents):
+        rows = [(label, " ".join(sentences)) for label, sentences in summary(incident)]
+        yield _collapsible(f"{format_datetime(incident.start)}  {headline(incident)}", _table((), rows))
 
 
 def _membership_row(node: NodeEvidence) -> tuple[str, ...]:

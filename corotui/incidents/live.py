@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from corotui.cluster.commands import command
+from corotui.cluster.events import Purpose
 from corotui.cluster.text import one_line
 from corotui.errors import AuthenticationError, CommandStoppedError, CorotuiError, WorkError
 from corotui.logs.assemble import assemble, scan_text
@@ -45,14 +46,21 @@ class NodeEvents:
     names: tuple[tuple[int, str], ...] = ()
 
 
-async def collect_logs(shells: Shells, since: float, names: Mapping[int, str] | None = None) -> LogSet:
+async def collect_logs(
+    shells: Shells,
+    since: float,
+    names: Mapping[int, str] | None = None,
+    *,
+    timeout: float | None = None,
+    purpose: Purpose = Purpose.WORK,
+) -> LogSet:
     """Return the events of all nodes from shortly before `since` on. `names` has the node names by node ID.
 
     A node that fails is reported as a gap. Raises the nodes' errors if no node responds, and WorkError if no node has a
     readable log.
     """
     age = max(0, int(time.time() - since)) + _MARGIN
-    results = await on_nodes(shells, lambda shell: _collect(shell, age))
+    results = await on_nodes(shells, lambda shell: _collect(shell, age, timeout or _TIMEOUT, purpose))
     if not results.ok:
         results.raise_all()
     nodes = [
@@ -73,7 +81,7 @@ async def collect_logs(shells: Shells, since: float, names: Mapping[int, str] | 
     return LogSet(tuple(events), tuple(node.logs for node in nodes), {**known, **(names or {})})
 
 
-async def _collect(shell: Shell, age: int) -> NodeEvents:
+async def _collect(shell: Shell, age: int, seconds: float, purpose: Purpose) -> NodeEvents:
     sentinel = new_sentinel()
     phrases = "\n".join((*_PHRASES, "-- Boot ", "-- Reboot --", sentinel))
     script = f"{sentinel_line(sentinel)}phrases={command(phrases)}\n{with_functions(_SCRIPT)}"
@@ -82,7 +90,7 @@ async def _collect(shell: Shell, age: int) -> NodeEvents:
     async def run(*, privileged: bool) -> bytes:
         try:
             result = await shell.run(
-                line, stdin=script.encode(), privileged=privileged, timeout=_TIMEOUT, limit=_MAX_BYTES
+                line, stdin=script.encode(), privileged=privileged, timeout=seconds, limit=_MAX_BYTES, purpose=purpose
             )
         except CommandStoppedError as error:
             if sentinel.encode() not in error.stdout:

@@ -34,7 +34,7 @@ class LogKind(StrEnum):
 
     # corosync, knet and the quorum device
     COROSYNC_STARTED = "corosync-started"
-    COROSYNC_STOPPING = "corosync-stopping"
+    COROSYNC_STOPPING = "corosync-stopping"  # action ("unload" for the message that `corosync -t` does not log)
     COROSYNC_FAILED = "corosync-failed"  # detail
     COROSYNC_KILLED = "corosync-killed"  # node_id (the sender), detail
     CONFIG_RELOAD = "config-reload"  # node_id
@@ -46,7 +46,7 @@ class LogKind(StrEnum):
     RETRANSMIT = "retransmit"
     PAUSE = "pause"  # seconds
     MEMBERSHIP = "membership"  # ring, joined, left
-    MEMBERS = "members"  # members
+    MEMBERS = "members"  # members, detail (their number; a long list continues in the next line)
     LEAVE_MISSING = "leave-missing"  # left
     QUORUM_LOST = "quorum-lost"
     QUORUM_GAINED = "quorum-gained"

@@ -128,7 +128,7 @@ _COROSYNC = (
         rf"membership \((?P<ring>[^)]+)\) was formed\. Members(?: joined:(?P<joined>{_IDS}))?"
         rf"(?: left:(?P<left>{_IDS}))?",
     ),
-    _Row(Kind.MEMBERS, "] Members[", rf"\] Members\[\d+\]:(?P<members>{_IDS})"),
+    _Row(Kind.MEMBERS, "] Members[", rf"\] Members\[(?P<detail>\d+)\]:(?P<members>{_IDS})"),
     _Row(Kind.LEAVE_MISSING, "leave message", rf"Failed to receive the leave message\. failed:(?P<left>{_IDS})"),
     _Row(Kind.QUORUM_LOST, "primary component", r"within the non-primary component"),
     _Row(Kind.QUORUM_GAINED, "primary component", r"within the primary component"),
@@ -139,7 +139,7 @@ _COROSYNC = (
     _Row(Kind.COROSYNC_FAILED, "my config version", r"(?P<detail>Received config version .*)! Exiting"),
     # "exiting normally" is no event, because `corosync -t` also logs it.
     _Row(Kind.COROSYNC_STOPPING, "Node was shut down by a signal"),
-    _Row(Kind.COROSYNC_STOPPING, "Unloading all Corosync"),
+    _Row(Kind.COROSYNC_STOPPING, "Unloading all Corosync", action="unload"),
     _Row(Kind.COROSYNC_KILLED, "Killed by node", r"Killed by node (?P<node_id>\d+) ?: ?(?P<detail>.*)"),
     _Row(Kind.CONFIG_RELOAD, "Config reload requested", r"Config reload requested by node (?P<node_id>\d+)"),
     _Row(Kind.PACKET_REJECTED, "Digest does not match"),

@@ -13,6 +13,9 @@ class EventKind(StrEnum):
     NODE_JOINED = "node-joined"
     NODE_LEFT = "node-left"
     NODE_LOST = "node-lost"
+    NODE_FENCED = "node-fenced"
+    FENCING_FAILED = "fencing-failed"
+    NODE_REBOOTED = "node-rebooted"
     CLUSTER_SPLIT = "cluster-split"
     CLUSTER_MERGED = "cluster-merged"
     MEMBERSHIP_REFORMED = "membership-reformed"
@@ -58,6 +61,8 @@ class EventKind(StrEnum):
 
 HISTORY_ONLY: Final = frozenset({EventKind.OPERATION, EventKind.NOT_MONITORED, EventKind.UNKNOWN})
 """Event kinds that appear only in the history. Live monitoring never emits them."""
+FROM_LOGS: Final = (EventKind.NODE_FENCED, EventKind.FENCING_FAILED, EventKind.NODE_REBOOTED)
+"""Event kinds that only the nodes' logs show."""
 
 
 class QuorumChange(StrEnum):
@@ -81,6 +86,10 @@ class EventCause(StrEnum):
     NO_LEAVE_MESSAGE = "no-leave-message"
     FLAPPING = "flapping"
     DISABLED = "disabled"
+    FENCED = "fenced"
+    WATCHDOG = "watchdog"
+    CONFIRMED_MANUALLY = "confirmed-manually"
+    NO_SHUTDOWN = "no-shutdown"
 
 
 class LinkScope(StrEnum):
@@ -143,6 +152,16 @@ class EventFields:
     """The node's error message."""
     until: float | None = None
     """When monitoring resumed, in Unix seconds."""
+    action: str | None = None
+    """The fencing action, such as "reboot" or "off"."""
+    fenced_by: str | None = None
+    """The node that executed the fencing."""
+    requested_by: str | None = None
+    """The program that requested the fencing, if it was not Pacemaker's scheduler."""
+    reason: str | None = None
+    """Pacemaker's reason for the fencing, quoted from its log."""
+    is_certain: bool | None = None
+    """For a reset by a watchdog: whether the node logged the reset. Otherwise it is inferred or assumed."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,9 @@ _TEXTS: Mapping[EventKind, str] = {
     EventKind.NODE_JOINED: "{nodes} joined",
     EventKind.NODE_LEFT: "{nodes} left",
     EventKind.NODE_LOST: "{nodes} {were} lost",
+    EventKind.NODE_FENCED: "{node} was fenced{how}",
+    EventKind.FENCING_FAILED: "fencing of {node} failed",
+    EventKind.NODE_REBOOTED: "{node} rebooted",
     EventKind.CLUSTER_SPLIT: "the cluster split",
     EventKind.CLUSTER_MERGED: "the partitions merged",
     EventKind.MEMBERSHIP_REFORMED: "the membership re-formed",
@@ -68,6 +71,10 @@ _CAUSES: Mapping[EventCause, str] = {
     EventCause.NO_LEAVE_MESSAGE: "no leave message",
     EventCause.FLAPPING: "after flapping",
     EventCause.DISABLED: "disabled by an operator",
+    EventCause.FENCED: "because of a fencing",
+    EventCause.NO_SHUTDOWN: "without a shutdown",
+    EventCause.WATCHDOG: "watchdog",
+    EventCause.CONFIRMED_MANUALLY: "manual confirmation",
 }
 _SOURCES: Mapping[EventSource, str] = {
     EventSource.LIVE: "",
@@ -88,6 +95,7 @@ def current_wording(kind: EventKind, node: str | None, fields: EventFields, sour
         direction="forward" if seconds > 0 else "back",
         resource=fields.resource,
         title=fields.title,
+        how=_fencing_method(fields),
     )
     if fields.quorum is not None and fields.quorum.kind is not kind:
         text = f"{text}, {_TEXTS[fields.quorum.kind]}"
@@ -95,8 +103,24 @@ def current_wording(kind: EventKind, node: str | None, fields: EventFields, sour
     return Wording(text, ", ".join(filter(None, details)))
 
 
+def _fencing_method(fields: EventFields) -> str:
+    """Return a phrase such as " (reboot) by node1"."""
+    if fields.cause is not None:
+        return f" ({_CAUSES[fields.cause]})"
+    action = f" ({fields.action})" if fields.action else ""
+    return f"{action} by {fields.fenced_by}" if fields.fenced_by else action
+
+
+def _fencing_detail(fields: EventFields) -> str:
+    request = f"requested by {fields.requested_by}" if fields.requested_by else ""
+    doubt = "the node did not log the reset" if fields.is_certain is False else ""
+    return ", ".join(filter(None, (fields.error, fields.reason or request, doubt)))
+
+
 def _detail(kind: EventKind, fields: EventFields) -> str:
     match kind:
+        case EventKind.NODE_FENCED | EventKind.FENCING_FAILED:
+            return _fencing_detail(fields)
         case EventKind.CLUSTER_SPLIT:
             return f"{_names(fields.nodes)} separated from {_names(fields.members)}"
         case EventKind.CLUSTER_MERGED:

@@ -1,4 +1,4 @@
-"""Follow the journal messages of corosync, and of systemd about corosync, on all nodes."""
+"""Follow the journal messages of corosync and Pacemaker, and of systemd about them, on all nodes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ _RETRY_DELAY = 5.0  # seconds before reconnecting to a lost node
 # stdin closes when the session ends. journalctl would not notice until its next line, so the script kills it.
 _SCRIPT = f"""
 date +%s.%N
-corosync_journal exec journalctl -q -f -n {_INITIAL_LINES} -o short-unix 2>/dev/null &
+corosync_journal exec journalctl -q -f -n {_INITIAL_LINES} -o short-unix \\
+    _SYSTEMD_UNIT=pacemaker.service + UNIT=pacemaker.service _PID=1 + 2>/dev/null &
 while read -r _; do :; done
 kill $!
 #end"""

@@ -360,6 +360,13 @@ class LoggedLine:
     """Name of the node."""
     text: str
     """The text of the log message."""
+    program: str = "corosync"
+    """The syslog tag, without the PID."""
+
+    @property
+    def labeled_text(self) -> str:
+        """The text, preceded by the program unless the text itself shows where it comes from."""
+        return self.text if self.program in ("corosync", "systemd") else f"{self.program}: {self.text}"
 
 
 def _summarise_links(nodes: Iterable[NodeView]) -> Iterator[LinkSummary]:

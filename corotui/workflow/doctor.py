@@ -6,17 +6,23 @@ import asyncio
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from corotui import __version__
 from corotui.cluster.events import Note, ProgressState
 from corotui.cluster.finding import TRANSIENT_CODES, Finding
+from corotui.cluster.phrasing import format_list
 from corotui.directory import Directory
 from corotui.doctor.diagnose import with_probe
 from corotui.doctor.examine import Examination, examine
 from corotui.doctor.gather import past_logs
-from corotui.doctor.past_events import SECONDS_AFTER, SECONDS_BEFORE, diagnose_past
+from corotui.doctor.incident_findings import RECENT, missing_logs, unread_logs, with_incidents
+from corotui.doctor.past_events import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
 from corotui.doctor.report import Bundle, PastChange
+from corotui.errors import CorotuiError, is_known_error, known_errors
+from corotui.incidents.analysis import analyse
+from corotui.incidents.live import collect_logs
+from corotui.incidents.model import Incident, IncidentReport
 from corotui.ring import query as ring_query
 from corotui.ring.expected import names_from_conf
 from corotui.ring.history.store import latest_events
@@ -36,6 +42,10 @@ _BRIEF_TIMEOUT = 15.0
 """The timeout for diagnosing a failed change before it is rolled back, in seconds."""
 _MAX_CHANGES = 50
 """The maximum number of rollouts in a diagnostic report. The same limit applies to configurations."""
+_LOG_TIMEOUT = 20.0
+"""Seconds for which the search for incidents may run on a node, and may outlast the diagnosis."""
+_MAX_INCIDENTS = 30
+"""The maximum number of incidents in a report."""
 _MAX_EVENTS = 500
 """The maximum number of cluster events in a report."""
 _EVENT_PERIOD = 7 * 86400
@@ -49,6 +59,8 @@ class Doctor(Operations):
     directory: Directory
     shells: NodeShells
     local: LocalState
+    incidents: tuple[Incident, ...] = field(default=(), init=False)
+    """The incidents that the last complete diagnosis found in the nodes' logs."""
 
     async def diagnose(self, at: float | None = None) -> None:
         """Gather evidence on all nodes and store the findings in `state.doctor`, most likely cause first.
@@ -59,7 +71,48 @@ class Doctor(Operations):
         if at is not None:
             await self._explain_past(at)
             return
+        await self.diagnose_with_incidents(RECENT)
 
+    async def diagnose_with_incidents(self, period: float) -> None:
+        """Diagnose the present, and meanwhile search the last `period` seconds of the logs for incidents."""
+        async with self.store.busy("diagnosing the cluster"):
+            self.local.refresh_if_changed()
+            self.incidents = ()
+            shells = await self.shells.opening()
+            reading = asyncio.create_task(self._find_incidents(shells, time.time() - period, _LOG_TIMEOUT))
+            try:
+                await self._examine(shells)
+                findings = self.state.doctor or ()
+                if findings and not reading.done():
+                    self.store.report(Note(text=f"Preliminary result: {findings[0].what}"))
+                await asyncio.wait([reading], timeout=_LOG_TIMEOUT)
+                self._use_incidents(reading)
+            finally:
+                reading.cancel()
+                await asyncio.gather(reading, return_exceptions=True)
+            self.store.update(doctor=with_incidents(findings, self.incidents, time.time()))
+
+    def _use_incidents(self, reading: asyncio.Task[IncidentReport]) -> None:
+        """Keep the incidents that were found, and report which logs could not be read."""
+        reachable = [node.name for node in self.state.evidence if node.reachable]
+        read: list[str] = []
+        failure = reading.exception() if reading.done() else None
+        if failure is not None and not is_known_error(failure):
+            raise failure
+        if reading.done() and failure is None:
+            self.incidents = reading.result().incidents
+            read = [logs.node for logs in reading.result().nodes if logs.sources]
+        if unread := [name for name in reachable if name not in read]:
+            what = f"The logs of {format_list(unread, most=8)} were not searched for incidents."
+            self.store.report(Note(text=f"{what} Run `corotui why` to search them."))
+
+    async def _find_incidents(self, shells: Shells, since: float, seconds: float | None = None) -> IncidentReport:
+        """Return the incidents since a time. `seconds` limits the command on each node."""
+        names = names_from_conf(self.state.conf, self.state.cluster.nodes)
+        logs = await collect_logs(shells, since, names, timeout=seconds)
+        return await asyncio.to_thread(analyse, logs, since)
+
+    async def _examine(self, shells: Shells) -> None:
         def show(found: Examination) -> None:
             probe = self.state.probe
             findings = found.findings
@@ -73,27 +126,33 @@ class Doctor(Operations):
             if found.findings:
                 self.store.report(Note(text=f"Preliminary result: {found.findings[0].what}"))
 
-        async with self.store.busy("diagnosing the cluster"):
-            self.local.refresh_if_changed()
-            shells = await self.shells.opening()
-            state = self.state
-            baseline = read_baseline(self.directory)
-            show(await examine(shells, cluster=state.cluster, conf=state.conf, baseline=baseline, early=show_early))
+        state = self.state
+        baseline = read_baseline(self.directory)
+        show(await examine(shells, cluster=state.cluster, conf=state.conf, baseline=baseline, early=show_early))
 
     async def _explain_past(self, at: float) -> None:
         """Diagnose the faults around `at` from the history and the nodes' logs, and store them in `state.doctor`."""
         async with self.store.busy("reading the nodes' logs"):
-            since = at - SECONDS_BEFORE
-            until = at + SECONDS_AFTER
-            events = await asyncio.to_thread(latest_events, self.directory, since)
             shells = await self.shells.opening()
+            incident = None
+            try:
+                report = await self._find_incidents(shells, at - SECONDS_BEFORE)
+            except (CorotuiError, ExceptionGroup) as error:
+                if not is_known_error(error):
+                    raise
+                missing = [unread_logs(f"No log could be searched for incidents: {known_errors(error)[0].what}")]
+            else:
+                incident = incident_at(at, report.incidents)
+                missing = missing_logs(report, at)
+            since, until = examined_period(at, incident)
+            events = await asyncio.to_thread(latest_events, self.directory, since)
             logs = await past_logs(shells, since, until)
             names = names_from_conf(self.state.conf, self.state.cluster.nodes)
             if not names:  # the logs use node IDs, and there is no corosync.conf to map them to names
                 views = (await ring_query.query_ring(shells, self.expected_ring)).nodes
                 names = {view.node_id: view.name for view in views if view.node_id is not None}
-            findings = diagnose_past(at, [event for event in events if event.at <= until], logs, names)
-            self.store.update(doctor=findings)
+            findings = diagnose_past(at, [event for event in events if event.at <= until], logs, names, incident)
+            self.store.update(doctor=(*findings, *missing))
 
     async def verify_fix(self, fixed: Sequence[Finding]) -> None:
         """Repeat the diagnosis for up to 30 s until the findings are gone, because nodes take seconds to rejoin."""
@@ -102,7 +161,9 @@ class Doctor(Operations):
             fixed_codes = {code for code, node in fixed_nodes if node is None}
             deadline = time.monotonic() + _VERIFY_LIMIT
             while True:
-                await self.diagnose()
+                self.local.refresh_if_changed()
+                await self._examine(await self.shells.opening())
+                self.store.update(doctor=with_incidents(self.state.doctor or (), self.incidents, time.time()))
                 remaining = [
                     finding
                     for finding in self.state.doctor or ()
@@ -124,7 +185,7 @@ class Doctor(Operations):
         return found[-1].findings if found else ()
 
 
-def make_bundle(state: WorkflowState, directory: Directory, now: float) -> Bundle:
+def make_bundle(state: WorkflowState, directory: Directory, now: float, incidents: Sequence[Incident] = ()) -> Bundle:
     """Return the diagnostic report built from the findings and evidence in `state`. `now` is in Unix seconds."""
     return Bundle(
         cluster=state.cluster,
@@ -133,6 +194,7 @@ def make_bundle(state: WorkflowState, directory: Directory, now: float) -> Bundl
         made_at=now,
         made_by=__version__,
         history=tuple(sorted(_past_changes(directory, now), key=lambda change: -change.at)),
+        incidents=tuple(incidents[-_MAX_INCIDENTS:]),
     )
 
 

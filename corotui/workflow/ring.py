@@ -24,13 +24,12 @@ from corotui.ring.resources import with_pacemaker
 from corotui.ring.watch import watch as watch_ring
 from corotui.rollout.history.journal import STEPS, Journal, RunRecord, is_in_progress
 from corotui.workflow.local_state import LocalState
+from corotui.workflow.log_events import MAX_RING_EVENTS, SHOWN_PERIOD, LiveLogEvents, LogEventReader
 from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.state import Progress, ProgressKind, WorkflowState
 
-_MAX_RING_EVENTS = 500  # cluster events that are kept in the state
-_EVENTS_BEFORE = 12 * 3600.0  # seconds; within half a day, the time of day alone is unambiguous
 _LATE_EVENT_WINDOW = 3.0  # seconds after a monitoring gap in which events may still belong to the gap
 _POLL_INTERVAL = 0.5  # seconds between two reads of the journal
 
@@ -42,6 +41,11 @@ class WatchedRing(Operations):
     directory: Directory
     shells: NodeShells
     local: LocalState
+
+    @property
+    def log_events(self) -> LogEventReader:
+        """Reads fencings, reboots and promotions from the nodes' logs."""
+        return LogEventReader(self.store, self.directory, self.shells)
 
     async def query(self) -> Ring:
         """Query the cluster state on all nodes once. An unreachable node is reported with its error."""
@@ -85,7 +89,7 @@ class WatchedRing(Operations):
                         reached_at = time.time()
                         is_first = False
                 else:
-                    self.store.update(ring_events=(*self.state.ring_events, change)[-_MAX_RING_EVENTS:])
+                    self.store.update(ring_events=(*self.state.ring_events, change)[-MAX_RING_EVENTS:])
                 yield change
 
     async def changes(self, interval: float = 1.0, *, record: bool = False) -> AsyncGenerator[Ring | RingEvent, None]:
@@ -94,6 +98,15 @@ class WatchedRing(Operations):
         If the nodes or corosync.conf change, the watch restarts. It first waits for the operation that changes them to
         finish, whether that runs in this process or in another.
         """
+        live = LiveLogEvents(self.log_events, record=record)
+        async with (
+            aclosing(self._restarting_changes(interval, record=record)) as observed,
+            aclosing(live.added_to(observed, longest_pause(interval))) as changes,
+        ):
+            async for change in changes:
+                yield change
+
+    async def _restarting_changes(self, interval: float, *, record: bool) -> AsyncGenerator[Ring | RingEvent, None]:
         tracker = ChangeTracker(patient=True)
         while self.state.node_names:
             expected_by = _expectation_inputs(self.state)
@@ -120,13 +133,21 @@ class WatchedRing(Operations):
             tasks.append(asyncio.create_task(fill(since, wait)))
 
         async def fill(since: float, wait: float) -> None:
+            resumed_at = time.time()
             await asyncio.sleep(wait)
+            async with asyncio.TaskGroup() as group:
+                group.create_task(replay_gap(since))
+                logged = await self.log_events.read_unmonitored(resumed_at)
+                await self.log_events.keep(logged, record=True)
+            await self.log_events.keep(logged, record=True)  # corrects the replayed departures
+
+        async def replay_gap(since: float) -> None:
             found = await fill_last_gap(await self.shells.open(), self.directory, expected, since)
             if found:
                 # The events from the journals replace the inferred events.
                 known = (event for event in self.state.ring_events if event.source is not EventSource.INFERRED)
                 events = sorted((*known, *found), key=lambda event: event.at)
-                self.store.update(ring_events=tuple(events[-_MAX_RING_EVENTS:]))
+                self.store.update(ring_events=tuple(events[-MAX_RING_EVENTS:]))
 
         begin(time.time(), wait=0.0)
         try:
@@ -139,7 +160,7 @@ class WatchedRing(Operations):
                     raise result
 
     async def logged_lines(self) -> AsyncGenerator[LoggedLine, None]:
-        """Yield the recent corosync log lines of all nodes and then every new line, until the generator is closed."""
+        """Yield the recent cluster log lines of all nodes and then every new line, until the generator is closed."""
         async with aclosing(follow_logs(await self.shells.connections(), lambda: self.state.node_names)) as lines:
             async for line in lines:
                 yield line
@@ -150,8 +171,8 @@ class WatchedRing(Operations):
         `state.ring_events` is initialized with the last hours of the history.
         """
         if not self.state.ring_events:
-            earlier = await asyncio.to_thread(latest_events, self.directory, time.time() - _EVENTS_BEFORE)
-            self.store.update(ring_events=earlier[-_MAX_RING_EVENTS:])
+            earlier = await asyncio.to_thread(latest_events, self.directory, time.time() - SHOWN_PERIOD)
+            self.store.update(ring_events=earlier[-MAX_RING_EVENTS:])
         async with aclosing(self.changes(record=True)) as changes:
             async for _ in changes:
                 pass

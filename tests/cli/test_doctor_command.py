@@ -109,9 +109,9 @@ class Cluster:
 
     @property
     def commands(self) -> list[tuple[str, str]]:
-        """The (node, command) pairs that ran, without the read-only snapshots of planning."""
+        """The (node, command) pairs that ran, without the read-only snapshots and log searches."""
         ran = [(name, command) for name, shell in self.shells.items() for command in shell.commands]
-        return [(name, command) for name, command in ran if not command.startswith("sh -s snapshot")]
+        return [(name, command) for name, command in ran if not command.startswith(("sh -s snapshot", "sh -s logs"))]
 
 
 @pytest.fixture

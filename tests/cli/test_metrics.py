@@ -17,6 +17,7 @@ from prometheus_client.registry import Collector
 
 from corotui.cli.commands.metrics import _metrics_server, ring_metrics
 from corotui.directory import Directory
+from corotui.ring.event_kinds import EventKind
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import DeviceView, Ring
@@ -123,12 +124,19 @@ def test_dashboard_queries_only_exported_metrics(run: CommandLine) -> None:
 
 def test_http_scrape_returns_current_state() -> None:
     current: Ring | None = None
-    with _metrics_server("db", lambda: current, "127.0.0.1", 0) as url:
+    with _metrics_server(lambda: ring_metrics("db", current, now=0) if current else (), "127.0.0.1", 0) as url:
         with urlopen(url, timeout=10) as response:
             assert response.read() == b""
         current = RING
         with urlopen(url, timeout=10) as response:
             assert values(response.read().decode())["healthy"] == 0
+
+
+def test_event_counters_begin_at_zero_for_each_node() -> None:
+    metrics = ring_metrics("db", RING, now=0, events={(EventKind.NODE_FENCED, "node2"): 2})
+    [counter] = [metric for metric in metrics if metric.name == "ha_cluster_corosync_events"]
+    fenced = {item.labels["node"]: item.value for item in counter.samples if item.labels["kind"] == "node-fenced"}
+    assert fenced == {"node1": 0, "node2": 2, "node3": 0}
 
 
 def test_port_in_use_is_reported(directory: Directory, run: CommandLine) -> None:

@@ -375,7 +375,7 @@ def test_node_loss_is_reconstructed_from_logs() -> None:
         "leave-unheard",
     ]
     assert found[0].node == "node3"
-    assert in_order(found[0].what, event_text(logs, EventKind.NODE_LOST), format_clock(AT + 3))
+    assert in_order(found[0].what, event_text(logs, EventKind.NODE_LOST), format_clock(AT + 4))
     assert found[1].node == "node3"
 
 

@@ -95,9 +95,9 @@ def quorum_status(practice: PracticeCluster, node: str) -> dict[str, str]:
 
 
 def findings(directory: str) -> list[str]:
-    """Return the codes of the doctor's findings."""
+    """Return the codes of the doctor's findings about the present."""
     report = json.loads(corotui("doctor", "--json", directory).stdout)
-    return [finding["code"] for finding in report["findings"]]
+    return [finding["code"] for finding in report["findings"] if finding["code"] != "incident"]
 
 
 def assert_no_device(practice: PracticeCluster, votes: int) -> None:

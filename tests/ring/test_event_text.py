@@ -9,19 +9,23 @@ from functools import cache
 from pathlib import Path
 
 import corotui
+from corotui.incidents.cluster_events import logged_events
 from corotui.ring.event_kinds import HISTORY_ONLY, EventFields, EventKind, EventSource
 from corotui.ring.history.legacy import legacy_event
 from corotui.ring.hooks import Hook, message
 from corotui.ring.model import RingEvent
 from corotui.ring.released_text import RELEASED_TEXTS
 from tests.support.event_scenarios import released_form, scenarios
+from tests.support.fencing_logs import FAILED_RESOURCE, NOT_FENCED
+from tests.support.incident_logs import START, log_set
 
 RECORDED = json.loads((Path(__file__).parents[1] / "fixtures/ring/events-fe718a0b.json").read_text())
 current_scenarios = cache(scenarios)
 
 
 def all_events() -> list[RingEvent]:
-    return [event for events in current_scenarios().values() for event in events]
+    logged = (logged_events(log_set(log), START).events for log in (FAILED_RESOURCE, NOT_FENCED))
+    return [event for events in (*current_scenarios().values(), *logged) for event in events]
 
 
 def test_scenarios_produce_every_event_kind() -> None:

@@ -347,6 +347,12 @@ def test_journal_replay_reports_killed_node_as_lost_then_joined() -> None:
     assert ring.members == NAMES
 
 
+@pytest.mark.parametrize("link_up", ["link: Resetting MTU for link 0 because host 3 joined", "host: 3 has 1 link"])
+def test_journal_replay_reports_no_link_failure_after_a_rejoin(link_up: str) -> None:
+    events, _ = replayed(KILLED + BACK.replace("rx: host: 3 link: 0 is up", link_up), RESTARTED)
+    assert [event.kind for event in events] == [EventKind.NODE_LOST, EventKind.NODE_JOINED]
+
+
 def test_journal_replay_detects_loss_of_node_whose_own_journal_is_unavailable() -> None:
     events, ring = replayed(KILLED)
     assert "node3 vanished" in released_texts(events)

@@ -184,13 +184,13 @@ def journal(before: NodeView, timeline: Timeline, rng: random.Random) -> list[Lo
         texts = ["[SERV  ] Unloading all Corosync service engines."]
         if view.running:
             texts = [] if before.running else ["Starting corosync.service - Corosync Cluster Engine..."]
-            texts.append(f"[TOTEM ] A new membership ({view.ring_id}) was formed.")
+            texts.append(f"[TOTEM ] A new membership ({view.ring_id}) was formed. Members")
             if view.quorate != before.quorate:
                 texts.append(f"[QUORUM] This node is within the {'' if view.quorate else 'non-'}primary component")
             texts.append(f"[QUORUM] Members[{len(view.members)}]: {' '.join(name[-1] for name in view.members)}")
         for text in texts:
             at = max(lines[-1].at if lines else 0.0, since + offset) + rng.uniform(0.001, slowness)
-            lines.append(LoggedLine(at, view.name, text))
+            lines.append(LoggedLine(at, view.name, text, "systemd" if text.startswith("Starting") else "corosync"))
         before = view
     return lines
 

@@ -61,6 +61,8 @@ class RecordedNode(FakeShell):
         assert request.stdin is not None
         if "full-size" in request.command:
             return Reply(self.full_size.encode())
+        if request.command.startswith("sh -s logs"):
+            return Reply(b"")
         if request.command.startswith("sh -s routes"):
             if self.routes is None:
                 raise CommandTimeoutError(node=self.node, command=request.command, seconds=5)

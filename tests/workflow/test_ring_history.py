@@ -178,5 +178,6 @@ async def test_diagnosis_of_past_incident_maps_node_ids_to_names(
     directory.add_node(*CLUSTER.nodes)
     workflow = opened(directory, recorded_nodes())
     await workflow.doctor.diagnose(AT)
-    assert [finding.node for finding in workflow.state.doctor or ()] == ["node3"]
+    found = [(finding.code, finding.node) for finding in workflow.state.doctor or ()]
+    assert found == [("ring-changed", "node3"), ("logs-missing", None)]
     await workflow.close()

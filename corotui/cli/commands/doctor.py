@@ -20,11 +20,15 @@ from corotui.cluster.phrasing import format_count, format_datetime, parse_past
 from corotui.directory import Directory
 from corotui.directory.files import write_private
 from corotui.doctor import CAUSE_COUNT
-from corotui.doctor.archives import read_archive
+from corotui.doctor.archives import ArchivedNode, read_archive
+from corotui.doctor.incident_findings import missing_logs, unread_logs
 from corotui.doctor.past_events import diagnose_archive
 from corotui.doctor.remedies import with_related_fixes
 from corotui.doctor.report import MAX_BYTES, read_document, render_page, write_document
 from corotui.errors import CorotuiError, FileError, RefusedError, UsageError, is_known_error, known_errors
+from corotui.incidents.analysis import analyse
+from corotui.incidents.selection import DEFAULT_PERIOD
+from corotui.logs.files import read_logs
 from corotui.logs.unpack import is_archive
 from corotui.rollout.model import Outcome
 from corotui.workflow.doctor import make_bundle
@@ -83,7 +87,7 @@ def _diagnose_files(paths: Sequence[str], out: Output) -> int:
         else:
             bundle = read_document(files[paths[0]].read(MAX_BYTES + 1), paths[0])
     if bundle is None:
-        findings = diagnose_archive(nodes)
+        findings = _diagnose_archives(nodes, paths)
         title = ", ".join(node.name for node in nodes)
         source = "the archived files, logs and command output"
     else:
@@ -94,6 +98,18 @@ def _diagnose_files(paths: Sequence[str], out: Output) -> int:
     out.data(title)
     _print_findings(findings, time.monotonic() - began, out, source=source)
     return _exit_code(findings)
+
+
+def _diagnose_archives(nodes: Sequence[ArchivedNode], paths: Sequence[str]) -> tuple[Finding, ...]:
+    """Return the findings for the archived nodes, with the incidents from a second pass over the archives."""
+    if not all(path != "-" and Path(path).is_file() for path in paths):
+        what = "The logs were not searched for incidents, because a pipe can be read only once. Pass a file."
+        return (*diagnose_archive(nodes), unread_logs(what))
+    try:
+        report = analyse(read_logs(paths))
+    except FileError as error:
+        return (*diagnose_archive(nodes), unread_logs(f"No log could be searched for incidents: {error.what}"))
+    return (*diagnose_archive(nodes, report.incidents), *missing_logs(report))
 
 
 def _open(path: str) -> BufferedReader:
@@ -216,11 +232,11 @@ async def report(args: argparse.Namespace, out: Output) -> int:
     path = Path(args.output)
     async with open_workflow(args, out, show_waiting=True) as workflow:
         await workflow.nodes.connect()
-        await workflow.doctor.diagnose()
+        await workflow.doctor.diagnose_with_incidents(DEFAULT_PERIOD)
         state = workflow.state
         findings = state.doctor or ()
 
-    bundle = make_bundle(state, Directory.open(args.directory), time.time())
+    bundle = make_bundle(state, Directory.open(args.directory), time.time(), workflow.doctor.incidents)
     text = write_document(bundle, findings) + "\n" if path.suffix == ".json" else render_page(bundle, findings)
     data = text.encode("utf-8", "replace")
     write_private(path, data)

@@ -6,8 +6,9 @@ import argparse
 import asyncio
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import aclosing, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -22,6 +23,7 @@ from corotui.cli.session import open_workflow
 from corotui.cluster.text import outgoing_line
 from corotui.errors import WorkError
 from corotui.facts.pmxcfs import PmxcfsState
+from corotui.ring.event_kinds import FROM_LOGS, EventKind
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.ring.tools import ring_sequence
@@ -33,27 +35,37 @@ async def serve_metrics(args: argparse.Namespace, out: Output) -> int:
         out.block(Path(__file__).with_name("dashboard.json").read_text(encoding="utf-8").removesuffix("\n"))
         return exit_codes.DONE
     last: Ring | None = None
+    counts: Counter[tuple[EventKind, str]] = Counter()
+
+    def collect(cluster: str) -> Iterable[Metric]:
+        # The server's thread calls this function, so it works on a copy of the counts.
+        return () if last is None else ring_metrics(cluster, last, now=time.time(), events=dict(counts))
+
     async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
-        with _metrics_server(workflow.state.cluster.name, lambda: last, *args.listen) as url, suppress(TimeoutError):
+        with (
+            _metrics_server(partial(collect, workflow.state.cluster.name), *args.listen) as url,
+            suppress(TimeoutError),
+        ):
             out.document({"event": "listening", "url": url})
             out.info(f"Serving metrics at {url} (press Ctrl+C to stop).")
             async with asyncio.timeout(args.duration), aclosing(watched_ring(workflow, args, out)) as changes:
                 async for change in changes:
                     if isinstance(change, Ring):
                         last = change
+                    else:
+                        counts[change.kind, change.node or ""] += 1
     return exit_codes.DONE
 
 
 @contextmanager
-def _metrics_server(cluster: str, ring: Callable[[], Ring | None], host: str, port: int) -> Iterator[str]:
-    """Run an HTTP server in a thread and yield its URL. Each scrape calls `ring` for the current cluster state."""
+def _metrics_server(metrics: Callable[[], Iterable[Metric]], host: str, port: int) -> Iterator[str]:
+    """Run an HTTP server in a thread and yield its URL. Each scrape calls `metrics`."""
 
     class RingCollector(Collector):
         """The collector that the Prometheus client library calls to get the metrics for each scrape."""
 
         def collect(self) -> Iterable[Metric]:
-            current = ring()
-            return () if current is None else ring_metrics(cluster, current, now=time.time())
+            return metrics()
 
     registry = CollectorRegistry(auto_describe=False)
     registry.register(RingCollector())
@@ -77,6 +89,7 @@ _METRICS: Final = {
     "healthy": ("Whether the cluster is healthy and matches the cluster directory.", ""),
     "nodes": ("Number of expected nodes, and of members in the largest quorate partition.", "type"),
     "findings": ("Number of current findings, by code and severity.", "code severity"),
+    "events": ("Cluster events since the exporter started, by kind and affected node.", "kind node"),
     "node_reachable": ("Whether the node is reachable over SSH.", "node"),
     "node_running": ("Whether corosync is running and responding on the node.", "node"),
     "node_answer_age_seconds": ("Time since the last response from the node.", "node"),
@@ -105,13 +118,15 @@ _METRICS: Final = {
     ),
 }
 """Maps each metric name, without the prefix, to the metric's help text and label names (except `cluster`)."""
-_COUNTERS: Final = ("retransmits", "token_losses", "link_downs")
+_COUNTERS: Final = ("events", "retransmits", "token_losses", "link_downs")
 Sample = tuple[str, float | None, tuple[object, ...]]
 """One sample of a metric: the metric name, the value (None if unknown) and the label values."""
 
 
-def ring_metrics(cluster: str, ring: Ring, *, now: float) -> Iterable[Metric]:
-    """Return the metrics for a cluster state.
+def ring_metrics(
+    cluster: str, ring: Ring, *, now: float, events: Mapping[tuple[EventKind, str], int] | None = None
+) -> Iterable[Metric]:
+    """Return the metrics for a cluster state. `events` has the number of events by kind and node.
 
     For an unreachable node, only its reachability and the age of its last response are exported.
     """
@@ -122,7 +137,8 @@ def ring_metrics(cluster: str, ring: Ring, *, now: float) -> Iterable[Metric]:
         metrics[name] = kind(f"ha_cluster_{subsystem}{name}", text, labels=["cluster", *keys.split()])
     state = ring.pacemaker
     pacemaker = _pacemaker_samples(state) if state is not None and state.standing is PacemakerStatus.KNOWN else ()
-    for name, value, labels in (*_cluster_samples(ring), *_node_samples(ring, now), *pacemaker):
+    counters = () if events is None else _event_samples(ring, events)
+    for name, value, labels in (*_cluster_samples(ring), *_node_samples(ring, now), *pacemaker, *counters):
         if value is not None:  # labels are escaped, because they come from nodes and may be shown on a terminal
             metrics[name].add_metric([outgoing_line(str(label)) for label in (cluster, *labels)], value)
     return metrics.values()
@@ -137,6 +153,13 @@ def _cluster_samples(ring: Ring) -> Iterator[Sample]:
     for link in ring.links:
         yield "link_paths", link.paths, (link.link, "all")
         yield "link_paths", link.connected, (link.link, "connected")
+
+
+def _event_samples(ring: Ring, events: Mapping[tuple[EventKind, str], int]) -> Iterator[Sample]:
+    """Yield the event counters. Prometheus notices the first fencing only if its counter was exported as 0 before."""
+    zeros = {(kind, view.name): 0 for kind in (*FROM_LOGS, EventKind.RESOURCE_PROMOTED) for view in ring.nodes}
+    for labels, count in {**zeros, **events}.items():
+        yield "events", count, labels
 
 
 def _node_samples(ring: Ring, now: float) -> Iterator[Sample]:

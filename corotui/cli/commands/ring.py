@@ -29,7 +29,7 @@ from corotui.directory import Directory
 from corotui.directory.known_clusters import known_clusters
 from corotui.errors import UsageError, WorkError
 from corotui.ring.event_kinds import EventFields, EventKind
-from corotui.ring.history.store import HistoryReader, gaps, history_path, past_ring, read_history
+from corotui.ring.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history
 from corotui.ring.hooks import hooked, read_hooks
 from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
 from corotui.ring.model import Ring, RingEvent
@@ -205,11 +205,11 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
 
 
 async def _print_logs(workflow: Workflow, out: Output) -> None:
-    """Print the corosync log lines of all nodes as they arrive."""
+    """Print the corosync and Pacemaker log lines of all nodes as they arrive."""
     async with aclosing(workflow.ring.logged_lines()) as lines:
         async for line in lines:
-            out.document({"event": "log", "at": line.at, "node": line.node, "text": line.text})
-            out.data(f"{format_clock(line.at)}   {line.node}: {line.text}")
+            out.document({"event": "log", "at": line.at, "node": line.node, "text": line.text, "program": line.program})
+            out.data(f"{format_clock(line.at)}   {line.node}: {line.labeled_text}")
             out.flush()
 
 
@@ -239,32 +239,52 @@ async def watched_ring(
 
 _MAX_RUNS = 1_000  # number of most recent operations to list
 _SHORT_GAP = 60.0  # seconds; shorter gaps, such as a restart of the console, are not shown
+_READ_LOGS_HINT = "Use --read-logs to list the fencings, reboots and promotions in the nodes' logs."
 
 
 async def history(args: argparse.Namespace, out: Output) -> int:
     """Print the recorded events, or the state of the cluster at a past time."""
     if args.csv and (args.at is not None or out.json):
         raise UsageError("--csv cannot be combined with --at or --json.", changed="")
+    if args.read_logs and args.at is not None:
+        raise UsageError("--read-logs cannot be combined with --at.", changed="")
     now = time.time()
     moment = parse_past(args.since if args.at is None else args.at, now)
     directory = Directory.open(args.directory)
-    if not history_path(directory).exists():
-        next_step = "To record it, run `corotui watch --record` or keep the console open on the Ring screen."
+    is_recorded = history_path(directory).exists()
+    if not is_recorded and not args.read_logs:
+        next_step = f"To record it, run `corotui watch --record` or keep the console open. {_READ_LOGS_HINT}"
         raise WorkError("No history has been recorded for this cluster yet.", changed="", next_step=next_step)
-    with read_history(directory) as history:
-        if args.at is None:
-            _print_changes(directory, history, moment, now, args, out)
-        else:
+    if args.at is not None:
+        with read_history(directory) as history:
             _print_state(directory, history, moment, now, out)
+        return exit_codes.DONE
+    events: list[RingEvent] = []
+    monitoring_gaps = [Gap(moment, None)]
+    if is_recorded:
+        with read_history(directory) as history:
+            events = list(history.events(moment, now))
+            monitoring_gaps = list(gaps(history.watched(moment, now), moment, now))
+    if args.read_logs:
+        async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
+            logged = await workflow.ring.log_events.read(moment)
+        events = logged.merged(events)
+        if logged.unread:
+            out.important(f"The logs of {', '.join(logged.unread)} could not be read, so events may be missing.")
+    _print_changes(directory, events, monitoring_gaps, (moment, now), args, out)
     return exit_codes.DONE
 
 
 def _print_changes(
-    directory: Directory, history: HistoryReader, since: float, now: float, args: argparse.Namespace, out: Output
+    directory: Directory,
+    events: Sequence[RingEvent],
+    monitoring_gaps: Sequence[Gap],
+    period: tuple[float, float],
+    args: argparse.Namespace,
+    out: Output,
 ) -> None:
     """Print the recorded events, the operations with their operators, and long gaps in monitoring."""
-    events = list(history.events(since, now))
-    monitoring_gaps = list(gaps(history.watched(since, now), since, now))
+    since, now = period
     with Journal(directory) as journal:
         runs = [run for run in journal.runs(_MAX_RUNS) if run.began >= since]
     operations = [
@@ -285,6 +305,8 @@ def _print_changes(
             out.lines([day, *(event_line(change, out) for change in daily_changes)])
     else:
         out.info(f"No events were recorded since {format_datetime(since)}.")
+    if unmonitored and unmonitored[-1].fields.until is None and not (args.read_logs or args.csv or out.json):
+        out.info(_READ_LOGS_HINT)
 
 
 def _print_state(directory: Directory, history: HistoryReader, at: float, now: float, out: Output) -> None:

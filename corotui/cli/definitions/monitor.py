@@ -6,7 +6,7 @@ import argparse
 import re
 from pathlib import Path
 
-from corotui.cli.definitions.arguments import add_cluster_arguments, add_directory, add_flag
+from corotui.cli.definitions.arguments import add_cluster_arguments, add_flag
 from corotui.cli.definitions.command import Group
 from corotui.cli.parser import Parser
 from corotui.cluster.phrasing import TIME_FORMS
@@ -18,7 +18,7 @@ HOOKS_EXAMPLE = """\
   # A local command. It receives JSON on standard input.
   command = ["/usr/local/bin/page", "--team", "db"]
   # Event kinds (default: all).
-  kinds = ["node-lost", "quorum-lost", "quorum-regained"]
+  kinds = ["node-lost", "node-fenced", "quorum-lost", "quorum-regained"]
 
   [[hook]]
   # A webhook. Slack and Mattermost show the "text" key of the JSON.
@@ -89,11 +89,11 @@ def status(parser: Parser) -> None:
 @GROUP.command(
     module="ring",
     summary="Print cluster events as they occur",
-    description=f"""Prints one line per event until interrupted: nodes that join, leave or are lost, splits, link and
-quorum changes, reloads and pauses. With --json, it prints one document per event and one for each new cluster state. If
---for or --count ends the command, the exit code is that of `status`.
+    description=f"""Prints one line per event until interrupted: nodes that join, leave or are lost, fencings, reboots,
+promotions, splits, link and quorum changes, reloads and pauses. With --json, it prints one document per event and one
+for each new cluster state. If --for or --count ends the command, the exit code is that of `status`.
 
---logs merges the corosync logs of all nodes into the output, starting with the most recent lines.
+--logs merges the corosync and Pacemaker logs of all nodes into the output, starting with the most recent lines.
 
 --record saves the events for `corotui history`. The console does this automatically while it monitors the cluster. If
 several corotui processes monitor the same cluster, only one records at a time.
@@ -110,7 +110,7 @@ monitoring. This is an example of such a file:
 def watch(parser: Parser) -> None:
     add_cluster_arguments(parser)
     _add_watch_options(parser, interval=1.0)
-    add_flag(parser, "--logs", help="also print the corosync logs of the nodes")
+    add_flag(parser, "--logs", help="also print the corosync and Pacemaker logs of the nodes")
     parser.add_argument("--count", type=int, metavar="N", help="exit after N events")
 
 
@@ -118,7 +118,8 @@ def watch(parser: Parser) -> None:
     module="ring",
     summary="Show past events or a past state of the cluster",
     description=f"""Prints the recorded events, the changes that operators made, and the periods in which the cluster
-was not monitored. With --at, it shows the state at that time in the format of `status`. No node is contacted.
+was not monitored. With --at, it shows the state at that time in the format of `status`. No node is contacted
+unless you use --read-logs, which also finds the events of periods that were not monitored.
 
 The history is recorded by the console while it monitors the cluster, and by `corotui watch --record`.
 
@@ -129,11 +130,12 @@ TIME is {TIME_FORMS}.""",
     },
 )
 def history(parser: Parser) -> None:
-    add_directory(parser)
+    add_cluster_arguments(parser)
     period = parser.add_mutually_exclusive_group()
     period.add_argument("--since", default="24h", metavar="TIME", help="show the events since TIME (default: 24h)")
     period.add_argument("--at", metavar="TIME", help="show the state of the cluster at TIME")
     add_flag(parser, "--csv", help="print the events as CSV")
+    add_flag(parser, "--read-logs", help="add the fencings, reboots and promotions in the nodes' logs")
 
 
 @GROUP.command(

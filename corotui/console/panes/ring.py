@@ -153,12 +153,12 @@ def render_logs(lines: Sequence[LoggedLine], node: str, context: RenderContext) 
 
 
 def _render_line(line: LoggedLine, *, has_name: bool) -> StyledLine:
-    """Return a corosync log line for display, marked if the message does not occur in a healthy cluster."""
+    """Return a log line for display, marked if the message does not occur in a healthy cluster."""
     known = explain_line(line.text)
     severity = known.message.severity if known is not None else "info"
     first = "  " if severity == "info" else mark(severity)
     clock = f"{format_clock(line.at)}.{int(line.at * 10) % 10}"
-    return StyledLine((f"{clock} ", "context"), f"{line.node} " if has_name else "", first, line.text)
+    return StyledLine((f"{clock} ", "context"), f"{line.node} " if has_name else "", first, line.labeled_text)
 
 
 def render_node(node: NodeView, figures: LinkMetrics, span: str, context: RenderContext) -> list[Row]:
@@ -437,7 +437,7 @@ class RingPane(StepPane):
 
         return (
             doctor,
-            KeyBinding("o", "logs", partial(self._show_log, ""), "show the corosync logs of all nodes; / searches"),
+            KeyBinding("o", "logs", partial(self._show_log, ""), "show the cluster logs of all nodes; / searches"),
             service("R", "restart", ServiceRequest("restart"), "restart all nodes, one at a time"),
             service("s", "stop", ServiceRequest("stop", (node,)), "stop corosync on the selected node", no_node),
             service("t", "start", ServiceRequest("start"), "start corosync on stopped nodes"),

@@ -10,13 +10,15 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
+from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
 from corotui.cluster.limits import bounded_lines
 from corotui.directory import Directory
 from corotui.errors import CorotuiError
+from corotui.logs.messages import PATTERNS
 from corotui.ring.event_kinds import EventSource
 from corotui.ring.expected import ExpectedRing
-from corotui.ring.history.replay import replay
+from corotui.ring.history.replay import REPLAYED_KINDS, replay
 from corotui.ring.history.store import (
     SAME_EVENT,
     Gap,
@@ -36,16 +38,17 @@ from corotui.ssh.shell import Shell
 LONGEST = 7 * 24 * 3600
 """How far back the nodes' journals are read to reconstruct a monitoring gap, in seconds."""
 _MAX_LINES = 3_000  # the number of most recent lines that are read from each node
-_LINE = re.compile(r"([0-9]{1,12}\.[0-9]{1,9}) \S+ [^:]+: +(.*)", re.ASCII)
+_LINE = re.compile(r"([0-9]{1,12}\.[0-9]{1,9}) \S+ ([^:\[]+)[^:]*: +(.*)", re.ASCII)
+_PHRASES = {
+    row.phrase for program in ("corosync", "systemd") for row in PATTERNS[program] if row.kind in REPLAYED_KINDS
+}
+_FILTER = command("grep", "-F", *(word for phrase in sorted(_PHRASES) for word in ("-e", phrase)))
 
 # The node's clock may differ from this machine's, so the script takes an age instead of a time, and prints the clock.
 _SCRIPT = FramedScript(
     rf"""
 journal() {{
-    recent_log "$1" short-unix | grep -E \
-        -e 'Members\[|A new membership|primary component|A processor failed|link: [0-9]+ is (up|down)' \
-        -e 'Starting .*Corosync Cluster Engine|Unloading all Corosync service engines|Main process exited' |
-        tail -n {_MAX_LINES}
+    recent_log "$1" short-unix | {_FILTER} | tail -n {_MAX_LINES}
 }}
 section clock date +%s.%N
 section journal journal "$2"
@@ -79,7 +82,7 @@ def seconds_ahead(output: str) -> float:
 def parse_journal(node: str, text: str, *, ahead: float) -> tuple[LoggedLine, ...]:
     """Parse the output of `journalctl -o short-unix`. `ahead` is how many seconds the node's clock is ahead."""
     found = (_LINE.fullmatch(line) for line in bounded_lines(text))
-    return tuple(LoggedLine(float(match[1]) - ahead, node, match[2]) for match in found if match is not None)
+    return tuple(LoggedLine(float(match[1]) - ahead, node, match[3], match[2]) for match in found if match is not None)
 
 
 _MAX_ATTEMPTS: Final = 30

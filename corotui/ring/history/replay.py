@@ -6,11 +6,13 @@ watch, so the events are the same, and a change that several nodes log is report
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent, LogLine
+from corotui.logs.parser import parse_events
 from corotui.ring.event_kinds import EventKind, EventSource
 from corotui.ring.events import ChangeTracker
 from corotui.ring.expected import ExpectedRing
@@ -25,24 +27,29 @@ _LONGEST_STOP: Final = 30.0
 """The maximum time in seconds from the first log line of a clean shutdown until peers log the new membership."""
 _MAX_LINES: Final = 10_000
 """The maximum number of journal lines that are replayed, for all nodes together. The newest lines are used."""
-_MEMBERS = re.compile(r"\[QUORUM\] Members\[(\d{1,4})\]: ([\d ]+)", re.ASCII)
-_FORMED = re.compile(r"A new membership \(([\w.:/]{1,60})\) was formed", re.ASCII)
-_LINK = re.compile(r"host: (\d{1,10}) link: (\d) is (up|down)", re.ASCII)
-_QUORUM = "primary component"
+REPLAYED_KINDS: Final = frozenset(
+    {
+        *(LogKind.MEMBERSHIP, LogKind.MEMBERS, LogKind.QUORUM_LOST, LogKind.QUORUM_GAINED, LogKind.TOKEN_LOST),
+        *(LogKind.LINK_DOWN, LogKind.LINK_UP, LogKind.UNIT_STARTING, LogKind.UNIT_DIED, LogKind.COROSYNC_STOPPING),
+    }
+)
+"""The kinds of log events that change a node's view."""
+_QUORUM_KINDS = (LogKind.QUORUM_LOST, LogKind.QUORUM_GAINED)
+_UNIT = "corosync.service"
 
 
 @dataclass(slots=True)
 class _Step:
-    """Log lines of one node that are replayed together: all lines of one membership change, or a single other line."""
+    """Log events of one node that are replayed together: all of one membership change, or a single other event."""
 
     at: float
     node: str
-    texts: list[str]
+    events: list[LogEvent]
 
     @property
     def changes_membership(self) -> bool:
-        first = self.texts[0]
-        return bool(_FORMED.search(first) or _MEMBERS.search(first)) or _is_exit(first) or _is_start(first)
+        first = self.events[0]
+        return first.kind in (LogKind.MEMBERSHIP, LogKind.MEMBERS) or _is_exit(first) or _is_start(first)
 
 
 def replay(
@@ -63,12 +70,12 @@ def replay(
     ring = merge_views(tuple(views.values()), expected)
     tracker.update(ring, 0.0)
     events: list[RingEvent] = []
-    for group in _groups(_steps(lines[-_MAX_LINES:])):
+    for group in _groups(_steps(_parsed(lines)[-_MAX_LINES:])):
         phases = _phases(group)
         for phase in phases:
             for step in phase:
-                for text in step.texts:
-                    views[step.node] = _after(views[step.node], text, names)
+                for logged_event in step.events:
+                    views[step.node] = _after(views[step.node], logged_event, names)
             if phase is not phases[-1]:
                 events += tracker.update_membership(tuple(views.values()), phase[0].at)
         ring = merge_views(tuple(views.values()), expected)
@@ -78,24 +85,30 @@ def replay(
     return tuple(replace(event, source=EventSource.JOURNAL) for event in _without_orderly_stops(events)), ring
 
 
-def _steps(lines: Iterable[LoggedLine]) -> list[_Step]:
-    """Group the log lines into steps, so that all lines of one membership change are replayed together.
+def _parsed(lines: Iterable[LoggedLine]) -> list[LogEvent]:
+    own = (line for line in lines if line.program in ("corosync", "systemd"))
+    events = parse_events(LogLine(line.at, line.node, line.program, line.text) for line in own)
+    return [event for event in events if event.kind in REPLAYED_KINDS]
 
-    If the line with a new ring ID were replayed alone, that ID would be paired with the previous members.
+
+def _steps(events: Iterable[LogEvent]) -> list[_Step]:
+    """Group the log events into steps, so that all events of one membership change are replayed together.
+
+    If the event with a new ring ID were replayed alone, that ID would be paired with the previous members.
     """
     steps: list[_Step] = []
     forming: dict[str, _Step] = {}  # by node: the membership whose list of members has not been logged yet
-    for line in lines:
-        has_members = bool(_MEMBERS.search(line.text))
-        membership = forming.get(line.node)
-        if membership is not None and line.at - membership.at <= _LONGEST and (has_members or _QUORUM in line.text):
-            membership.texts.append(line.text)
+    for event in events:
+        membership = forming.get(event.node)
+        is_part = event.kind is LogKind.MEMBERS or event.kind in _QUORUM_KINDS
+        if membership is not None and event.at - membership.at <= _LONGEST and is_part:
+            membership.events.append(event)
         else:
-            steps.append(_Step(line.at, line.node, [line.text]))
-        if _FORMED.search(line.text):
-            forming[line.node] = steps[-1]
-        elif has_members or _is_exit(line.text):
-            forming.pop(line.node, None)
+            steps.append(_Step(event.at, event.node, [event]))
+        if event.kind is LogKind.MEMBERSHIP:
+            forming[event.node] = steps[-1]
+        elif event.kind is LogKind.MEMBERS or _is_exit(event):
+            forming.pop(event.node, None)
     return steps
 
 
@@ -144,35 +157,42 @@ def _without_orderly_stops(events: Sequence[RingEvent]) -> Iterator[RingEvent]:
             yield event
 
 
-# `corosync -t` also logs that it starts and exits. The lines that are matched here come only from daemons and systemd.
-def _is_exit(text: str) -> bool:
-    return "Unloading all Corosync service engines" in text or "Main process exited" in text
+# `corosync -t` also logs that it starts and exits. The events that count here come only from daemons and systemd.
+def _is_exit(event: LogEvent) -> bool:
+    if event.kind is LogKind.UNIT_DIED:
+        return event.unit == _UNIT
+    return event.kind is LogKind.COROSYNC_STOPPING and event.action == "unload"
 
 
-def _is_start(text: str) -> bool:
-    return text.startswith("Starting ") and "Corosync Cluster Engine" in text
+def _is_start(event: LogEvent) -> bool:
+    return event.kind is LogKind.UNIT_STARTING and event.unit == _UNIT
 
 
-def _after(view: NodeView, text: str, names: Mapping[int, str]) -> NodeView:
-    """Return the node's view updated with the log line `text`. `names` maps node IDs to node names."""
-    if members := _MEMBERS.search(text):
-        ids = [int(word) for word in members[2].split()]
-        if len(ids) != int(members[1]):  # a long list continues in the next line
-            return view
-        return replace(view, running=True, members=tuple(names.get(node_id, str(node_id)) for node_id in ids))
-    if formed := _FORMED.search(text):
-        return replace(view, running=True, ring_id=formed[1], rings_formed=(view.rings_formed or 0) + 1)
-    if match := _LINK.search(text):
-        return _with_link(view, names.get(int(match[1])), int(match[2]), connected=match[3] == "up")
-    if _QUORUM in text:
-        return replace(view, quorate="non-primary" not in text)
-    if "A processor failed" in text:
-        return replace(view, token_losses=(view.token_losses or 0) + 1)
-    if _is_exit(text):
+def _after(view: NodeView, event: LogEvent, names: Mapping[int, str]) -> NodeView:
+    """Return the node's view updated with a log event. `names` maps node IDs to node names."""
+    match event.kind:
+        case LogKind.MEMBERS if str(len(event.members)) == event.detail:
+            return _with_members(view, tuple(names.get(node_id, str(node_id)) for node_id in event.members))
+        case LogKind.MEMBERSHIP:
+            return replace(view, running=True, ring_id=event.ring, rings_formed=(view.rings_formed or 0) + 1)
+        case LogKind.LINK_UP | LogKind.LINK_DOWN if event.node_id is not None and event.link is not None:
+            return _with_link(view, names.get(event.node_id), event.link, connected=event.kind is LogKind.LINK_UP)
+        case LogKind.QUORUM_LOST | LogKind.QUORUM_GAINED:
+            return replace(view, quorate=event.kind is LogKind.QUORUM_GAINED)
+        case LogKind.TOKEN_LOST:
+            return replace(view, token_losses=(view.token_losses or 0) + 1)
+    if _is_exit(event):
         return replace(view, running=False, members=(), quorate=False, ring_id="", rings_formed=0)
-    if _is_start(text):
+    if _is_start(event):
         return replace(view, running=True, members=(), quorate=False, token_losses=0)
     return view
+
+
+def _with_members(view: NodeView, members: tuple[str, ...]) -> NodeView:
+    """Return the view with new members. A node that joined is connected, even if knet logged no link as up."""
+    unconnected = set(members) - set(view.members) - {link.peer for link in view.links if link.connected}
+    links = tuple(replace(link, connected=True) if link.peer in unconnected else link for link in view.links)
+    return replace(view, running=True, members=members, links=links)
 
 
 def _with_link(view: NodeView, peer: str | None, number: int, *, connected: bool) -> NodeView:

@@ -10,7 +10,8 @@ from __future__ import annotations
 import hashlib
 import json
 import sqlite3
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from itertools import pairwise
@@ -22,7 +23,7 @@ from corotui.cluster.finding import Severity
 from corotui.directory import Directory
 from corotui.directory.database import Packed, StateDatabase, connect, connect_read_only, unpack
 from corotui.errors import CorotuiError
-from corotui.ring.event_kinds import EventFields, EventKind, EventSource
+from corotui.ring.event_kinds import FROM_LOGS, EventFields, EventKind, EventSource
 from corotui.ring.events import ChangeTracker
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history.legacy import legacy_event, with_error_reason
@@ -383,13 +384,30 @@ class RingHistory(HistoryReader):
         until = (gap.ended or 0.0) + SAME_EVENT
         with self._database as database:
             database.execute("BEGIN IMMEDIATE")
-            sources = {number: event.source for number, event in self._numbered_events(gap.began, until)}
+            sources = {
+                number: event.source
+                for number, event in self._numbered_events(gap.began, until)
+                if event.kind not in (*FROM_LOGS, EventKind.RESOURCE_PROMOTED)  # the replay does not produce these
+            }
             if EventSource.JOURNAL in sources.values():
                 return False
             inferred = [(number,) for number, source in sources.items() if source is EventSource.INFERRED]
             database.executemany("DELETE FROM event WHERE id = ?", inferred)
             self._insert_events(events)
         return True
+
+    def revise(self, since: float, revised: Callable[[Sequence[RingEvent]], Sequence[RingEvent]]) -> None:
+        """Replace the events since a time with the result of `revised`, atomically. Unchanged rows are kept."""
+        with self._database as database:
+            database.execute("BEGIN IMMEDIATE")
+            stored = dict(self._numbered_events(since, float("inf")))
+            wanted = Counter(revised(list(stored.values())))
+            for number, event in stored.items():
+                if wanted[event]:
+                    wanted[event] -= 1
+                else:
+                    database.execute("DELETE FROM event WHERE id = ?", (number,))
+            self._insert_events(wanted.elements())
 
     def _insert_events(self, events: Iterable[RingEvent]) -> None:
         self._database.executemany(

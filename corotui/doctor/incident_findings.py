@@ -1,0 +1,137 @@
+"""Findings about past incidents, and the explanation that an incident gives for a current finding. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.phrasing import excerpt, format_clock, format_count, format_datetime, format_list
+from corotui.doctor.causes.quorum import RECENTLY_LOST
+from corotui.incidents.model import Confidence, FenceOutcome, Incident, IncidentKind, IncidentReport
+from corotui.incidents.text import downtime_text, fencing_text, headline, short_cause, trigger_text
+from corotui.logs.kinds import LogKind
+
+INCIDENT: Final = "incident"
+"""Finding code for an incident in the logs."""
+LOGS_MISSING: Final = "logs-missing"
+"""Finding code for logs that were needed but are not available."""
+RECENT: Final = 24 * 3600
+"""The age in seconds up to which the doctor mentions an incident."""
+_MAX_LISTED = 5
+_MAX_COMMAND = 200
+_MAX_ARCHIVED = 20
+_RESETS = (
+    IncidentKind.FENCED,
+    IncidentKind.FENCING_FAILED,
+    IncidentKind.WATCHDOG_RESET,
+    IncidentKind.UNEXPECTED_REBOOT,
+)
+
+
+def incident_finding(incident: Incident, command: str = "") -> Finding:
+    """Return the finding for an incident. It is never an error, because the incident may be over.
+
+    `command` is the command that explains the incident, by default for the cluster directory.
+    """
+    began = format_datetime(incident.start)
+    command = f"{command or 'corotui why'} --at '{began}'"
+    facts = [*map(fencing_text, incident.fencings), *map(downtime_text, incident.downtimes)]
+    return Finding(
+        Severity.INFO if incident.planned else Severity.WARNING,
+        INCIDENT,
+        f"{headline(incident)} ({began}).",
+        node=incident.nodes[0] if len(incident.nodes) == 1 else None,
+        why=trigger_text(incident.trigger),
+        evidence=tuple(Evidence(fact, source="logs") for fact in facts[:_MAX_LISTED]),
+        remedies=(Remedy("review the incident", privileged=False, manual=f"Run `{command}` to see its timeline."),),
+        certain=incident.trigger.confidence is Confidence.CERTAIN,
+    )
+
+
+def archived_findings(incidents: Sequence[Incident]) -> list[Finding]:
+    """Return a finding for each of the latest unplanned incidents in an archive, newest first."""
+    unplanned = [incident for incident in reversed(incidents) if not incident.planned]
+    return [incident_finding(incident, "corotui why --from ARCHIVE") for incident in unplanned[:_MAX_ARCHIVED]]
+
+
+def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> tuple[Finding, ...]:
+    """Return the findings, explained by the incidents, with a warning about a recent incident after the errors."""
+    explained = [_explained(finding, incidents) for finding in findings]
+    recent = [incident for incident in incidents if not incident.planned and incident.end >= now - RECENT]
+    if not recent:
+        return tuple(explained)
+    errors = [index for index, finding in enumerate(explained, 1) if finding.severity is Severity.ERROR]
+    explained.insert(max(errors, default=0), _recent_finding(recent))
+    return tuple(explained)
+
+
+def _recent_finding(recent: Sequence[Incident]) -> Finding:
+    """Return the finding for the latest incident. A later minor incident does not hide a fencing."""
+    main = next((incident for incident in reversed(recent) if incident.kind in _RESETS), recent[-1])
+    others = [incident for incident in reversed(recent) if incident is not main]
+    lines = [
+        f"also at {format_clock(other.start)}: {headline(other)} ({short_cause(other.trigger)})"
+        for other in others[:_MAX_LISTED]
+    ]
+    if others[_MAX_LISTED:]:
+        lines.append(f"{format_count(len(others) - _MAX_LISTED, 'more incident')} in the last 24 hours")
+    finding = incident_finding(main)
+    return replace(finding, evidence=(*finding.evidence, *(Evidence(line, source="logs") for line in lines)))
+
+
+def _explained(finding: Finding, incidents: Sequence[Incident]) -> Finding:
+    if finding.code not in ("daemon-stopped", RECENTLY_LOST):
+        return finding
+    nodes = [finding.node] if finding.node else [remedy.node for remedy in finding.remedies if remedy.node]
+    latest = {node: found for node in nodes if (found := _latest(incidents, node))}
+    if finding.code == RECENTLY_LOST:
+        causes = [trigger_text(incident.trigger) for incident in latest.values() if not incident.planned]
+        return replace(finding, why=causes[0]) if causes else finding
+    reasons = dict.fromkeys(text for node, incident in latest.items() for text in _why_stopped(node, incident))
+    return replace(finding, why=" ".join(filter(None, (*reasons, finding.why))))
+
+
+def _latest(incidents: Sequence[Incident], node: str) -> Incident | None:
+    for incident in reversed(incidents):
+        if node in incident.nodes or any(fencing.target == node for fencing in incident.fencings):
+            return incident
+    return None
+
+
+def _why_stopped(node: str, incident: Incident) -> Iterator[str]:
+    """Yield the sentences about the fencing, reboot or planned stop after which corosync is not running."""
+    began = format_datetime(incident.start)
+    fencings = [item for item in incident.fencings if item.target == node and item.outcome is FenceOutcome.SUCCEEDED]
+    if fencings:
+        yield f"{node} was fenced at {format_datetime(fencings[-1].at)} ({short_cause(incident.trigger)})."
+        if any(event.kind is LogKind.FENCED_WHILE_RUNNING for event in fencings[-1].evidence):
+            yield f"Pacemaker stopped corosync on {node} when it was notified of its own fencing."
+    elif incident.kind is IncidentKind.UNEXPECTED_REBOOT:
+        yield f"{headline(incident)} at {began}."
+    elif incident.kind in (IncidentKind.PLANNED_STOP, IncidentKind.PLANNED_REBOOT):
+        trigger = incident.trigger
+        yield f"{headline(incident)} at {began}."
+        if trigger.user:
+            yield f"{trigger.user} ran `{excerpt(trigger.detail, _MAX_COMMAND)}`."
+        else:
+            yield "The logs do not show who requested it."
+
+
+def missing_logs(report: IncidentReport, at: float | None = None) -> list[Finding]:
+    """Return a finding if some nodes have no log, or no log that reaches back to the time `at`."""
+    nodes = [
+        logs.node
+        for logs in report.nodes
+        if not any(at is None or source.first is None or source.first <= at for source in logs.sources)
+    ]
+    if not nodes:
+        return []
+    period = "" if at is None else f" for {format_datetime(at)}"
+    return [unread_logs(f"There is no log of {format_list(nodes, most=8)}{period}.")]
+
+
+def unread_logs(what: str) -> Finding:
+    """Return the finding for logs that could not be read."""
+    return Finding(Severity.WARNING, LOGS_MISSING, what, why="An incident may have been missed.")

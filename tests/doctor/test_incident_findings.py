@@ -1,0 +1,66 @@
+"""The doctor reports incidents, and uses them to explain why corosync is stopped."""
+
+from __future__ import annotations
+
+import pytest
+
+from corotui.cluster.finding import Finding, Severity
+from corotui.doctor.incident_findings import RECENT, missing_logs, with_incidents
+from corotui.doctor.past_events import diagnose_archive, diagnose_past, examined_period, incident_at
+from corotui.doctor.report import Bundle, read_document, render_page
+from corotui.incidents.analysis import analyse
+from corotui.incidents.text import headline, short_cause
+from tests.support.fencing_logs import FAILED_RESOURCE, LOST_FIRST, PLANNED_STOP
+from tests.support.incident_logs import START, log_set, only_incident, shifted
+from tests.support.recorded_evidence import CLUSTER
+
+STOPPED = Finding(Severity.ERROR, "daemon-stopped", "corosync is stopped on b.", node="b")
+NOTE = Finding(Severity.INFO, "note", "A note.")
+
+
+def test_recent_fencing_is_a_warning_after_the_errors_and_explains_the_stop() -> None:
+    incident = only_incident(FAILED_RESOURCE)
+    stopped, warning, note = with_incidents([STOPPED, NOTE], [incident], START + 200)
+    assert short_cause(incident.trigger) in stopped.why
+    assert (warning.code, warning.severity, warning.node) == ("incident", Severity.WARNING, "b")
+    assert note == NOTE
+
+
+def test_old_incident_is_not_mentioned() -> None:
+    assert with_incidents([], [only_incident(FAILED_RESOURCE)], START + RECENT + 1000) == ()
+
+
+def test_planned_stop_names_its_user_and_is_not_a_warning() -> None:
+    [stopped] = with_incidents([STOPPED], [only_incident(PLANNED_STOP)], START + 200)
+    assert "alice" in stopped.why
+
+
+def test_past_time_selects_one_of_two_close_incidents() -> None:
+    first, second = analyse(
+        log_set(
+            PLANNED_STOP.replace(" b ", " c ").replace(" ac ", " ab ").replace("left: 2", "left: 3"),
+            shifted(LOST_FIRST, 100),
+        )
+    ).incidents
+    at = START + 205
+    assert incident_at(at, [first, second]) is second
+    assert examined_period(at, second)[0] > first.end
+    assert [(finding.code, finding.node) for finding in diagnose_past(at, (), {}, {}, second)] == [("incident", "b")]
+    assert incident_at(START + 3000, [first, second]) is None
+
+
+@pytest.mark.parametrize(("second", "codes"), [(0, []), (-7200, ["logs-missing"])])
+def test_time_before_the_logs_is_reported_as_missing(second: int, codes: list[str]) -> None:
+    assert [finding.code for finding in missing_logs(analyse(log_set(LOST_FIRST)), START + second)] == codes
+
+
+def test_archive_lists_its_unplanned_incidents() -> None:
+    incidents = [only_incident(PLANNED_STOP), only_incident(LOST_FIRST)]
+    assert [(finding.code, finding.node) for finding in diagnose_archive([], incidents)] == [("incident", "b")]
+
+
+def test_report_keeps_and_shows_its_incidents() -> None:
+    incident = only_incident(FAILED_RESOURCE)
+    page = render_page(Bundle(CLUSTER, (), made_at=START + 200, incidents=(incident,)), ())
+    assert headline(incident) in page.partition("<script")[0]
+    assert read_document(page.encode(), "report.html").incidents == (incident,)
