@@ -82,15 +82,20 @@ def _recent_finding(recent: Sequence[Incident]) -> Finding:
 
 
 def _explained(finding: Finding, incidents: Sequence[Incident]) -> Finding:
-    if finding.code not in ("daemon-stopped", RECENTLY_LOST):
+    if finding.code == RECENTLY_LOST and finding.node:
+        losses = [incident for incident in incidents if _has_lost_token(incident)]
+        loss = _latest(losses, finding.node)
+        return replace(finding, why=trigger_text(loss.trigger)) if loss else finding
+    if finding.code != "daemon-stopped":
         return finding
     nodes = [finding.node] if finding.node else [remedy.node for remedy in finding.remedies if remedy.node]
     latest = {node: found for node in nodes if (found := _latest(incidents, node))}
-    if finding.code == RECENTLY_LOST:
-        causes = [trigger_text(incident.trigger) for incident in latest.values() if not incident.planned]
-        return replace(finding, why=causes[0]) if causes else finding
     reasons = dict.fromkeys(text for node, incident in latest.items() for text in _why_stopped(node, incident))
     return replace(finding, why=" ".join(filter(None, (*reasons, finding.why))))
+
+
+def _has_lost_token(incident: Incident) -> bool:
+    return any(entry.event.kind is LogKind.TOKEN_LOST for entry in incident.timeline)
 
 
 def _latest(incidents: Sequence[Incident], node: str) -> Incident | None:

@@ -2,8 +2,15 @@
 
 from __future__ import annotations
 
+import gzip
+import io
+import json
+import tarfile
+from pathlib import Path
+
 import pytest
 
+from corotui.cli.main import main
 from corotui.cluster.finding import Finding, Severity
 from corotui.doctor.incident_findings import RECENT, missing_logs, with_incidents
 from corotui.doctor.past_events import diagnose_archive, diagnose_past, examined_period, incident_at
@@ -57,6 +64,24 @@ def test_time_before_the_logs_is_reported_as_missing(second: int, codes: list[st
 def test_archive_lists_its_unplanned_incidents() -> None:
     incidents = [only_incident(PLANNED_STOP), only_incident(LOST_FIRST)]
     assert [(finding.code, finding.node) for finding in diagnose_archive([], incidents)] == [("incident", "b")]
+
+
+@pytest.mark.parametrize(("with_logs", "code"), [(True, "incident"), (False, "logs-missing")])
+def test_archive_never_looks_healthy_with_a_fencing_or_without_logs(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], code: str, *, with_logs: bool
+) -> None:
+    path = tmp_path / "report.tar"
+    with tarfile.open(path, "w") as archive:
+        for log in (Path(__file__).parents[1] / "fixtures/incidents/pacemaker").glob("*.log.gz"):
+            files = {"corosync.conf": b"totem {\n}\n"}
+            if with_logs:
+                files["journal.log"] = gzip.decompress(log.read_bytes())
+            for name, data in files.items():
+                member = tarfile.TarInfo(f"report/{log.name.partition('.')[0]}/{name}")
+                member.size = len(data)
+                archive.addfile(member, io.BytesIO(data))
+    main(["doctor", "--json", "--from", str(path)])
+    assert code in [finding["code"] for finding in json.loads(capsys.readouterr().out)["findings"]]
 
 
 def test_report_keeps_and_shows_its_incidents() -> None:

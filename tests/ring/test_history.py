@@ -353,6 +353,11 @@ def test_journal_replay_reports_no_link_failure_after_a_rejoin(link_up: str) -> 
     assert [event.kind for event in events] == [EventKind.NODE_LOST, EventKind.NODE_JOINED]
 
 
+def test_journal_replay_omits_the_link_failure_that_precedes_a_loss() -> None:
+    events, _ = replayed(KILLED.replace("1000.100000", "994.000000"))
+    assert [event.kind for event in events] == [EventKind.NODE_LOST]
+
+
 def test_journal_replay_detects_loss_of_node_whose_own_journal_is_unavailable() -> None:
     events, ring = replayed(KILLED)
     assert "node3 vanished" in released_texts(events)
@@ -419,6 +424,13 @@ def test_filling_a_gap_replaces_inferred_events_with_journal_events(directory: D
     assert texts(history).count("node2 left") == 1
     assert texts(history).count("the ring formed again") <= 1, "the replay already reported the new membership"
     assert history.last_events(9999, 1)[0].at == 3000
+
+
+def test_gap_is_filled_if_only_one_sample_follows_it(directory: Directory, history: RingHistory) -> None:
+    """The sample's time is rounded down to milliseconds, so it seems to precede the end of the gap."""
+    at = 3000.0004
+    history.write(HistoryEntry(Watched(at, at, at), (make_sample(HEALTHY, EXPECTED, at),)))
+    assert _fill(directory, Gap(501, at), HEALTHY, journals(KILLED + BACK, RESTARTED), EXPECTED)
 
 
 def test_filling_a_gap_does_not_duplicate_events_recorded_live(directory: Directory, history: RingHistory) -> None:

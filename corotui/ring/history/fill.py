@@ -135,7 +135,7 @@ def _fill(
     with RingHistory(directory) as history:
         until = gap.ended + SAME_EVENT
         after = history.sample_at(until)
-        if after is None or after.at < gap.ended:
+        if after is None or after.at < gap.ended - 0.001:  # samples are stored with whole milliseconds
             return ()
         events, ring = replay(before, journals, expected, gap.ended)
         found = ring_of(after)

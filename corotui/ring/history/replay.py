@@ -25,6 +25,8 @@ _LONGEST: Final = 6.0
 """The maximum time span of a group of log lines that are replayed together, in seconds."""
 _LONGEST_STOP: Final = 30.0
 """The maximum time in seconds from the first log line of a clean shutdown until peers log the new membership."""
+_LONGEST_DETECTION: Final = 12.0
+"""The maximum time in seconds from the failure of a node's links until the new membership, with default timeouts."""
 _MAX_LINES: Final = 10_000
 """The maximum number of journal lines that are replayed, for all nodes together. The newest lines are used."""
 REPLAYED_KINDS: Final = frozenset(
@@ -82,7 +84,9 @@ def replay(
         events += tracker.update(ring, phases[-1][0].at)
     # A node without a journal is treated as unreachable only for the replay, so that is not a real event.
     events = [event for event in events if event.node in journals or event.kind is not EventKind.NODE_UNREACHABLE]
-    return tuple(replace(event, source=EventSource.JOURNAL) for event in _without_orderly_stops(events)), ring
+    return tuple(
+        replace(event, source=EventSource.JOURNAL) for event in _without_orderly_stops(_without_lost_links(events))
+    ), ring
 
 
 def _parsed(lines: Iterable[LoggedLine]) -> list[LogEvent]:
@@ -139,6 +143,17 @@ def _phases(group: Sequence[_Step]) -> list[list[_Step]]:
             changed.add(step.node)
         phases[-1].append(step)
     return phases
+
+
+def _without_lost_links(events: Sequence[RingEvent]) -> list[RingEvent]:
+    """Return the events without the link failures that only precede the loss of a node, as a watch would."""
+    losses = [event for event in events if event.kind in (EventKind.NODE_LOST, EventKind.CLUSTER_SPLIT)]
+
+    def is_explained(event: RingEvent) -> bool:
+        near = (loss for loss in losses if 0 <= loss.at - event.at <= _LONGEST_DETECTION)
+        return any(not set(loss.fields.nodes).isdisjoint(event.fields.nodes) for loss in near)
+
+    return [event for event in events if event.kind is not EventKind.LINK_DOWN or not is_explained(event)]
 
 
 def _without_orderly_stops(events: Sequence[RingEvent]) -> Iterator[RingEvent]:
