@@ -54,7 +54,7 @@ FAST_LIMIT = 180  # timeout in seconds for tests without nodes; the slowest take
 
 
 def _deselect_vm_tests(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Keep the tests in virtual machines only if `-m vms` selects them. They take about an hour."""
+    """Keep the tests in virtual machines only if `-m vms` selects them. They take hours."""
     if config.option.markexpr != "vms":
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("vms")])
         items[:] = [item for item in items if not item.get_closest_marker("vms")]

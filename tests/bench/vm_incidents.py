@@ -40,8 +40,8 @@ def main() -> None:
     parser.add_argument("names", nargs="*", help=f"any of {', '.join(incident.name for incident in INCIDENTS)}")
     arguments = parser.parse_args()
     chosen = [incident for incident in INCIDENTS if not arguments.names or incident.name in arguments.names]
-    with booted_guests() as guests:
-        for setup in dict.fromkeys(incident.setup for incident in chosen):
+    for setup in dict.fromkeys(incident.setup for incident in chosen):
+        with booted_guests(setup.nodes) as guests:
             members = form_cluster(guests, setup)
             for incident in chosen:
                 if incident.setup == setup:

@@ -3,16 +3,24 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.support.vms.actions import Lab, observe
-from tests.support.vms.guests import Guest, ResetWatch
+from tests.support.vms.guests import Guest, ResetWatch, booted_guests
 from tests.support.vms.replay import REFUSED, plan_again, recording_path
 from tests.support.vms.series import SERIES, Series
 
-pytestmark = [pytest.mark.vms, pytest.mark.timeout(2 * 3600)]
+pytestmark = [pytest.mark.vms, pytest.mark.timeout(6 * 3600)]
+
+
+@pytest.fixture
+def guests(series: Series) -> Iterator[list[Guest]]:
+    """The members, and one more guest that can become a member or the qnetd host."""
+    with booted_guests(series.setup.nodes + 1) as booted:
+        yield booted
 
 
 @pytest.mark.parametrize("series", SERIES, ids=lambda series: series.name)

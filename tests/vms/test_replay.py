@@ -17,9 +17,10 @@ def name_of(path: Path) -> tuple[str, str]:
     return path.parent.name, path.name.removesuffix(".json.gz")
 
 
-def test_recordings_exist() -> None:
+def test_recordings_include_changes_with_and_without_resets() -> None:
     observed = [Recording.load(path).resets for path in PATHS]
     assert [] in observed
+    assert any(observed)
 
 
 @pytest.mark.parametrize("path", PATHS, ids=lambda path: "/".join(name_of(path)))

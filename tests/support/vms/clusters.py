@@ -42,14 +42,9 @@ DISK = Setup(disk=True)
 DLM_MANAGED = Setup(disk=True, lockspace=Lockspace.PACEMAKER)
 DLM_SERVICE = Setup(disk=True, lockspace=Lockspace.SERVICE)
 
-_CLEAR = """
-systemctl stop corosync-qdevice corosync-qnetd dlm corosync
-systemctl -q disable corosync pacemaker sbd dlm corosync-qdevice corosync-qnetd
-systemctl reset-failed
-rm -rf /etc/corosync/*.conf* /etc/corosync/authkey* /etc/corosync/qdevice/net/* /var/lib/corosync/* \
-    /var/lib/pacemaker/*/* /etc/pacemaker/authkey /etc/default/sbd
-"""
-_LEAVE = "[ ! -d /sys/kernel/dlm/shared ] || dlm_tool leave shared"
+# dlm.service needs modprobe@.service, which the image masks. Debian also makes it require sbd_remote.service, which
+# fails on a cluster node.
+_ALLOW_DLM_SERVICE = "cd /etc/systemd/system; rm -f modprobe@.service dlm.service.requires/sbd_remote.service"
 _INSTALL_CIB = "install -o hacluster -g haclient -m 600 /dev/stdin /var/lib/pacemaker/cib/cib.xml"
 
 _DUMMY = '<primitive id="db" class="ocf" provider="pacemaker" type="Dummy"/>'
@@ -72,8 +67,7 @@ _LOCKING = """
 
 
 def form_cluster(guests: Sequence[Guest], setup: Setup) -> list[Guest]:
-    """Replace whatever runs in the guests with a new cluster, and return its members when they are idle."""
-    clear(guests)
+    """Form a cluster of the first guests, which must be unused. Return its members when Pacemaker is idle."""
     members = list(guests[: setup.nodes])
     if setup.disk:
         members[0].run(f"sbd -d {SHARED_DISK} -1 {setup.watchdog} -4 {2 * setup.watchdog} create")
@@ -82,6 +76,7 @@ def form_cluster(guests: Sequence[Guest], setup: Setup) -> list[Guest]:
     run_on_all(members, "cat >/etc/default/sbd", stdin=_sbd_settings(setup).encode())
     run_on_all(members, _INSTALL_CIB, stdin=_cib(members, setup).encode())
     units = "corosync pacemaker dlm" if setup.lockspace is Lockspace.SERVICE else "corosync pacemaker"
+    run_on_all(members, _ALLOW_DLM_SERVICE)
     run_on_all(members, f"systemctl -q enable sbd {units}")
     run_on_all(members, f"systemctl start {units}")
     wait_until_recovered(members, setup)
@@ -95,15 +90,6 @@ def wait_until_recovered(members: Sequence[Guest], setup: Setup) -> None:
     wait_until_idle(members)
     if setup.lockspace is Lockspace.SERVICE:
         run_on_all(members, "[ -d /sys/kernel/dlm/shared ] || dlm_tool join shared")
-
-
-def clear(guests: Sequence[Guest]) -> None:
-    """Stop all cluster services in the order that resets no guest, and remove their configuration."""
-    for guest in guests:
-        guest.wait_for("true")
-    run_on_all(guests, "systemctl stop pacemaker")
-    run_on_all(guests, _LEAVE)
-    run_on_all(guests, _CLEAR)
 
 
 def wait_until_idle(members: Sequence[Guest]) -> None:

@@ -133,15 +133,15 @@ def run_on_all(guests: Sequence[Guest], script: str, *, stdin: bytes = b"") -> l
 
 
 @contextmanager
-def booted_guests() -> Iterator[list[Guest]]:
-    """Boot all guests, and remove them afterwards. If this process is killed, the kernel kills qemu too."""
+def booted_guests(count: int) -> Iterator[list[Guest]]:
+    """Boot new guests, and remove them afterwards. If this process is killed, the kernel kills qemu too."""
     image = ensure_guest_image()
     _remove_leftovers()
     folder = CACHE / f"run-{os.getpid()}"
     folder.mkdir()
     with ExitStack() as stack:
         stack.callback(shutil.rmtree, folder)
-        guests = [Guest(folder, number, port) for number, port in enumerate(_free_ports(), 1)]
+        guests = [Guest(folder, number, port) for number, port in enumerate(_free_ports(count), 1)]
         shutil.copy(image.login_key, folder / "login")
         (folder / "known_hosts").write_text("".join(_known_host(guest, image) for guest in guests))
         with (folder / "shared.img").open("wb") as shared:
@@ -166,9 +166,9 @@ def _remove_leftovers() -> None:
             shutil.rmtree(folder)
 
 
-def _free_ports() -> list[int]:
+def _free_ports(count: int) -> list[int]:
     with ExitStack() as stack:
-        servers = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(GUESTS)]
+        servers = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
         return [server.getsockname()[1] for server in servers]
 
 

@@ -23,6 +23,7 @@ _INSTALLED_FILES = {
     "guest-setup": "/usr/local/sbin/guest-setup",
     "guest-setup.service": "/etc/systemd/system/guest-setup.service",
     "lockspace": "/usr/lib/ocf/resource.d/tests/lockspace",
+    "timeout": "/usr/local/bin/timeout",
 }
 _LIMIT = 3600.0
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from tests.support.vms.actions import Action, add_device_manually, kill_apply, set_token
 from tests.support.vms.clusters import DISKLESS, DLM_MANAGED, DLM_SERVICE, TOKEN, Setup
 
-ALL = ("node1", "node2", "node3")
+_PAIR = ("node1", "node2")
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +26,7 @@ _RESTART = Action("restart-rolling", "restart -C {directory} --rolling --allow-p
 _RESTART_ALL = Action("restart-all", "restart -C {directory} --together --allow-pacemaker --allow-quorum-loss")
 _ROTATE = Action("key-rotate", "key rotate {directory} --allow-pacemaker --allow-quorum-loss")
 _UPGRADE = Action("upgrade", "upgrade {directory} --allow-pacemaker")
-_ADD_DEVICE = Action("qdevice-add", "qdevice add {directory} node4 --allow-slow")
+_ADD_DEVICE = Action("qdevice-add", "qdevice add {directory} node3 --allow-slow")
 _REMOVE_DEVICE = Action("qdevice-remove", "qdevice remove {directory} --allow-slow")
 _STOP = Action("stop-one", "stop -C {directory} node2 --allow-pacemaker")
 _FIX = Action("doctor-fix", "doctor {directory} --fix daemon-stopped --allow-pacemaker")
@@ -58,17 +58,22 @@ SERIES = (
             _STOP,
             _FIX,
             _refused("member-add-to-even", "member add {directory} node4"),
-            replace(_refused("qdevice-add", _ADD_DEVICE.line, *ALL), force=add_device_manually),
+            Action("member-add", "member add {directory} node4 --allow-slow --allow-finding sbd-even-votes"),
+            Action("member-remove", "member remove {directory} node4 --allow-pacemaker --allow-slow"),
+            _overridden("stop-majority-overridden", "stop -C {directory} node1 node2", "node3"),
         ),
+    ),
+    Series(
+        "diskless-short-watchdog",
+        replace(DISKLESS, nodes=2, quorum_option=_TWO_NODE),
+        (replace(_refused("qdevice-add", _ADD_DEVICE.line, *_PAIR), force=add_device_manually),),
     ),
     Series(
         "diskless-pair",
         replace(DISKLESS, nodes=2, watchdog=35, quorum_option=_TWO_NODE),
         (
-            _refused("restart-rolling", _RESTART.line, "node1", "node2"),
-            Action("member-add", "member add {directory} node3 --allow-slow --take-over"),
+            _refused("restart-rolling", _RESTART.line, *_PAIR),
             _ADD_DEVICE,
-            Action("member-remove", "member remove {directory} node3 --allow-pacemaker --allow-slow"),
             _refused("qdevice-remove", _REMOVE_DEVICE.line),
             Action("qdevice-remove-overridden", f"{_REMOVE_DEVICE.line} --allow-finding sbd-two-node"),
             _overridden("stop-one-overridden", "stop -C {directory} node2", "node1"),
@@ -86,22 +91,22 @@ SERIES = (
             _ROTATE,
             _STOP,
             _FIX,
-            Action("member-add", "member add {directory} node3 --allow-slow"),
-            Action("member-remove", "member remove {directory} node3 --allow-pacemaker --allow-slow"),
+            _UPGRADE,
             _ADD_DEVICE,
             _REMOVE_DEVICE,
-            _UPGRADE,
+            Action("member-add", "member add {directory} node3 --allow-slow"),
+            Action("member-remove", "member remove {directory} node3 --allow-pacemaker --allow-slow"),
         ),
     ),
     Series(
         "dlm-service",
-        DLM_SERVICE,
+        replace(DLM_SERVICE, nodes=2, quorum_option=_TWO_NODE),
         (
-            _refused("restart-rolling", _RESTART.line, *ALL),
-            _refused("restart-all", _RESTART_ALL.line, *ALL),
-            _refused("key-rotate", _ROTATE.line, *ALL),
-            _refused("upgrade", _UPGRADE.line, *ALL),
-            _refused("member-remove", "member remove {directory} node3", "node3"),
+            _refused("restart-rolling", _RESTART.line, *_PAIR),
+            _refused("restart-all", _RESTART_ALL.line, *_PAIR),
+            _refused("key-rotate", _ROTATE.line, *_PAIR),
+            _refused("upgrade", _UPGRADE.line, *_PAIR),
+            _refused("member-remove", "member remove {directory} node2", "node2"),
             _refused("stop-one", _STOP.line, "node2"),
             _TOKEN,
             _overridden("stop-one-overridden", "stop -C {directory} node2", "node2"),
