@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import UTC, datetime
 
 import pytest
 
+from corotui.logs.fence_history import parse_fence_history
 from corotui.ring.pacemaker import Resource
 from corotui.rollout.approval import required_flags
-from corotui.rollout.execute.verification import parse_fencings
+from corotui.rollout.execute.verification import History, newly_fenced
 from corotui.rollout.expectation import Expectation, Placement, placement_differences, unannounced_interruptions
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
@@ -98,12 +100,15 @@ def test_announced_move_covers_another_target_but_not_an_outage() -> None:
     assert not unannounced_interruptions(stops, impact, Expectation(outages=("db",)))
 
 
-def test_fence_history_has_only_successful_resets() -> None:
-    status = b"""<pacemaker-result><fence_history>
-    <fence_event action="reboot" target="node1" status="success" completed="1"/>
-    <fence_event action="reboot" target="node2" status="failed" completed="2"/>
-    <fence_event action="on" target="node3" status="success" completed="3"/></fence_history></pacemaker-result>"""
-    assert [fencing.target for fencing in parse_fencings(status)] == ["node1"]
+def test_only_a_fencing_during_the_change_is_a_difference() -> None:
+    def history(**completed: str) -> History:
+        event = '<fence_event action="reboot" target="{}" status="success" completed="2026-12-26 {}Z"/>'
+        fencings = parse_fence_history("node1", "".join(event.format(*entry) for entry in completed.items()))
+        return History(fencings=tuple(fencings), node_time=datetime(2026, 12, 26, 12, tzinfo=UTC).timestamp())
+
+    before = history(node1="11:59:50.123456", node3="11:00:00.000000")
+    after = history(node1="11:59:50.000000", node2="10:00:00.000000", node3="12:00:30.000000")
+    assert newly_fenced(before, after) == {"node3"}
 
 
 def with_resource(agent: str, cib: Cib) -> dict:

@@ -8,28 +8,24 @@ from dataclasses import dataclass
 
 from corotui.cluster.events import Purpose
 from corotui.errors import CorotuiError
+from corotui.logs.fence_history import missing_from, parse_fence_history
+from corotui.logs.model import LogEvent
 from corotui.ring.pacemaker import Failure
 from corotui.ring.pacemaker_query import STATUS
 from corotui.ring.pacemaker_xml import parse_status
+from corotui.ring.tools import parse_int
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.settling import AttributeWait, observations, pacemaker_nodes
 from corotui.rollout.expectation import Difference, DifferenceKind, interruptions, placement_differences
 from corotui.ssh.remote_script import RemoteScript
 from corotui.stack.simulation import ActionKind, Scenario, fetch_cib
-from corotui.stack.simulation_input import RecordedOperation, parse_xml
+from corotui.stack.simulation_input import RecordedOperation
 
 _STATUS = RemoteScript(
-    STATUS + '[ -n "$(daemon_pids pacemakerd)" ] && pacemaker_status\n', limit=8 << 20, name="fence-history"
+    STATUS + '[ -n "$(daemon_pids pacemakerd)" ] && date +%s && pacemaker_status\n', limit=8 << 20, name="fence-history"
 )
-
-
-@dataclass(frozen=True, slots=True)
-class RecordedFencing:
-    """A completed fence action."""
-
-    target: str
-    completed: str
-    """The time as the node prints it, which distinguishes this action from others."""
+_CLOCK_SKEW = 60.0
+"""How far the clock of the node that recorded a fencing may lag behind the queried node's clock, in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,20 +33,20 @@ class History:
     """What Pacemaker has done so far. It is empty while Pacemaker is stopped."""
 
     operations: frozenset[RecordedOperation] = frozenset()
-    fencings: frozenset[RecordedFencing] = frozenset()
+    fencings: tuple[LogEvent, ...] = ()
     failures: frozenset[Failure] = frozenset()
+    node_time: float = 0.0
+    """When the history was read, in Unix seconds by the node's clock."""
 
 
-def parse_fencings(status: bytes) -> frozenset[RecordedFencing]:
-    """Return the successful resets and power-offs in the XML output of `crm_mon`."""
-    for tag in ("pacemaker-result", "crm_mon"):
-        if (root := parse_xml(status, tag)) is not None:
-            return frozenset(
-                RecordedFencing(event.get("target", ""), event.get("completed", ""))
-                for event in root.iterfind("fence_history/fence_event")
-                if event.get("status", event.get("state")) == "success" and event.get("action") != "on"
-            )
-    return frozenset()
+def newly_fenced(before: History, after: History) -> set[str]:
+    """Return the nodes that were reset or powered off between two histories. Pure.
+
+    A restarted fencer gets the history from its peers, with other fractions of a second and possibly with older
+    entries, so the two histories cannot be compared exactly.
+    """
+    new = missing_from(before.fencings, after.fencings)
+    return {fencing.target for fencing in new if fencing.at >= before.node_time - _CLOCK_SKEW}
 
 
 async def read_history(run: RolloutRun) -> History:
@@ -62,8 +58,10 @@ async def read_history(run: RolloutRun) -> History:
             shell = run.shells.shell(name)
             cib = await fetch_cib(shell, live_only=True)
             status = await _STATUS.run(shell, purpose=Purpose.POLL)
-            state = parse_status(status.text, time.time())
-            return History(cib.operations, parse_fencings(status.stdout), frozenset(state.failures if state else ()))
+            clock, _, xml = status.text.partition("\n")
+            state = parse_status(xml, time.time())
+            fencings = tuple(fencing for fencing in parse_fence_history(name, xml) if fencing.ok)
+            return History(cib.operations, fencings, frozenset(state.failures if state else ()), parse_int(clock) or 0)
     return History()
 
 
@@ -90,6 +88,6 @@ async def find_differences(run: RolloutRun, before: History) -> tuple[Difference
     failed = sorted({(failure.resource, failure.node) for failure in after.failures - before.failures})
     differences += [Difference(DifferenceKind.FAILED, resource, (node,)) for resource, node in failed]
     announced = reset | {action.node for action in impact.actions if action.kind is ActionKind.FENCE}
-    if fenced := {fencing.target for fencing in after.fencings - before.fencings} - announced:
+    if fenced := newly_fenced(before, after) - announced:
         differences.insert(0, Difference(DifferenceKind.FENCED, actual=tuple(sorted(fenced))))
     return tuple(differences)
