@@ -43,8 +43,11 @@ DLM_MANAGED = Setup(disk=True, lockspace=Lockspace.PACEMAKER)
 DLM_SERVICE = Setup(disk=True, lockspace=Lockspace.SERVICE)
 
 # dlm.service needs modprobe@.service, which the image masks. Debian also makes it require sbd_remote.service, which
-# fails on a cluster node.
-_ALLOW_DLM_SERVICE = "cd /etc/systemd/system; rm -f modprobe@.service dlm.service.requires/sbd_remote.service"
+# fails on a cluster node. Debian 13's dlm_stonith loads Pacemaker 2's library, and cannot fence without the link.
+_ALLOW_DLM_SERVICE = """
+rm -f /etc/systemd/system/modprobe@.service /etc/systemd/system/dlm.service.requires/sbd_remote.service
+ln -s libstonithd.so.56 /usr/lib/x86_64-linux-gnu/libstonithd.so.26
+"""
 _INSTALL_CIB = "install -o hacluster -g haclient -m 600 /dev/stdin /var/lib/pacemaker/cib/cib.xml"
 
 _DUMMY = '<primitive id="db" class="ocf" provider="pacemaker" type="Dummy"/>'

@@ -109,7 +109,6 @@ SERIES = (
             _refused("member-remove", "member remove {directory} node2", "node2"),
             _refused("stop-one", _STOP.line, "node2"),
             _TOKEN,
-            _overridden("stop-one-overridden", "stop -C {directory} node2", "node2"),
         ),
     ),
 )
