@@ -78,7 +78,7 @@ async def test_link_address_change_uses_two_reloads(running: Machines, directory
     assert plan.conf == MOVED.replace(b"config_version: 1", b"config_version: 3")
     assert set(actions(plan)) == {"reload"}
     assert quorum(plan) == ("kept", 3, 3)
-    assert any("link 1" in sentence and "two reloads" in sentence for sentence in plan.report.settings)
+    assert any("link 1" in sentence and "reloads" in sentence for sentence in plan.report.settings)
     assert [step.command for step in plan.report.steps].count("corosync-cfgtool -R") == 2
     assert ("totem.config_version", "1", "3") in setting_changes(plan)
     outcome = await running.apply(plan)

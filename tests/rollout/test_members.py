@@ -334,7 +334,7 @@ async def test_recover_finishes_or_rolls_back_interrupted_removal(undo: bool, fo
         assert outcome.status is RolloutStatus.UNDONE
         assert gone.running
         assert gone.runs_pacemaker
-        assert "start corosync-qdevice" in gone.log
+        assert "start corosync-qdevice" not in gone.log  # the cluster has no quorum device
         assert (gone.root / "enabled").exists()
         assert {path.name: path.stat().st_mode & 0o777 for path in gone.etc.iterdir()}["authkey"] == 0o400
         assert gone.conf == CONF

@@ -145,7 +145,9 @@ async def test_sbd_dlm_and_quorum_device_are_ready_in_order(cluster: Growing, di
     cluster.on_peers("/etc/corosync/corosync.conf", with_device(TWO).decode())
     plan = await cluster.plan(with_device(THREE))
     assert not plan.additions.refusals
-    outcome = await cluster.machines.apply(plan, allow=(Override.QUORUM,))  # the fake device does not vote
+    # The fake device does not vote, so the plan predicts a loss of quorum, under which diskless SBD resets nodes.
+    assert bool(plan.impact.resets) is not disk
+    outcome = await cluster.machines.apply(plan, allow=(Override.QUORUM, Override.RESET))
     assert outcome.status is RolloutStatus.DONE
     assert cluster.new.path(SBD).read_text() == cluster.peers[0].path(SBD).read_text().replace("node1", "node3")
     assert all(cluster.new.path(path).read_text() == path for path in copied)

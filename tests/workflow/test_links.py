@@ -100,10 +100,17 @@ async def test_links_in_conf_override_recommended_and_saved_links(tmp_path: Path
     assert shown(again) == {0: "10.0.0.0/24"}
 
 
-async def test_adding_link_adds_one_line_per_node(tmp_path: Path) -> None:
+def with_interfaces(conf: bytes, *links: int) -> bytes:
+    """Return the file with an `interface` section for each link. A file that has one section gets one for each link."""
+    sections = b"".join(b"  interface {\n    linknumber: %d\n  }\n" % link for link in links)
+    return conf.replace(b"}\n\nquorum {", sections + b"}\n\nquorum {")
+
+
+async def test_adding_link_adds_one_line_per_node_and_an_interface_section(tmp_path: Path) -> None:
     workflow = await at_network(tmp_path)
     expected = TUNED.replace(b"ring0_addr: 10.0.0.2\n", b"ring0_addr: 10.0.0.2\n    ring1_addr: 10.1.0.2\n")
     expected = expected.replace(b"ring0_addr: 10.0.0.1\n", b"ring0_addr: 10.0.0.1\n    ring1_addr: 10.1.0.1\n")
+    expected = with_interfaces(expected, 1)
     assert await chosen(workflow, "10.0.0.0/24", "10.1.0.0/24") == expected
     assert await chosen(workflow, "10.1.0.0/24", "10.0.0.0/24") == expected  # the file's link order is kept
     assert main_action(workflow.state).label == "Use 10.0.0.0/24, 10.1.0.0/24"
@@ -133,13 +140,14 @@ async def test_two_links_in_one_network_are_both_kept(tmp_path: Path) -> None:
         twice = twice.replace(
             b"ring1_addr: 10.0.0.1%s\n" % n, b"ring1_addr: 10.0.0.1%s\n    ring2_addr: 10.2.0.%s\n" % (n, n)
         )
-    assert await chosen(workflow, "10.0.0.0/24", "10.2.0.0/24") == twice
+    assert await chosen(workflow, "10.0.0.0/24", "10.2.0.0/24") == with_interfaces(twice, 2)
 
 
 async def test_removing_link_removes_its_interface_section(tmp_path: Path) -> None:
     workflow = await at_network(tmp_path, await chosen(await at_network(tmp_path / "a"), "10.0.0.0/24", "10.1.0.0/24"))
     conf = await chosen(workflow, "10.1.0.0/24")
-    assert b"interface" not in conf
+    assert conf.count(b"interface") == 1
+    assert b"linknumber: 0" not in conf
     assert [dict(node.addresses) for node in conf_nodes(parse(conf))] == [{1: "10.1.0.2"}, {1: "10.1.0.1"}]
     workflow.edit.save_conf(conf)
     await workflow.evaluated()

@@ -37,9 +37,7 @@ def states(directory: Directory) -> dict[str, MemberState]:
     return {record.node.name: record.state for record in MemberRegistry(directory).records()}
 
 
-async def test_proposed_removal_writes_nothing_until_rollout(
-    ring: Workflow, directory: Directory, machines: Machines
-) -> None:
+async def test_proposed_removal_writes_nothing_until_rollout(ring: Workflow, directory: Directory, machines) -> None:
     before = read_files(directory)
     ring.members.propose_removal("node3")
     await ring.rollout.plan()
@@ -73,9 +71,7 @@ async def test_new_nonempty_plan_clears_previous_rollout_progress(ring: Workflow
     assert ring.state.rollout_progress is None
 
 
-async def test_removal_works_with_empty_state_database(
-    ring: Workflow, directory: Directory, machines: Machines
-) -> None:
+async def test_removal_works_with_empty_state_database(ring: Workflow, directory: Directory, machines) -> None:
     """state.db is new after `adopt` or after the directory is cloned."""
     await ring.close()
     for path in directory.state_dir.glob("state.db*"):
@@ -89,9 +85,7 @@ async def test_removal_works_with_empty_state_database(
     assert states(directory)["node3"] is MemberState.LEFT
 
 
-async def test_failed_removal_restores_directory_files(
-    ring: Workflow, directory: Directory, machines: Machines
-) -> None:
+async def test_failed_removal_restores_directory_files(ring: Workflow, directory: Directory, machines) -> None:
     before = read_files(directory)
     (machines["node3"].root / "bin" / "systemctl").write_text("#!/bin/sh\n[ $1 = disable ] && exit 1\nexit 0\n")
     (machines["node3"].root / "proc" / "7" / "comm").write_text("other\n")
@@ -105,7 +99,7 @@ async def test_failed_removal_restores_directory_files(
 
 @pytest.mark.parametrize("at", [("stage", "done", "node1"), ("commit", "done", "node2"), ("start", "running", "node1")])
 async def test_rollback_of_killed_removal_restores_directory_files(
-    at: tuple[str, str, str], ring: Workflow, directory: Directory, machines: Machines
+    at: tuple[str, str, str], ring: Workflow, directory: Directory, machines
 ) -> None:
     before = read_files(directory)
     known = states(directory)
@@ -124,7 +118,7 @@ async def test_rollback_of_killed_removal_restores_directory_files(
 
 
 async def test_rollback_keeps_files_edited_after_interrupted_removal(
-    ring: Workflow, directory: Directory, machines: Machines
+    ring: Workflow, directory: Directory, machines
 ) -> None:
     await ring.close()
     killed(directory, ("commit", "done", "node2"), "remove", "node3")
@@ -137,7 +131,7 @@ async def test_rollback_keeps_files_edited_after_interrupted_removal(
 
 
 async def test_recover_restores_files_if_removal_was_killed_before_rollout(
-    ring: Workflow, directory: Directory, machines: Machines
+    ring: Workflow, directory: Directory, machines
 ) -> None:
     """The process was killed between writing the two files, before the journal had a run."""
     before = read_files(directory)
@@ -152,7 +146,7 @@ async def test_recover_restores_files_if_removal_was_killed_before_rollout(
 
 
 async def test_recover_completes_killed_removal_and_keeps_new_files(
-    ring: Workflow, directory: Directory, machines: Machines
+    ring: Workflow, directory: Directory, machines
 ) -> None:
     await ring.close()
     killed(directory, ("commit", "done", "node2"), "remove", "node3")
@@ -173,7 +167,7 @@ async def test_files_edited_after_proposal_are_not_overwritten(ring: Workflow, d
 
 
 async def test_node_removed_manually_from_cluster_toml_and_conf_is_stopped(
-    ring: Workflow, directory: Directory, machines: Machines
+    ring: Workflow, directory: Directory, machines
 ) -> None:
     ring.members.propose_removal("node3")
     edit = ring.state.member_edit
@@ -210,11 +204,15 @@ async def test_readded_node_gets_its_previous_nodeid(ring: Workflow, directory: 
 
 
 async def test_adding_node_suggests_qdevice_add_if_no_member_has_quorum_device_to_copy(
-    ring: Workflow, directory: Directory
+    ring: Workflow, directory: Directory, machines
 ) -> None:
     ring.members.propose_removal("node3")
     await rolled_out(ring)
-    directory.write_conf(with_device(directory.read_conf()))
+    conf = with_device(directory.read_conf())
+    directory.write_conf(conf)
+    for name in ("node1", "node2"):
+        machines[name].write("etc/corosync/corosync.conf", conf.decode())
+        machines[name].write("running", conf.decode())
     ring.load()
     await ring.members.propose_addition(Node("node3", "10.0.0.3"))
     outcome = await rolled_out(ring, Override.QUORUM)  # the device does not vote, so two of four votes are present
@@ -241,9 +239,7 @@ async def test_node_is_replaced_in_one_rollout(
     assert states(directory)["node3"] is (MemberState.DEAD if dead else MemberState.LEFT)
 
 
-async def test_adding_node_with_wrong_addresses_is_rejected(
-    ring: Workflow, directory: Directory, machines: Machines
-) -> None:
+async def test_adding_node_with_wrong_addresses_is_rejected(ring: Workflow, directory: Directory, machines) -> None:
     before = read_files(directory)
     machines["node4"] = Machine("node4", machines["node1"].root.parent / "node4")
     with pytest.raises(UsageError):
@@ -265,7 +261,7 @@ async def test_rename_does_not_remove_the_node(ring: Workflow, machines: Machine
 
 
 async def test_skipped_node_has_pending_change_until_next_rollout(
-    ring: Workflow, directory: Directory, machines: Machines
+    ring: Workflow, directory: Directory, machines
 ) -> None:
     conf = directory.read_conf().replace(b"transport: knet", b"transport: knet\n    token: 4000")
     directory.write_conf(conf)
@@ -297,7 +293,7 @@ def test_free_nodeid_stays_within_knet_range() -> None:
 
 
 async def test_removal_of_node_that_is_only_in_cluster_toml_is_saved(
-    ring: Workflow, directory: Directory, machines: Machines
+    ring: Workflow, directory: Directory, machines
 ) -> None:
     ring.members.propose_removal("node3")
     await rolled_out(ring)

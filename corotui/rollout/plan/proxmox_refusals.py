@@ -51,7 +51,8 @@ def find_proxmox_refusals(inputs: PlanInputs, plan: Plan) -> Iterator[Refusal]:
     if not managed or plan.changes_nothing:
         return
     joining = [name for name in plan.names if name not in managed or _state_of(inputs, name) is PmxcfsState.STANDALONE]
-    if len(joining) == len(plan.names):
+    is_published = any((pmxcfs := pmxcfs_of(inputs, name)) and pmxcfs.conf_sha256 for name in managed)
+    if len(joining) == len(plan.names) or (_running_conf(inputs) is None and not is_published):
         yield _proxmox_refusal(
             "The nodes run Proxmox VE, whose clusters must be created with pvecm.",
             f"Run `pvecm create {plan.cluster}` on one node and `pvecm add ADDRESS` on the others, then run `corotui "
