@@ -28,6 +28,7 @@ from corotui.logs.model import LogEvent
 
 _PROMOTED_ROLES = ("Promoted", "Master")
 _PLACEMENT_KINDS = (LogKind.RESOURCE_ACTION, LogKind.PVE_SERVICE_RECOVERED)
+_TIMED_KINDS = (LogKind.OPERATION_RESULT, LogKind.FENCE_DEVICE_RESULT)
 _HISTORY = 500  # the number of earlier operations that are searched for the location of resources
 
 
@@ -76,7 +77,9 @@ class DowntimeSearch:
 
     @cached_property
     def _resolution(self) -> float:
-        return max((event.line.resolution for event in self.events), default=0.0)
+        """The coarsest timestamp among the lines that bound a resource's downtime."""
+        timed = [event for event in self.events if event.kind in _TIMED_KINDS] or self.events
+        return max((event.line.resolution for event in timed), default=0.0)
 
     @cached_property
     def _last_contact(self) -> float | None:
@@ -152,7 +155,7 @@ class DowntimeSearch:
         start = min(first.latest, recovery.at)
         at_least = max(0.0, recovery.at - start - self._resolution)
         is_bounded = earliest is not None and recovery.kind is LogKind.OPERATION_RESULT
-        at_most = recovery.at - min(start, earliest or start) + self._resolution if is_bounded else None
+        at_most = recovery.at - min(start, earliest or start) + recovery.line.resolution if is_bounded else None
         yield Downtime(kind, start, recovery.at, at_least, at_most, resource, (first.node,), recovery.target), recovery
 
     def _onsets(self, resource: str, *, is_clone: bool) -> Iterator[_Onset]:
@@ -223,7 +226,7 @@ class DowntimeSearch:
                 yield Downtime(DowntimeKind.QUORUM, loss.at, None, 0.0, None, nodes=nodes), None
             else:
                 seconds = gain.at - loss.at
-                bounds = (max(0.0, seconds - self._resolution), seconds + self._resolution)
+                bounds = (max(0.0, seconds - loss.line.resolution), seconds + gain.line.resolution)
                 yield Downtime(DowntimeKind.QUORUM, loss.at, gain.at, *bounds, nodes=nodes), gain
 
 

@@ -23,6 +23,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -96,7 +97,7 @@ crm report -f '{since}' /tmp/crmsh </dev/null"""
         done = practice_clusters.execute(lab.practice.name, "node1", ["cat", f"/tmp/{name}"])
         assert done.returncode == 0, done.stderr
         (folder / name).write_bytes(done.stdout)
-    history = lab.run("node1", "printf 'history\\nsource /tmp/crmsh.tar.gz\\nevents\\n' | crm -D plain -f - 2>&1")
+    history = lab.run("node1", "crm -D plain -H /tmp/crmsh.tar.gz history events 2>&1")
     (folder / "crm-history.txt").write_text(history)
 
 
@@ -109,6 +110,7 @@ def read_truths(folder: Path) -> list[Document]:
     return [json.loads(line) for line in (folder / "truth.jsonl").read_text().splitlines()]
 
 
+@cache
 def journal_downtimes(folder: Path, resource: str) -> list[tuple[float, float]]:
     """Return the periods in which the journals show that a resource was down, without using corotui's parser."""
     lines = []

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import time
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from corotui.practice import PracticeCluster
-from tests.support.nodes.cli_runner import configured, corotui, document
+from tests.support.nodes.cli_runner import corotui, directory, document
 from tests.support.nodes.ring_setup import inside
 
 pytestmark = pytest.mark.nodes
@@ -18,7 +19,7 @@ AS_USER = "runuser -u ec2-user --"
 
 
 def why(path: Path, since: float) -> dict[str, Any]:
-    done = corotui("why", path, "--json", "--since", f"{int(time.time() - since) + 1}s")
+    done = corotui("why", path, "--json", "--since", datetime.fromtimestamp(since, UTC).isoformat())
     assert done.returncode == 0, done.stderr
     return document(done)
 
@@ -28,7 +29,7 @@ def test_restart_is_reported_with_its_user_and_a_forged_line_is_ignored(ring: Pr
     began = time.time()
     inside(ring, "node1", f"{AS_USER} logger -t pacemaker-schedulerd 'Cluster node node3 will be fenced: forged'")
     inside(ring, "node2", f"systemctl reset-failed corosync; {AS_USER} sudo systemctl restart corosync")
-    answer = why(configured(ring, tmp_path), began)
+    answer = why(directory(ring, tmp_path / "db"), began)
     incident = answer["incidents"][-1]
     assert (incident["kind"], incident["nodes"], incident["trigger"]["user"]) == (
         "planned-restart",
@@ -44,7 +45,7 @@ def test_log_file_is_read_if_the_journal_is_volatile(ring: PracticeCluster, tmp_
     inside(ring, "node3", f'{{ echo; echo; date -d "-5 min" "+{line}"; }} >/var/log/messages.9')
     inside(ring, "node3", "mv /var/log/journal /var/log/journal.away")
     try:
-        answer = why(configured(ring, tmp_path), began)
+        answer = why(directory(ring, tmp_path / "db"), began)
     finally:
         inside(ring, "node3", "mv /var/log/journal.away /var/log/journal; rm /var/log/messages.9")
     assert "volatile-journal" in [gap["kind"] for gap in answer["logs"][2]["gaps"]]
