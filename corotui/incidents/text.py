@@ -297,7 +297,7 @@ def _fencing_result(fencing: Fencing) -> str:
     target = fencing.target
     at = format_tenths(fencing.at)
     if fencing.outcome is FenceOutcome.FAILED:
-        return f"The fencing of {target} did not succeed."
+        return f"The logs show no successful fencing of {target}."
     if fencing.outcome is FenceOutcome.ABANDONED:
         return f"The decision was not carried out, and {target} continued to run."
     if fencing.outcome is FenceOutcome.UNKNOWN:
