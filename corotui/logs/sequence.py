@@ -122,7 +122,7 @@ def _update(host: _Host, key: str, occurrence: Occurrence) -> None:
 
 def _as_routine(occurrence: Occurrence) -> Occurrence:
     message: Message = occurrence.explanation.message
-    means = f"{message.means} Here it is part of a normal start, and ended by itself."
+    means = f"{message.means} Here it is part of a normal start."
     routine = replace(message, severity="info", means=means, causes=(), next_steps=())
     return occurrence._replace(explanation=replace(occurrence.explanation, message=routine))
 

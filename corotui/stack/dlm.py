@@ -18,7 +18,7 @@ class Dlm:
     lockspaces: tuple[str, ...] = ()
     """The lockspaces that the kernel has joined. If corosync stops while one remains, the node must be fenced."""
     is_running: bool = True
-    """True if dlm_controld is running, whoever started it."""
+    """True if dlm_controld is running, as a service or as a Pacemaker resource."""
     is_service: bool = False
     """True if dlm.service is active or enabled, so systemd rather than Pacemaker runs dlm_controld."""
     is_enabled: bool = False

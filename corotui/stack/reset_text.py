@@ -33,7 +33,7 @@ _SENTENCES = {
     ResetReason.NODE_LOST: "Pacemaker would fence {nodes}{device}, because corosync would end before Pacemaker.",
     ResetReason.DLM_LOCKSPACE: (
         "{nodes} would be fenced{device}, because corosync would stop while DLM is in use and Pacemaker would not stop "
-        "DLM first. Until then, shared file systems would hang on all nodes."
+        "DLM first. Shared file systems would hang on all nodes until the fencing succeeds or you reboot {nodes}."
     ),
     ResetReason.DLM_NO_QUORUM: (
         "{nodes} would be fenced{device}, because DLM cannot leave its lockspaces while the cluster has no quorum."
