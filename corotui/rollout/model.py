@@ -345,6 +345,8 @@ class Plan:
     may_lose_quorum: bool = False
     """True if the plan warns that quorum will be lost. If False, stopping a node must not cause a loss of quorum, even
     if the cluster regained quorum only after the plan was made."""
+    lacked_device_vote: bool = False
+    """True if the cluster was running, but no member counted a vote of a quorum device."""
     title: str = ""
     """The title for display and for the journal, or "" for a configuration rollout."""
     service_change: ServiceChange | None = None

@@ -12,7 +12,8 @@ from corotui.workflow.state import Step
 
 
 def test_every_screen_has_a_help_topic() -> None:
-    assert [topic.title for topic in TOPICS] == ["Clusters", *(step.title() for step in Step), "Doctor"]
+    steps = [step.title() for step in Step]
+    assert [topic.title for topic in TOPICS] == ["Clusters", *steps, "Doctor", "Review", "Incidents"]
 
 
 @pytest.mark.parametrize("command", [command for topic in TOPICS for command in topic.commands])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, fields, is_dataclass, replace
 from enum import Enum
 from itertools import count
@@ -36,6 +37,8 @@ def example(hint: Any) -> Any:
         return example(get_args(hint)[0])
     if get_origin(hint) is tuple:
         return (example(get_args(hint)[0]), example(get_args(hint)[0]))
+    if get_origin(hint) is Mapping:
+        return {example(get_args(hint)[0]): example(get_args(hint)[1])}
     if is_dataclass(hint):
         hints = get_type_hints(hint)
         values = {}

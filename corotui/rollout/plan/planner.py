@@ -165,6 +165,7 @@ def build_plan(
         _plan_node(inputs, name, action, writes_conf=writes_conf, writes_key=writes_key)
         for name, action in actions.by_node.items()
     )
+    members = [inputs.snapshots[name] for name in inputs.main_ring]
     return Plan(
         cluster=inputs.cluster.name,
         conf=inputs.conf,
@@ -174,6 +175,7 @@ def build_plan(
         kept_resources=kept_resources(inputs, nodes, actions.order),
         warnings=tuple(filter(None, [maintenance_obstacle(inputs, nodes, actions.order)])),
         order=actions.order,
+        lacked_device_vote=bool(members) and not any(member.device_votes for member in members),
         key_source=inputs.key_source[0] if writes_key else "",
         key_path=target.key_path,
         logfiles=target.logfiles,

@@ -123,7 +123,8 @@ async def missing_votes(
 async def device_problems(run: RolloutRun, ring: Ring | None, conf: bytes | None) -> dict[str, str]:
     """Return the problem on each member that lacks the vote of the device in `conf`, which the nodes are now running.
 
-    A device that the rollout adds is not checked, because `qdevice add` starts it afterwards.
+    A device that the rollout adds is not checked, because `qdevice add` starts it afterwards. A vote that was
+    already missing is only reported, so that an outage of qnetd does not make unrelated changes fail.
     """
     plan = run.plan
     is_new = plan.current_conf is not None and not has_device(plan.current_conf)
@@ -133,7 +134,12 @@ async def device_problems(run: RolloutRun, ring: Ring | None, conf: bytes | None
     restarted = needs_device_restart(plan) or any(node.service_action in STARTS for node in plan.nodes)
     shells = run.shells.for_nodes(name for name in plan.names if name in ring.members)
     name = cluster_name(parse(conf)) or ""
-    return await missing_votes(shells, plan.expected_ring, name, VOTE_LIMIT if restarted else _RELOAD_LIMIT, run.stop)
+    limit = VOTE_LIMIT if restarted else _RELOAD_LIMIT
+    problems = await missing_votes(shells, plan.expected_ring, name, limit, run.stop)
+    if problems and plan.lacked_device_vote and not needs_device_restart(plan):
+        run.note("The quorum device is not voting, as before this change. Run `corotui qdevice status` for the cause.")
+        return {}
+    return problems
 
 
 def with_device_problems(outcome: Outcome, problems: Mapping[str, str], ring: Ring | None = None) -> Outcome:
