@@ -41,6 +41,7 @@ _REMARKS: dict[str, str] = {
     GenerationNote.AS_FOUND: "found on the nodes",
     GenerationNote.LINKS_OUT: "intermediate step of a link change",
     GenerationNote.RECORD_LOST: "recovered after state.db was lost",
+    GenerationNote.ROLLED_BACK: "restored by a rollback",
 }
 
 
