@@ -8,7 +8,7 @@ from functools import partial
 
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
 from corotui.console.keys import KeyBinding
-from corotui.console.panes.base import StepPane
+from corotui.console.panes.query import QueryPane
 from corotui.console.panes.ring import render_logs
 from corotui.console.render.findings import find_selected, render_cause, summarize_findings
 from corotui.console.render.layout import RenderContext, Row, mark, sections
@@ -33,14 +33,12 @@ def render_doctor(state: WorkflowState, context: RenderContext, gone: Finding | 
     )
 
 
-class DoctorPane(StepPane):
+class DoctorPane(QueryPane):
     """Shows the diagnosed causes. Enter shows the fix for the selected cause and runs it after a confirmation."""
 
     step = Step.RING
     heading = "Doctor"
     has_details = True
-    _is_due = False
-    """True if a diagnosis should start as soon as no other operation is running."""
     _gone: Finding | None = None
     """The finding that was fixed most recently, or None if no fix has been verified."""
 
@@ -49,16 +47,6 @@ class DoctorPane(StepPane):
 
     def data_time(self, state: WorkflowState) -> float:
         return self.first_shown_at(state.doctor)
-
-    def activate(self) -> None:
-        self._is_due = True
-
-    def update_content(self) -> None:
-        """Render the causes, and start a pending diagnosis if no other operation is running."""
-        super().update_content()
-        if self._is_due and not self.state.busy:
-            self._is_due = False
-            self._examine()
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         return render_doctor(state, context, self._gone)
@@ -100,10 +88,10 @@ class DoctorPane(StepPane):
         reason = self.console.refusal(changes=False)
         return (
             replace(self.fix_key(state.doctor or ()), label=_FIX),
-            KeyBinding("r", "examine again", self._examine, disabled_reason=reason),
+            KeyBinding("r", "examine again", self.query_nodes, disabled_reason=reason),
             KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
         )
 
-    def _examine(self) -> None:
+    def query_nodes(self) -> None:
         self._gone = None
         self.start(self.workflow.doctor.diagnose)

@@ -14,7 +14,7 @@ from corotui.cluster.phrasing import format_datetime
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding
-from corotui.console.panes.base import StepPane
+from corotui.console.panes.query import QueryPane
 from corotui.console.render.incidents import render_coverage, render_incident, render_log_lines, timeline_heading
 from corotui.console.render.layout import RenderContext, Row, StyledLine, sections
 from corotui.console.session import Session
@@ -28,7 +28,7 @@ from corotui.workflow.state import Step, WorkflowState
 _PERIODS = (7, 30)  # days
 
 
-class IncidentsPane(StepPane):
+class IncidentsPane(QueryPane):
     """Shows one past incident at a time, at first the latest."""
 
     step = Step.RING
@@ -37,7 +37,6 @@ class IncidentsPane(StepPane):
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
-        self._is_due = False  # True if the logs should be read as soon as no other operation is running
         self._days = _PERIODS[0]
         self._chosen: tuple[float, tuple[str, ...]] | None = None  # start and nodes, which survive a refresh
         self._page: tuple[Incident, int, list[Row]] | None = None
@@ -51,9 +50,6 @@ class IncidentsPane(StepPane):
 
     def on_mount(self) -> None:
         self.watch(self.row_list, "scroll_y", self._show_column_names)
-
-    def activate(self) -> None:
-        self._is_due = True
 
     @property
     def _incidents(self) -> tuple[Incident, ...]:
@@ -85,12 +81,9 @@ class IncidentsPane(StepPane):
         return f"Incident {self._index + 1} of {len(self._incidents)}: {text.headline(self.incident)}"
 
     def update_content(self) -> None:
-        """Render the incident, and start reading the logs if that is pending and no other operation is running."""
+        """Render the incident and the names of its columns."""
         super().update_content()
         self._show_column_names()
-        if self._is_due and not self.state.busy:
-            self._is_due = False
-            self._read_logs()
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         report = state.incidents
@@ -141,15 +134,15 @@ class IncidentsPane(StepPane):
 
     def _refresh_key(self) -> KeyBinding:
         reason = self.console.refusal(changes=False)
-        return KeyBinding("r", "refresh", self._read_logs, "read the nodes' logs again", reason)
+        return KeyBinding("r", "refresh", self.query_nodes, "read the nodes' logs again", reason)
 
-    def _read_logs(self) -> None:
+    def query_nodes(self) -> None:
         since = self.style_context.now() - self._days * 86400
         self.start(self.workflow.incidents.find, since)
 
     def _change_period(self, days: int) -> None:
         self._days = days
-        self._read_logs()
+        self.query_nodes()
 
     def _move(self, offset: int) -> None:
         incident = self._incidents[self._index + offset]

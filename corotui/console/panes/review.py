@@ -7,37 +7,25 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.console.keys import KeyBinding
-from corotui.console.panes.base import StepPane
+from corotui.console.panes.query import QueryPane
 from corotui.console.render.findings import render_cause, summarize_findings
 from corotui.console.render.layout import RenderContext, Row, sections
 from corotui.console.render.review import describe_acknowledged, render_outcomes
 from corotui.workflow.state import Step, WorkflowState
 
 
-class ReviewPane(StepPane):
+class ReviewPane(QueryPane):
     """Shows the outcome of each single failure, and the findings about the cluster's resilience."""
 
     step = Step.RING
     heading = "Review"
     needs_full_width = True
-    _is_due = False
-    """True if a review should start as soon as no other operation is running."""
 
     def summary(self, state: WorkflowState) -> str:
         return summarize_findings(state.review.findings) if state.review and state.review.findings else ""
 
     def data_time(self, state: WorkflowState) -> float:
         return self.first_shown_at(state.review)
-
-    def activate(self) -> None:
-        self._is_due = True
-
-    def update_content(self) -> None:
-        """Render the review, and start a pending review if no other operation is running."""
-        super().update_content()
-        if self._is_due and not self.state.busy:
-            self._is_due = False
-            self._review()
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         review = state.review
@@ -54,9 +42,9 @@ class ReviewPane(StepPane):
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         return (
-            KeyBinding("r", "review again", self._review, disabled_reason=self.console.refusal(changes=False)),
+            KeyBinding("r", "review again", self.query_nodes, disabled_reason=self.console.refusal(changes=False)),
             KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
         )
 
-    def _review(self) -> None:
+    def query_nodes(self) -> None:
         self.start(self.workflow.resilience.review)
