@@ -27,6 +27,7 @@ from corotui.ring.qdevice import parse_certificate
 from corotui.ring.query import query_ring
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import UNDO, Journal, RunRecord, RunState, RunSubject
+from corotui.rollout.node.inventory import DEVICE_DATABASE
 from corotui.rollout.qdevice.plan import (
     CERTIFICATES,
     DEVICE_PACKAGE,
@@ -42,17 +43,15 @@ from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript, RemoteScript, text_of
 from corotui.ssh.shell import Shell
 
-DATABASE = "/etc/corosync/qdevice/net/nssdb"
-"""The database of certificates and keys on a node (corosync-qdevice-net-certutil(8), 3.0.3)."""
 _CA_FILE = "/etc/corosync/qdevice/net/qnetd-cacert.crt"
-_SIGNED_FILE = f"{DATABASE}/cluster.crt"
-_KEY_FILE = f"{DATABASE}/qdevice-net-node.p12"
+_SIGNED_FILE = f"{DEVICE_DATABASE}/cluster.crt"
+_KEY_FILE = f"{DEVICE_DATABASE}/qdevice-net-node.p12"
 _MAX_KEY_FILE = 64 << 10  # bytes; a file with a 2048-bit key takes about 3,300
 _PREAMBLE = f"""\
 shift
 umask 077
-db={DATABASE}
-mark={DATABASE}.corotui-made
+db={DEVICE_DATABASE}
+mark={DEVICE_DATABASE}.corotui-made
 """
 
 # An existing database belongs to another qnetd or is incomplete. It is kept as a backup until the device votes. The
