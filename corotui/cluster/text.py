@@ -23,6 +23,7 @@ from corotui.cluster.lookalikes import show_lookalikes
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.redaction import redact, redact_json
 
+_INTEGER = re.compile(r"\s*-?\d{1,20}\s*", re.ASCII)
 _UNSTORABLE = re.compile("[\x00\ud800-\udfff]")
 _NO_NUL = bytes((0xFF, *range(1, 256)))  # maps NUL to an invalid UTF-8 byte, which decodes to U+FFFD
 
@@ -54,6 +55,11 @@ def lines_of(text: str) -> list[str]:
     """
     lines = text.split("\n")
     return lines[:-1] if lines[-1] == "" else lines
+
+
+def parse_int(text: str | None) -> int | None:
+    """Parse a decimal integer of at most 20 digits, which is enough for 64 bits; return None for any other text."""
+    return int(text) if text and _INTEGER.fullmatch(text) else None
 
 
 _ASCII_IN_LINE = bytes(range(0x20, 0x7F))

@@ -14,9 +14,9 @@ from corotui.doctor.network_state import NetworkState
 from corotui.doctor.pacemaker.model import PacemakerHost, SchedulerInput, SchedulerOutput
 from corotui.facts.daemons import DaemonProcess, Service
 from corotui.facts.model import IpAddress, NodeFacts
+from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import NodeView
 from corotui.ring.node_report import KnetCounters, NodeReport
-from corotui.ring.pacemaker import Pacemaker
 from corotui.ring.qdevice import QdeviceReport
 
 

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_clock, format_list
+from corotui.cluster.text import parse_int
 from corotui.conf.document import parse
 from corotui.conf.version import Version, version_or_none
 from corotui.doctor.archives import ArchivedNode
@@ -32,7 +33,6 @@ from corotui.ring.membership import merge_views
 from corotui.ring.model import LoggedLine, NodeView, RingEvent
 from corotui.ring.node_report import parse_report
 from corotui.ring.query import named_views
-from corotui.ring.tools import parse_int
 
 _CLUSTER_CODES = ("daemon-stopped", "majority-lost", LINK_DOWN)
 """Codes of cluster findings that are valid even if the archive does not include all nodes."""

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from corotui.cluster.finding import Finding, Remedy, Severity, by_severity
 from corotui.cluster.phrasing import format_list
+from corotui.pacemaker.simulation import Simulation
 from corotui.review.checks.cluster import cluster_findings
 from corotui.review.checks.pacemaker import pacemaker_findings
 from corotui.review.checks.sbd import sbd_findings
@@ -14,7 +15,6 @@ from corotui.review.fencing import is_all_unmanaged
 from corotui.review.model import Component, FailureOutcome, Fate, FencingMethod, Review, SingleFailure
 from corotui.review.outcomes import evaluate_failure
 from corotui.review.text import describe_failure, describe_fate
-from corotui.stack.simulation import Simulation
 
 
 def make_review(

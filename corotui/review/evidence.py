@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 
 from corotui.conf.platforms import CloudPlatform, platform_for
 from corotui.facts.model import NodeFacts
+from corotui.pacemaker.status import Resource
 from corotui.ring.model import NodeView, Ring
-from corotui.ring.pacemaker import Resource
 from corotui.stack.model import Stack
 from corotui.stack.transition import CorosyncSettings
 
@@ -60,7 +60,7 @@ class ReviewEvidence:
     def services(self) -> tuple[Resource, ...]:
         """The Pacemaker resources that are running now, excluding fence devices."""
         status = self.stack.status
-        return tuple(resource for resource in status.services if resource.nodes) if status else ()
+        return tuple(resource for resource in status.service_resources if resource.nodes) if status else ()
 
     @property
     def platform(self) -> CloudPlatform | None:

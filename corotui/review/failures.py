@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from corotui.cluster.text import parse_int
 from corotui.conf.host import parse_address
 from corotui.facts.interface_stack import stack_of
 from corotui.facts.model import NodeFacts
 from corotui.network.shared_interfaces import link_wires
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.model import Component, SingleFailure
-from corotui.ring.tools import parse_int
 
 Partition = tuple[str, ...]
 

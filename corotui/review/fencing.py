@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from itertools import takewhile
 from math import ceil
 
+from corotui.pacemaker.cib import Cib, FenceDevice, FencingLevel
+from corotui.pacemaker.values import parse_seconds
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.model import FencingMethod, PredictedFencing, SingleFailure
-from corotui.stack.cib import Cib, FenceDevice, FencingLevel
-from corotui.stack.values import parse_seconds
 
 PROXMOX_FENCING_SECONDS = 120
 """How long Proxmox HA waits for a lost node's lock to expire before it recovers the guests."""

@@ -12,6 +12,9 @@ from corotui.conf.summary import summarize
 from corotui.conf.version import Version
 from corotui.errors import CorotuiError
 from corotui.facts.model import NodeFacts
+from corotui.pacemaker.scenario import CibCopy
+from corotui.pacemaker.simulation import Simulation, fetch_cib, simulate
+from corotui.pacemaker.values import listed_devices
 from corotui.review.evidence import Leftovers, NodeFencing, ReviewEvidence
 from corotui.review.failures import list_failures
 from corotui.review.leftovers import find_leftovers
@@ -24,9 +27,7 @@ from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
 from corotui.ssh.shell import Shell
 from corotui.stack.model import Stack
 from corotui.stack.query import fetch_stack
-from corotui.stack.simulation import CibCopy, Simulation, fetch_cib, simulate
 from corotui.stack.transition import corosync_settings, with_running_values
-from corotui.stack.values import listed_devices
 
 # `stonith_admin --list` shows the devices of the local node only. It asks a device without a host list for its hosts.
 _SCRIPT = FramedScript(

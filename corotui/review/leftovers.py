@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import one_line
+from corotui.pacemaker.scenario import CibCopy
 from corotui.review.evidence import Leftovers
-from corotui.stack.simulation import CibCopy
 
 _COMMAND_CONSTRAINTS = ("cli-ban-", "cli-prefer-", "cli-standby-")
 _FAIL_COUNT = "fail-count-"

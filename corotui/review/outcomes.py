@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from math import ceil
 
+from corotui.pacemaker.graph import ActionKind
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.simulation import Simulation
+from corotui.pacemaker.status import Resource
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import predict_fencing
 from corotui.review.model import FailureOutcome, Fate, FencingMethod, PredictedFencing, ServiceOutcome, SingleFailure
-from corotui.ring.pacemaker import Resource
 from corotui.stack.model import Layer
 from corotui.stack.resets import Reset, predict_resets
-from corotui.stack.simulation import ActionKind, Scenario, Simulation
 from corotui.stack.transition import Stop, Transition
 
 PROXMOX_GUESTS = "HA guests"
@@ -98,7 +100,7 @@ def _without_recovery(resource: Resource, gone: set[str]) -> Iterator[ServiceOut
 
 def _simulated(before: Resource, simulation: Simulation, gone: set[str]) -> Iterator[ServiceOutcome]:
     name = before.name
-    after = next((resource for resource in simulation.after.services if resource.name == name), Resource(name))
+    after = next((resource for resource in simulation.after.service_resources if resource.name == name), Resource(name))
     running = [node for node in after.nodes if node not in gone]
     promoted = [node for node in after.promoted if node not in gone]
     new_primaries = [node for node in promoted if node not in before.promoted]

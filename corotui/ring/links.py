@@ -13,7 +13,7 @@ from math import inf
 
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED, joined
-from corotui.ring import tools
+from corotui.cluster.text import parse_int
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind, LinkScope
 from corotui.ring.model import LinkEnds, NodeView, RingEvent, responding_views
 
@@ -185,7 +185,7 @@ def ring_timers(views: Iterable[NodeView]) -> RingTimers:
 
 def _timer(view: NodeView, name: str) -> float:
     """Return the value in seconds of a totem timer in the node's running configuration, or 0 if it is unknown."""
-    return (tools.parse_int(view.settings.get(f"runtime.config.totem.{name}")) or 0) / 1000
+    return (parse_int(view.settings.get(f"runtime.config.totem.{name}")) or 0) / 1000
 
 
 _FLAPPING = 30.0  # seconds; a link that goes down again within this time is flapping

@@ -9,10 +9,10 @@ from typing import Any
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.facts.pmxcfs import Pmxcfs
+from corotui.pacemaker.status import Pacemaker
 from corotui.ring.event_kinds import EventFields, EventKind, EventSource, Wording
 from corotui.ring.event_text import current_wording
 from corotui.ring.json_form import TRANSIENT, json_key, json_schema, to_json_form
-from corotui.ring.pacemaker import Pacemaker
 from corotui.ring.released_text import released_wording
 
 LinkEnds = tuple[int, str, str]

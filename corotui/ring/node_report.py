@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from corotui.cluster.limits import MAX_LINES
-from corotui.cluster.text import one_line
+from corotui.cluster.text import one_line, parse_int
 from corotui.conf.constants import MAX_LINKS, MAX_NODES
 from corotui.conf.document import running_nodes
 from corotui.facts.pmxcfs import parse_pmxcfs
@@ -113,7 +113,7 @@ def knet_counters(stats: Mapping[str, str]) -> KnetCounters:
     table: dict[tuple[int, int], dict[str, int]] = {}
     for key, value in stats.items():
         if match := _STAT.match(key):
-            table.setdefault((int(match[1]), int(match[2])), {})[match[3]] = tools.parse_int(value) or 0
+            table.setdefault((int(match[1]), int(match[2])), {})[match[3]] = parse_int(value) or 0
     for counters in table.values():
         # knet counts a ping twice if it has to retry the send (1.25). That happens after a ping to a node without
         # corosync, because the kernel reports the refusal on the next send, even if that send is to another node.
@@ -285,9 +285,7 @@ def _down_count(stats: Mapping[str, int], connected: bool) -> int | None:
 
 def counter(report: NodeReport, name: str) -> int | None:
     """Return a totem counter, whose key depends on the release; None if the node does not report it."""
-    values = (
-        tools.parse_int(source.get(prefix + name)) for prefix in _COUNTERS for source in (report.stats, report.cmap)
-    )
+    values = (parse_int(source.get(prefix + name)) for prefix in _COUNTERS for source in (report.stats, report.cmap))
     return next((value for value in values if value is not None), None)
 
 

@@ -11,11 +11,11 @@ from functools import partial
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity, worst_severity
 from corotui.cluster.limits import bounded_lines, joined
+from corotui.cluster.text import parse_int
 from corotui.conf.constants import QNETD_PORT
 from corotui.facts import daemons
 from corotui.ring import tools
 from corotui.ring.qnetd_handshake import HANDSHAKE_FUNCTIONS, uses_other_authority
-from corotui.ring.tools import parse_int
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_of
 
 _PRINTED = {

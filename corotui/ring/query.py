@@ -9,12 +9,12 @@ from dataclasses import replace
 
 from corotui.cluster.events import Purpose
 from corotui.errors import CorotuiError, NodeUnreachableError
+from corotui.pacemaker.query import fetch_pacemaker
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import ErrorReason, NodeView, Ring
 from corotui.ring.node_report import NodeReport, make_view, parse_report
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
-from corotui.ring.pacemaker_query import fetch_pacemaker
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript
 from corotui.ssh.shell import Shell

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from corotui.cluster.finding import Severity
+from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus, Resource
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind
 from corotui.ring.model import RingEvent
-from corotui.ring.pacemaker import Origin, Pacemaker, PacemakerStatus, Resource
 
 _CLOCK_RESOLUTION = 1.0  # crm_mon prints whole seconds
 
@@ -29,7 +29,7 @@ class ResourceTracker:
         self._before = state
         events: list[RingEvent] = []
         settled: dict[str, Resource] = {}
-        for resource in state.services:
+        for resource in state.service_resources:
             old = self._settled.get(resource.name)
             if _is_settled(resource):
                 settled[resource.name] = resource

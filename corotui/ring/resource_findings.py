@@ -8,18 +8,20 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
-from corotui.ring.pacemaker import Failure, Pacemaker, PendingAction, Resource
-from corotui.ring.pacemaker_commands import cleanup_remedy
+from corotui.pacemaker.commands import cleanup_remedy
+from corotui.pacemaker.status import Failure, Pacemaker, PendingAction, Resource
 
 _UNMANAGED = "The resource is unmanaged, so Pacemaker takes no action on it."
 
 
 def resource_findings(state: Pacemaker) -> Iterator[Finding]:
     """Yield the findings for all resources. The failed connection to an unclean remote node is part of that node's."""
-    enabled = [resource for resource in state.services if resource.state != "off" and not resource.orphaned]
+    enabled = [resource for resource in state.service_resources if resource.state != "off" and not resource.orphaned]
     severity = Severity.ERROR if len(state.missing) == len(enabled) else Severity.WARNING
     unclean = {node.name for node in state.nodes if node.unclean and node.is_remote}
-    findings = (_finding(state, resource, severity) for resource in state.services if resource.name not in unclean)
+    findings = (
+        _finding(state, resource, severity) for resource in state.service_resources if resource.name not in unclean
+    )
     yield from [finding for finding in findings if finding is not None][:MAX_LISTED]
     yield from _unmanaged(state)
     yield from _tickets(state)
@@ -122,7 +124,7 @@ def _why_stopped(state: Pacemaker, resource: Resource, failures: list[Failure]) 
 
 def _stopped_group_member(state: Pacemaker, resource: Resource) -> str:
     """Return the first member of the resource's group that is not running; empty if that is the resource itself."""
-    members = (other for other in state.services if resource.parents and other.parents == resource.parents)
+    members = (other for other in state.service_resources if resource.parents and other.parents == resource.parents)
     first = next((other.name for other in members if not other.nodes), resource.name)
     return "" if first == resource.name else first
 
@@ -164,7 +166,7 @@ def _unmanaged(state: Pacemaker) -> Iterator[Finding]:
     in_maintenance = {node.name for node in state.nodes if node.maintenance}
     names = [
         resource.name
-        for resource in state.services
+        for resource in state.service_resources
         if resource.nodes and not in_maintenance.issuperset(resource.nodes)
         if not (resource.managed or resource.blocked or resource.orphaned)
     ]
@@ -186,7 +188,9 @@ def _unmanaged(state: Pacemaker) -> Iterator[Finding]:
 
 def _tickets(state: Pacemaker) -> Iterator[Finding]:
     for ticket in state.tickets[:MAX_LISTED]:
-        if waiting := [resource.name for resource in state.services if ticket.name in resource.awaited_tickets]:
+        if waiting := [
+            resource.name for resource in state.service_resources if ticket.name in resource.awaited_tickets
+        ]:
             condition = "is in standby" if ticket.granted else "is not granted to this site"
             yield Finding(
                 Severity.INFO,

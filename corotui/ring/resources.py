@@ -9,9 +9,9 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity, by_severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
+from corotui.pacemaker.commands import command_remedy
+from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus, QueryProblem
 from corotui.ring.model import Ring
-from corotui.ring.pacemaker import Pacemaker, PacemakerNode, PacemakerStatus, QueryProblem
-from corotui.ring.pacemaker_commands import command_remedy
 from corotui.ring.resource_findings import failure_evidence, failures_of, resource_findings
 
 STOPPED = "pacemaker-stopped"
@@ -209,7 +209,7 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
 
 
 def _unclean(state: Pacemaker, node: PacemakerNode) -> Finding:
-    held = [resource.name for resource in state.services if node.name in resource.nodes]
+    held = [resource.name for resource in state.service_resources if node.name in resource.nodes]
     attempts = [failure for failure in state.fence_failures if failure.resource == node.name]
     manual = (
         f"Make sure that {node.name} is powered off, then run "

@@ -24,10 +24,10 @@ from functools import cache
 from typing import Final
 
 from corotui.cluster.events import Purpose
+from corotui.cluster.text import parse_int
 from corotui.errors import UNRESPONSIVE_ADVICE, CommandError, NodeUnreachableError
 from corotui.ring.node_report import KnetCounters, NodeReport, knet_counters
 from corotui.ring.query import fetch_report
-from corotui.ring.tools import parse_int
 from corotui.ssh.remote_script import read_script, reading_command, with_functions
 from corotui.ssh.shell import LineSession, Shell
 

@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from corotui.cluster.limits import bounded_lines
+from corotui.cluster.text import parse_int
 from corotui.conf.constants import MAX_CMAP_KEY
 
 _CMAP = re.compile(rf"^(\S{{1,{MAX_CMAP_KEY}}}) \((?:[iu](?:8|16|32|64)|flt|dbl|str)\) = (.*)$")
-_INTEGER = re.compile(r"\s*-?\d{1,20}\s*", re.ASCII)
 _OBJECT = re.compile(rf"^([A-Za-z0-9_.\-]{{1,{MAX_CMAP_KEY}}})=(.*)$")
 
 
@@ -22,11 +22,6 @@ def parse_map(text: str) -> dict[str, str]:
 def parse_objects(text: str) -> dict[str, str]:
     """Parse lines "PARENT.CHILD.KEY=VALUE" (tools/corosync-objctl.c, 1.4)."""
     return {match[1]: match[2] for line in bounded_lines(text) if (match := _OBJECT.match(line))}
-
-
-def parse_int(text: str | None) -> int | None:
-    """Parse a decimal integer of at most 20 digits, which is enough for 64 bits; return None for any other text."""
-    return int(text) if text and _INTEGER.fullmatch(text) else None
 
 
 def local_node_id(values: Mapping[str, str]) -> int | None:

@@ -9,12 +9,12 @@ from contextlib import aclosing, suppress
 
 from corotui.cluster.events import Purpose
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
+from corotui.pacemaker.status import Pacemaker
 from corotui.ring.events import ChangeTracker
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import ErrorReason, NodeView, Ring, RingEvent
 from corotui.ring.node_report import NodeReport
-from corotui.ring.pacemaker import Pacemaker
 from corotui.ring.query import as_unreachable, fetch_report, named_views, query_pacemaker
 from corotui.ring.resources import with_pacemaker
 from corotui.ring.stream import pushed_reports

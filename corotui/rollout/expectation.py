@@ -7,10 +7,11 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from corotui.cluster.phrasing import format_list
-from corotui.ring.pacemaker import Pacemaker, Resource
+from corotui.pacemaker.graph import Action, ActionKind
+from corotui.pacemaker.scenario import CibCopy, NodeAttribute, RecordedOperation
+from corotui.pacemaker.simulation import Simulation
+from corotui.pacemaker.status import Pacemaker, Resource
 from corotui.rollout.impact import Impact
-from corotui.stack.simulation import Action, ActionKind, CibCopy, Simulation
-from corotui.stack.simulation_input import NodeAttribute, RecordedOperation
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +45,7 @@ def placements_of(status: Pacemaker) -> tuple[Placement, ...]:
     """Return the placement of each managed resource."""
     return tuple(
         Placement(resource.name, tuple(sorted(resource.nodes)), tuple(sorted(resource.promoted)))
-        for resource in status.services
+        for resource in status.service_resources
         if resource.managed
     )
 
@@ -54,7 +55,7 @@ def unannounced_actions(simulation: Simulation, impact: Impact, expectation: Exp
 
     An additional instance is harmless, such as a resource that starts because the restart erased its failures.
     """
-    running = {resource.name: len(resource.nodes) for resource in simulation.before.services}
+    running = {resource.name: len(resource.nodes) for resource in simulation.before.service_resources}
     expected = {placement.resource: len(placement.nodes) for placement in expectation.placements}
 
     def is_announced(action: Action) -> bool:
@@ -123,7 +124,7 @@ class Difference:
 
 def placement_differences(expectation: Expectation, status: Pacemaker) -> Iterator[Difference]:
     """Yield the resources that do not run, or are not promoted, where the plan expects them."""
-    resources = {resource.name: resource for resource in status.services}
+    resources = {resource.name: resource for resource in status.service_resources}
 
     def differs(actual: Collection[str], planned: Collection[str]) -> bool:
         return set(actual) != set(planned) if expectation.is_exact else bool(planned) and not actual

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from corotui.pacemaker.graph import Action
 from corotui.stack.model import Layer
 from corotui.stack.resets import Reset
 from corotui.stack.risks import StackRisk
-from corotui.stack.simulation import Action
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_count, format_duration, format_list
+from corotui.pacemaker.graph import Action, ActionKind
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact, Rollback
 from corotui.stack.reset_text import describe_layers, describe_resets, group_resets
-from corotui.stack.simulation import Action, ActionKind
 
 _MAX_NAMES = 8
 _MAX_PHRASES = 16

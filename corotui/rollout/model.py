@@ -11,6 +11,7 @@ from corotui.cluster.commands import ServiceCommand, ServiceManager
 from corotui.cluster.dataclass_json import encode
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.version import Version, version_or_none
+from corotui.pacemaker.graph import Action
 from corotui.ring.expected import ExpectedRing, ring_from_conf
 from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.expectation import Difference, Expectation
@@ -20,9 +21,8 @@ from corotui.rollout.link_detour import LinkDetour, format_links
 from corotui.rollout.members import NO_MEMBER_CHANGES, MemberChanges
 from corotui.rollout.new_nodes import NO_ADDITIONS, Additions, ManualStep
 from corotui.rollout.overrides import Refusal
-from corotui.rollout.proxmox_steps import ProxmoxSteps
+from corotui.rollout.proxmox.steps import ProxmoxSteps
 from corotui.ssh.file_scripts import FileOwner
-from corotui.stack.simulation import Action
 
 if TYPE_CHECKING:
     from corotui.ring.model import Ring

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, Resource
-from corotui.stack.cib import Cib
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus, Resource
 from corotui.stack.dlm import Dlm
 from corotui.stack.proxmox import ProxmoxHa
 from corotui.stack.sbd import Sbd
@@ -45,7 +45,7 @@ class NodeStack:
     @property
     def resources(self) -> tuple[Resource, ...]:
         """The Pacemaker resources that run on this node, excluding fence devices."""
-        services = self.status.services if self.status else ()
+        services = self.status.service_resources if self.status else ()
         return tuple(resource for resource in services if self.pacemaker_name in resource.nodes)
 
     @property

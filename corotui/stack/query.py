@@ -7,13 +7,13 @@ from collections.abc import Mapping
 from functools import partial
 
 from corotui.facts import daemons
-from corotui.ring.pacemaker_query import STATUS
-from corotui.ring.pacemaker_xml import parse_status
+from corotui.pacemaker.cib import parse_cib
+from corotui.pacemaker.query import STATUS
+from corotui.pacemaker.status_xml import parse_status
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, text_of
 from corotui.ssh.shell import Shell
 from corotui.stack import proxmox
-from corotui.stack.cib import parse_cib
 from corotui.stack.dlm import parse_dlm
 from corotui.stack.model import NodeStack, Stack
 from corotui.stack.sbd import parse_sbd

@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from math import ceil
 
-from corotui.stack.values import is_unit_active, is_unit_enabled, parse_assignments, parse_boolean, parse_seconds
+from corotui.pacemaker.values import parse_boolean, parse_seconds
+from corotui.stack.values import is_unit_active, is_unit_enabled, parse_assignments
 
 DEFAULT_WATCHDOG_TIMEOUT = 5
 """sbd's default watchdog timeout in seconds. It is 15 s on s390, where assuming 5 s errs on the safe side."""

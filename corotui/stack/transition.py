@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
+from corotui.cluster.text import parse_int
 from corotui.conf.document import numbered_nodes, parse, running_nodes
 from corotui.conf.effects import compute_effects, compute_quorum
 from corotui.conf.version import Version
-from corotui.ring.tools import parse_int
 
 _DEFAULT_SYNC_TIMEOUT_MS = 30_000  # corosync-qdevice(8)
 

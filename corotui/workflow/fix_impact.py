@@ -7,15 +7,17 @@ from dataclasses import replace
 
 from corotui.cluster.finding import PacemakerChange, Remedy
 from corotui.conf.version import Version
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.simulation import fetch_cib, simulate
 from corotui.ring.model import Ring
 from corotui.rollout.impact import Impact
 from corotui.rollout.model import StartOrder
 from corotui.rollout.node.snapshot import NodeSnapshot
-from corotui.rollout.plan.forecast import quorum_during_stops, resource_impacts, stop_groups
+from corotui.rollout.plan.forecast import quorum_during_stops, stop_groups
 from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.rollout.plan.resets import ChangeContext, with_resets
+from corotui.rollout.plan.resource_impacts import resource_impacts
 from corotui.ssh.fanout import Shells
-from corotui.stack.simulation import Scenario, fetch_cib, simulate
 
 
 def affects_cluster(remedy: Remedy) -> bool:

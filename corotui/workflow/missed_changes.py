@@ -9,10 +9,10 @@ from dataclasses import replace
 from corotui.cluster.finding import Evidence, Finding, Severity, by_severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_age
+from corotui.cluster.text import parse_int
 from corotui.conf.document import nodes_in_map
 from corotui.directory import Directory
 from corotui.ring.model import Ring
-from corotui.ring.tools import parse_int
 from corotui.rollout.members import MemberRegistry
 from corotui.rollout.outside_changes import Nodelist, find_outside_changes, read_baseline
 

@@ -17,7 +17,6 @@ from corotui.errors import CorotuiError, PlanChangedError, RefusedError
 from corotui.rollout.approval import Approved, approve, raise_if_changed, raise_new_refusals
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
 from corotui.rollout.execute import transaction
-from corotui.rollout.execute.proxmox import completed_steps
 from corotui.rollout.execute.run import steps_of
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
@@ -37,10 +36,11 @@ from corotui.rollout.model import (
 from corotui.rollout.outside_changes import read_baseline
 from corotui.rollout.plan.key_rotation import plan_key_rotation
 from corotui.rollout.plan.planner import plan_rollout
-from corotui.rollout.plan.proxmox import with_ha_resume
-from corotui.rollout.plan.proxmox_refusals import with_outdated_directory
 from corotui.rollout.plan.services import plan_service_change
 from corotui.rollout.plan.upgrade import plan_upgrade
+from corotui.rollout.proxmox.plan import with_ha_resume
+from corotui.rollout.proxmox.publishing import completed_steps
+from corotui.rollout.proxmox.refusals import with_outdated_directory
 from corotui.source.pipeline import baselines_recorded
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.workflow import earlier_files

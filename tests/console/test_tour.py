@@ -11,8 +11,8 @@ from corotui.console import tour as tour_screen
 from corotui.console.help_topics import help_topic
 from corotui.console.render.layout import RenderContext
 from corotui.console.tour import FAULT, HEIGHT, Tour, TourScreen, TourStage, instructions, render_guide
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.practice.faults import FAULTS_BY_NAME
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.rollout.model import Outcome, RolloutStatus
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states

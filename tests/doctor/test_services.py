@@ -16,7 +16,7 @@ from corotui.cluster.finding import Finding, PacemakerChange, Severity
 from corotui.doctor.pacemaker.cib import read_scheduler_input
 from corotui.doctor.pacemaker.failures import agent_messages, unit_messages
 from corotui.doctor.pacemaker.model import SchedulerInput
-from corotui.stack.simulation_input import CibCopy, Scenario, with_scenario
+from corotui.pacemaker.scenario import CibCopy, Scenario, with_scenario
 from corotui.workflow.fix_impact import scenario_of
 from corotui.workflow.fix_result import new_symptoms, still_present
 from tests.support.fake_shell import Reply, Request, mark_of

@@ -8,9 +8,10 @@ from pathlib import Path
 import pytest
 
 from corotui import practice as practice_clusters
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.simulation import fetch_cib, simulate
 from corotui.practice import PracticeCluster, Shape
 from corotui.rollout.execute import settling
-from corotui.stack.simulation import Scenario, fetch_cib, simulate
 from tests.support.nodes.cli_runner import (
     assert_rolled_back,
     at_terminal,

@@ -11,17 +11,17 @@ from corotui.console.render.layout import RenderContext
 from corotui.console.render.review import render_outcomes
 from corotui.errors import FileError
 from corotui.facts.model import Cloud
+from corotui.pacemaker.cib import FenceDevice, FencingLevel, parse_cib
+from corotui.pacemaker.scenario import CibCopy
+from corotui.pacemaker.status import Failure, Resource
 from corotui.review.evaluate import make_review
 from corotui.review.evidence import NodeFencing
 from corotui.review.failures import list_failures
 from corotui.review.leftovers import find_leftovers
 from corotui.review.text import describe_failure
 from corotui.ring.model import LinkView
-from corotui.ring.pacemaker import Failure, Resource
-from corotui.stack.cib import FenceDevice, FencingLevel, parse_cib
 from corotui.stack.model import Stack
 from corotui.stack.sbd import Sbd
-from corotui.stack.simulation import CibCopy
 from tests.support.reviews import DB, DEVICE, cluster, node_facts, review
 from tests.support.stacks import POWER, WATCHDOG
 

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.finding import Finding, Severity
+from corotui.pacemaker.query import parse_pacemaker
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.pacemaker.status_xml import parse_status
 from corotui.ring.event_kinds import EventKind
 from corotui.ring.model import NodeView, Ring
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
-from corotui.ring.pacemaker_query import parse_pacemaker
-from corotui.ring.pacemaker_xml import parse_status
 from corotui.ring.resource_events import ResourceTracker
 from corotui.ring.resources import with_pacemaker
 from corotui.ssh.remote_script import OutputSection

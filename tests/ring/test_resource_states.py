@@ -10,11 +10,11 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.finding import Finding, Severity
+from corotui.pacemaker.query import parse_pacemaker
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem, Ticket
+from corotui.pacemaker.status_xml import parse_status
 from corotui.ring.event_kinds import EventKind
 from corotui.ring.model import Ring, RingEvent
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, QueryProblem, Ticket
-from corotui.ring.pacemaker_query import parse_pacemaker
-from corotui.ring.pacemaker_xml import parse_status
 from corotui.ring.resource_events import ResourceTracker
 from corotui.ring.resources import pacemaker_findings
 from corotui.ssh.remote_script import OutputSection
@@ -90,7 +90,7 @@ def test_recordings_cover_every_cib_and_contain_no_resource_parameter() -> None:
 )
 def test_resource_states_and_findings(load: Load, name: str, states: str, codes: str, with_cib: bool) -> None:
     state = load(name, with_cib=with_cib)
-    assert [resource.state for resource in state.services] == states.split()
+    assert [resource.state for resource in state.service_resources] == states.split()
     assert [finding.code for finding in findings(state)] == codes.split()
 
 
@@ -114,8 +114,8 @@ def test_maintenance_mode_is_not_used_during_a_transition(load: Load, name: str,
 
 
 def test_resource_in_transition_counts_as_active_on_its_node(load: Load) -> None:
-    assert load("migrating").services[0].nodes == ("node1",)
-    assert load("starting").services[0].nodes == ("node2",)
+    assert load("migrating").service_resources[0].nodes == ("node1",)
+    assert load("starting").service_resources[0].nodes == ("node2",)
 
 
 @pytest.mark.parametrize("name", ["replica-failed", "replica-down"])
@@ -126,7 +126,7 @@ def test_clone_failure_is_reported_only_for_the_failed_node(load: Load, name: st
 
 def test_ban_of_a_clone_applies_to_its_members_unless_it_is_limited_to_promotion(load: Load) -> None:
     state = load("clone-banned")
-    assert state.banned_nodes(state.services[0]) == NODES
+    assert state.banned_nodes(state.service_resources[0]) == NODES
     assert load("promotion-banned").bans == {}
 
 

@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.cluster.model import Node
+from corotui.cluster.text import parse_int
 from corotui.ring import tools
 from corotui.ring.expected import ExpectedRing, names_from_conf
 from corotui.ring.membership import merge_views
@@ -54,8 +55,8 @@ def test_corosync_tool_output_parsers_never_raise_exceptions(text: str) -> None:
 
 
 def test_parse_int_accepts_only_64_bit_decimals() -> None:
-    assert tools.parse_int(" 18446744073709551615 ") == 2**64 - 1
-    assert [tools.parse_int(text) for text in ("", "-", "1.5", "²", "1" * 21, None)] == [None] * 6
+    assert parse_int(" 18446744073709551615 ") == 2**64 - 1
+    assert [parse_int(text) for text in ("", "-", "1.5", "²", "1" * 21, None)] == [None] * 6
 
 
 def quorum_status(text: str) -> tools.QuorumStatus:

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.events import ProgressState
+from corotui.pacemaker.graph import Action, ActionKind
 from corotui.rollout.approval import all_overrides, required_flags
 from corotui.rollout.execute.recovery import plan_recovery
 from corotui.rollout.expectation import DifferenceKind
@@ -14,7 +15,6 @@ from corotui.rollout.history.journal import RESOURCES, START
 from corotui.rollout.model import Outcome, RolloutStatus, ServiceRequest
 from corotui.rollout.plan.services import plan_service_change
 from corotui.ssh.fanout import Shells
-from corotui.stack.simulation import Action, ActionKind
 from tests.support.rollout.fake_pacemaker import STATUS, FakePacemaker, start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS

@@ -10,7 +10,7 @@ from corotui.rollout.impact import ResourceEffect
 from corotui.rollout.model import NodePlan, ServiceAction, StartOrder
 from corotui.rollout.node import service
 from corotui.rollout.node.service import PacemakerState, parse_pacemaker, start_pacemaker
-from corotui.rollout.plan.forecast import resource_impacts
+from corotui.rollout.plan.resource_impacts import resource_impacts
 from corotui.ssh.remote_script import OutputSection
 from tests.support.fake_shell import FakeShell, Handler, Reply, Request
 from tests.support.rollout.fixtures import Machines

@@ -9,7 +9,11 @@ import pytest
 
 from corotui.conf.version import Version
 from corotui.logs.fence_history import parse_fence_history
-from corotui.ring.pacemaker import Resource
+from corotui.pacemaker.cib import Cib, TicketRule
+from corotui.pacemaker.graph import Action, ActionKind
+from corotui.pacemaker.scenario import CibCopy, NodeAttribute
+from corotui.pacemaker.simulation import Simulation
+from corotui.pacemaker.status import Resource
 from corotui.rollout.approval import required_flags
 from corotui.rollout.execute.verification import History, newly_fenced
 from corotui.rollout.expectation import Expectation, Placement, placement_differences, unannounced_interruptions
@@ -21,10 +25,7 @@ from corotui.rollout.overrides import impact_refusals
 from corotui.rollout.plan.prediction import Prediction, Predictor, outdated_parameters
 from corotui.rollout.plan.resets import ChangeContext
 from corotui.rollout.plan.stages import Stage, stages_of
-from corotui.stack.cib import Cib, TicketRule
 from corotui.stack.sbd import Sbd
-from corotui.stack.simulation import Action, ActionKind, CibCopy, Simulation
-from corotui.stack.simulation_input import NodeAttribute
 from tests.support.rollout.fake_pacemaker import running_on
 from tests.support.rollout.plan_builder import CONF, NAMES
 from tests.support.stacks import PAIR, cluster, service

@@ -17,12 +17,13 @@ from corotui.cluster.events import ProgressState
 from corotui.conf.document import config_version, parse
 from corotui.directory import Directory
 from corotui.errors import WorkError
-from corotui.rollout.execute import proxmox, proxmox_conf, proxmox_ha
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.model import NodePlan, Plan, PlanOptions, RolloutStatus
-from corotui.rollout.proxmox_steps import HaPause, PauseMethod, ProxmoxSteps
+from corotui.rollout.proxmox import ha as proxmox_ha
+from corotui.rollout.proxmox import publishing, shared_conf
+from corotui.rollout.proxmox.steps import HaPause, PauseMethod, ProxmoxSteps
 from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.shell import Shell
 from corotui.stack.proxmox import ArmState, ProxmoxHa
@@ -34,7 +35,7 @@ from tests.support.rollout.voting_ring import KilledError, kill
 @pytest.fixture
 async def pve(running: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Path]:
     """The directory that all machines share as /etc/pve. A task copies its corosync.conf as pmxcfs does."""
-    monkeypatch.setattr(proxmox, "COPY_LIMIT", 200.0)
+    monkeypatch.setattr(publishing, "COPY_LIMIT", 200.0)
     shared = tmp_path / "pve"
     (shared / "priv").mkdir(parents=True)
     (shared / "corosync.conf").write_bytes(CONF)
@@ -113,7 +114,7 @@ async def test_rollback_writes_previous_conf_to_etc_pve_with_higher_config_versi
 async def test_proxmox_change_is_rolled_back_if_a_node_does_not_receive_the_new_conf(
     running: Machines, pve: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(proxmox, "COPY_LIMIT", 1.0)
+    monkeypatch.setattr(publishing, "COPY_LIMIT", 1.0)
     plan = await change(running)
     running["node3"].write("no-copy")
     with pytest.raises(WorkError, match=r"node3: Proxmox VE .* 1 s"):
@@ -138,12 +139,12 @@ async def test_recover_finishes_change_interrupted_after_writing_to_etc_pve(
 async def test_rollback_writes_file_on_stopped_node_unless_file_was_modified(
     foreign: bytes, running: Machines, pve: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(proxmox, "COPY_LIMIT", 1.0)
+    monkeypatch.setattr(publishing, "COPY_LIMIT", 1.0)
     plan = await change(running)
     stopped = running["node3"]
     own = stopped.etc / "corosync.conf"
     stopped.write("no-copy")
-    wait = proxmox._wait_for_copy
+    wait = publishing._wait_for_copy
 
     async def end_while_waiting(run: RolloutRun, node: NodePlan, shell: Shell, digest: str) -> None:
         if node.name == "node3" and stopped.running:
@@ -152,7 +153,7 @@ async def test_rollback_writes_file_on_stopped_node_unless_file_was_modified(
             own.write_bytes(foreign or own.read_bytes())
         await wait(run, node, shell, digest)
 
-    monkeypatch.setattr(proxmox, "_wait_for_copy", end_while_waiting)
+    monkeypatch.setattr(publishing, "_wait_for_copy", end_while_waiting)
     with pytest.raises(WorkError):
         await running.apply(plan)
     assert own.read_bytes() == (foreign or (pve / "corosync.conf").read_bytes())
@@ -209,7 +210,7 @@ async def test_running_file_is_published(running: Machines, pve: Path) -> None:
 async def test_rollback_without_quorum_writes_the_nodes_first_and_etc_pve_later(
     returns: bool, running: Machines, pve: Path, directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(proxmox_conf, "RECONNECT_LIMIT", 0.0)
+    monkeypatch.setattr(shared_conf, "RECONNECT_LIMIT", 0.0)
     plan = await change(running)
     running["node1"].write("refuses", "4321\n")
     lose = at(partial(set_read_only, pve, is_read_only=True), "start")

@@ -15,11 +15,11 @@ from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.model import KeyAction, Plan, PlanOptions, ServiceRequest
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import Override, Refusal
-from corotui.rollout.plan.proxmox import PUBLISH_COMMAND, direct_nodes, with_ha_resume
-from corotui.rollout.plan.proxmox_refusals import with_outdated_directory
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.proxmox_steps import HaPause, PauseMethod
+from corotui.rollout.proxmox.plan import PUBLISH_COMMAND, direct_nodes, with_ha_resume
+from corotui.rollout.proxmox.refusals import with_outdated_directory
+from corotui.rollout.proxmox.steps import HaPause, PauseMethod
 from corotui.ssh.file_scripts import sha256_of
 from corotui.stack.proxmox import ArmState
 from tests.support.rollout.plan_builder import (

@@ -8,10 +8,10 @@ import pytest
 
 from corotui.cluster.finding import Remedy
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.ring.pacemaker import Resource
+from corotui.pacemaker.cib import FenceDevice
+from corotui.pacemaker.status import Resource
 from corotui.rollout.approval import required_flags
 from corotui.rollout.model import StartOrder
-from corotui.stack.cib import FenceDevice
 from corotui.stack.dlm import Dlm
 from corotui.stack.sbd import Sbd
 from corotui.workflow.fix_impact import remedy_impact

@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from corotui.stack.cib import TicketRule, parse_cib
+from corotui.pacemaker.cib import TicketRule, parse_cib
+from corotui.pacemaker.values import parse_seconds
 from corotui.stack.dlm import parse_dlm
 from corotui.stack.query import SCRIPT, fetch_node_stack
 from corotui.stack.sbd import parse_sbd
-from corotui.stack.values import parse_seconds
 from tests.support.rollout.machines import Machine
 
 CIB = """\

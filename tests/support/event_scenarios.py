@@ -12,10 +12,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
+from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus, Resource
 from corotui.ring.events import ChangeTracker
 from corotui.ring.history.store import changes_in_gap
 from corotui.ring.model import DeviceView, Ring, RingEvent
-from corotui.ring.pacemaker import Origin, Pacemaker, PacemakerStatus, Resource
 from tests.support.changing_rings import (
     EXPECTED,
     GONE,

@@ -6,14 +6,15 @@ from dataclasses import replace
 from ipaddress import ip_address, ip_network
 
 from corotui.facts.model import Address, Interface, NodeFacts, Route
+from corotui.pacemaker.cib import FenceDevice
+from corotui.pacemaker.scenario import CibCopy
+from corotui.pacemaker.simulation import Simulation
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus, Resource
 from corotui.review.evaluate import make_review
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.failures import list_failures
 from corotui.ring.model import DeviceView, NodeView, Ring
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, Resource
-from corotui.stack.cib import FenceDevice
 from corotui.stack.model import NodeStack, Stack
-from corotui.stack.simulation import CibCopy, Simulation
 from corotui.stack.transition import CorosyncSettings
 from tests.support.stacks import POWER
 

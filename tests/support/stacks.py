@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from corotui.pacemaker.cib import Cib, FenceDevice
+from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus, Resource
 from corotui.ring.model import NodeView, Ring
-from corotui.ring.pacemaker import Pacemaker, PacemakerNode, PacemakerStatus, Resource
 from corotui.rollout.model import ServiceRequest
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation
-from corotui.stack.cib import Cib, FenceDevice
 from corotui.stack.model import NodeStack
 from tests.support.rollout.plan_builder import CONF, inputs_of, on_node, ring_conf
 

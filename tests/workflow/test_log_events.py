@@ -10,11 +10,11 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Severity
 from corotui.incidents.cluster_events import FencedDeparture, LoggedEvents
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind, EventSource
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring, RingEvent
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.workflow.log_events import LiveLogEvents
 from tests.support.ring_outputs import node_view
 

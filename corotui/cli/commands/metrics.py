@@ -23,9 +23,9 @@ from corotui.cli.session import open_workflow
 from corotui.cluster.text import outgoing_line
 from corotui.errors import WorkError
 from corotui.facts.pmxcfs import PmxcfsState
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.event_kinds import FROM_LOGS, EventKind
 from corotui.ring.model import NodeView, Ring
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.ring.tools import ring_sequence
 
 

@@ -46,6 +46,7 @@ from corotui.console.render.table import Column, render_table
 from corotui.console.session import Session
 from corotui.directory import Directory
 from corotui.messages import explain_line
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.history.store import (
     CELLS,
     METRIC_STEPS,
@@ -57,7 +58,6 @@ from corotui.ring.history.store import (
 )
 from corotui.ring.log import MergedLog
 from corotui.ring.model import LinkView, LoggedLine, NodeView, RingEvent
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.ring.ready import Need
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.model import KeyRotationRequest, Request, ServiceRequest, UpgradeRequest

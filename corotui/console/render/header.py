@@ -8,8 +8,8 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_age, format_count, format_list
 from corotui.console.render.layout import STALE_AFTER, RenderContext, StyledLine, faint, mark, spread
 from corotui.console.render.ring import as_planned
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.model import Ring
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.workflow.state import ProgressKind, WorkflowState
 
 _MAX_NAMES = 3
@@ -56,7 +56,7 @@ def _render_problems(pacemaker: Pacemaker) -> list[StyledLine]:
         texts = [*(f"{named}, {text}" for text in texts), named, counted]
     if texts:
         return [StyledLine(mark("failed"), (text, "broken")) for text in texts]
-    unmanaged = [resource.name for resource in pacemaker.services if resource.nodes and not resource.managed]
+    unmanaged = [resource.name for resource in pacemaker.service_resources if resource.nodes and not resource.managed]
     conditions = pacemaker.unsettled or ({"unmanaged": unmanaged} if unmanaged else {})
     return [StyledLine(mark("needs"), text) for text in _describe(conditions)] if conditions else []
 

@@ -28,9 +28,9 @@ from corotui.console.render.layout import (
     spread,
 )
 from corotui.console.render.table import Column, render_table
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus, Resource
 from corotui.ring.event_kinds import EventKind, Wording
 from corotui.ring.model import LinkView, NodeView, Ring, RingEvent
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, Resource
 from corotui.ring.pmxcfs import pmxcfs_summary
 from corotui.ring.ready import ring_need
 

@@ -11,9 +11,9 @@ from corotui.doctor.pacemaker.failures import agent_messages, failure_reason
 from corotui.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence
 from corotui.doctor.pacemaker.obstacles import ObstacleKind, failure_obstacle, start_obstacles
 from corotui.doctor.pacemaker.view import PacemakerView
-from corotui.ring.pacemaker import Resource
-from corotui.ring.pacemaker_commands import cleanup_remedy
-from corotui.stack.cib import FenceDevice
+from corotui.pacemaker.cib import FenceDevice
+from corotui.pacemaker.commands import cleanup_remedy
+from corotui.pacemaker.status import Resource
 
 _BANS = (ObstacleKind.CONSTRAINT, ObstacleKind.LEFTOVER_BAN, ObstacleKind.ATTRIBUTE_RULE, ObstacleKind.NOT_ALLOWED)
 _MAX_REASON = 200  # characters
@@ -90,7 +90,9 @@ def unclean_finding(view: PacemakerView, finding: Finding) -> Finding:
     if not reason:
         return finding
     waiting = [
-        item.name for item in view.state.services if (node in item.nodes and not item.is_clone) or item.is_missing
+        item.name
+        for item in view.state.service_resources
+        if (node in item.nodes and not item.is_clone) or item.is_missing
     ]
     why = f"{node} was lost without a clean shutdown. Pacemaker recovers no resource until the node is fenced."
     repair = Remedy("repair fencing", manual="Correct the fence device. Pacemaker then tries again.")
@@ -106,13 +108,13 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
     """`fence-device-down`, `node-unfenceable`, `fencing-off`: the next lost node may not be fenced."""
     state = view.state
     if not state.fences:
-        if state.fence_devices and state.services:
+        if state.fence_devices and state.service_resources:
             yield _fencing_off(view)
         return
     for device in state.fence_devices:
         if view.failures(device) and not device.is_off:
             yield _failed_device(view, device)
-    if len(state.members) < 2 or not state.services:
+    if len(state.members) < 2 or not state.service_resources:
         return
     gaps: dict[str, list[str]] = {}
     for node in state.members:

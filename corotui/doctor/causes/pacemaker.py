@@ -15,9 +15,9 @@ from corotui.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence
 from corotui.doctor.pacemaker.obstacles import ObstacleKind, failure_obstacle, standby_failure
 from corotui.doctor.pacemaker.reasons import lacks_fence_device
 from corotui.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.pacemaker.commands import cleanup_remedy
+from corotui.pacemaker.status import PacemakerStatus
 from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
-from corotui.ring.pacemaker import PacemakerStatus
-from corotui.ring.pacemaker_commands import cleanup_remedy
 from corotui.ring.resources import STOPPED, pacemaker_findings
 
 _UNCLEAN = "node-unclean"

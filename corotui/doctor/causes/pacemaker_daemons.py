@@ -15,9 +15,9 @@ from corotui.doctor.pacemaker.failures import message_of, unit_messages
 from corotui.doctor.pacemaker.model import PacemakerHost
 from corotui.doctor.pacemaker.view import pacemaker_name
 from corotui.doctor.remedies import WAIT_FOR_PACEMAKER, enable_pacemaker
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.pacemaker.values import parse_seconds
 from corotui.ring.resources import STOPPED
-from corotui.stack.values import parse_seconds
 
 NOT_JOINED = "pacemaker-not-joined"
 """Finding code for a node on which Pacemaker is running without being a member of the Pacemaker cluster."""

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_age, format_list
+from corotui.cluster.text import parse_int
 from corotui.doctor.pacemaker.model import PROBE, DependencyKind
 from corotui.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence, obstacle_remedies
 from corotui.doctor.pacemaker.obstacles import (
@@ -21,10 +22,9 @@ from corotui.doctor.pacemaker.obstacles import (
 )
 from corotui.doctor.pacemaker.reasons import Explanation, explain, is_down, unmanaged_obstacle
 from corotui.doctor.pacemaker.view import PacemakerView
-from corotui.ring.pacemaker import PendingAction, Resource
-from corotui.ring.pacemaker_cib import INFINITY
-from corotui.ring.pacemaker_commands import cleanup_remedy
-from corotui.ring.tools import parse_int
+from corotui.pacemaker.commands import cleanup_remedy
+from corotui.pacemaker.status import PendingAction, Resource
+from corotui.pacemaker.values import INFINITY
 
 DISABLED = "resource-disabled"
 """Finding code for a resource that an operator has disabled."""
@@ -73,7 +73,7 @@ class ServiceOutage:
 def find_outages(view: PacemakerView) -> list[ServiceOutage]:
     """Return the resources that are down, grouped by their cause. The outage of the most resources comes first."""
     outages: dict[tuple[object, ...], ServiceOutage] = {}
-    for resource in view.state.services:
+    for resource in view.state.service_resources:
         if not _should_be_explained(view, resource):
             continue
         explanation = explain(view, resource)
@@ -169,7 +169,7 @@ def dead_resources(view: PacemakerView) -> dict[str, str]:
 def running_findings(view: PacemakerView) -> Iterator[Finding]:
     """Yield the problems of the resources that Pacemaker shows as running."""
     unprotected: dict[tuple[Obstacle, ...], Finding] = {}
-    for resource in view.state.services:
+    for resource in view.state.service_resources:
         if _is_active_twice(view, resource):
             yield _active_twice(view, resource)
         elif resource.orphaned and resource.nodes and (resource.blocked or not resource.transitions):
@@ -321,7 +321,7 @@ def _unwatched(view: PacemakerView) -> Iterator[Finding]:
     dead = dead_resources(view)
     in_maintenance = {node.name for node in view.state.nodes if node.maintenance}
     unmanaged: dict[Obstacle, list[Resource]] = {}
-    for resource in view.state.services:
+    for resource in view.state.service_resources:
         if resource.nodes and not is_down(resource) and (obstacle := unmanaged_obstacle(view, resource)):
             unmanaged.setdefault(obstacle, []).append(resource)
         elif resource.name in dead and not view.state.maintenance and dead[resource.name] not in in_maintenance:
@@ -362,5 +362,5 @@ def _unhealthy_nodes(view: PacemakerView) -> Iterator[Finding]:
             "node-unhealthy",
             f"Resources cannot run on {format_list(sorted({item.node for item in obstacles}), most=4)} because "
             f"{_joined(clauses(obstacles)[:_HEADLINE_CLAUSES])}.",
-            remedies=obstacle_remedies(view, view.state.services[0], obstacles),
+            remedies=obstacle_remedies(view, view.state.service_resources[0], obstacles),
         )

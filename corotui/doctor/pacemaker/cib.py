@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from xml.etree import ElementTree as ET
 
-from corotui.cluster.text import one_line
+from corotui.cluster.text import one_line, parse_int
 from corotui.doctor.pacemaker.constraints import read_dependencies, read_locations
 from corotui.doctor.pacemaker.model import (
     PROBE,
@@ -18,12 +18,10 @@ from corotui.doctor.pacemaker.model import (
     SchedulerInput,
     Setting,
 )
-from corotui.ring.pacemaker_cib import parse_score
-from corotui.ring.pacemaker_elements import attribute_of, resource_id
-from corotui.ring.tools import parse_int
-from corotui.stack.cib import Cib, parse_cib
-from corotui.stack.simulation_input import PROMOTION_SCORE, CibCopy
-from corotui.stack.values import parse_boolean, parse_seconds
+from corotui.pacemaker.cib import Cib, parse_cib
+from corotui.pacemaker.scenario import PROMOTION_SCORE, CibCopy
+from corotui.pacemaker.status_resources import attribute_of, resource_id
+from corotui.pacemaker.values import parse_boolean, parse_score, parse_seconds
 
 _OPTIONS = re.compile(r"symmetric-cluster|placement-strategy|node-health-\w+|dc-deadtime|transition-delay")
 _META = re.compile(

@@ -8,9 +8,8 @@ from xml.etree import ElementTree as ET
 
 from corotui.cluster.text import one_line
 from corotui.doctor.pacemaker.model import Dependency, DependencyKind, Location
-from corotui.ring.pacemaker_cib import INFINITY, parse_score
-from corotui.ring.pacemaker_elements import attribute_of
-from corotui.stack.values import parse_boolean
+from corotui.pacemaker.status_resources import attribute_of
+from corotui.pacemaker.values import INFINITY, parse_boolean, parse_score
 
 _PROMOTED = ("promoted", "master", "promote")  # the roles and the action
 _MAX_RULE = 200  # characters

@@ -11,23 +11,23 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from corotui.cluster.text import lines_of, one_line
+from corotui.cluster.text import lines_of, one_line, parse_int
 from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.pacemaker.cib import read_scheduler_input
 from corotui.doctor.pacemaker.model import PacemakerHost, PlannedAction, SchedulerInput, SchedulerOutput
 from corotui.doctor.pacemaker.view import pacemaker_name
 from corotui.errors import CorotuiError
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, QueryProblem, Resource
-from corotui.ring.pacemaker_elements import resource_id
-from corotui.ring.pacemaker_query import fetch_pacemaker
+from corotui.pacemaker.query import fetch_pacemaker
+from corotui.pacemaker.simulation import fetch_cib
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem, Resource
+from corotui.pacemaker.status_resources import resource_id
+from corotui.pacemaker.values import listed_devices
 from corotui.ring.query import query_pacemaker
-from corotui.ring.tools import parse_int
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, text_of
 from corotui.ssh.shell import Shell
-from corotui.stack.simulation import fetch_cib
-from corotui.stack.values import listed_devices, parse_assignments
+from corotui.stack.values import parse_assignments
 
 SCRIPT = FramedScript(read_script("corotui.doctor.pacemaker", "details.sh"), name="pacemaker-details", seconds=45.0)
 
@@ -140,7 +140,9 @@ def _requests(node: NodeEvidence, state: Pacemaker, cib: SchedulerInput | None) 
     if node.name == state.asked:
         yield from (("fence_devices", target) for target in unclean)
     yield from list(_log_requests(node, name, state, cib))[:_MAX_RESOURCES]
-    unwatched = [resource for resource in state.services if name in resource.nodes and _is_unwatched(resource, cib)]
+    unwatched = [
+        resource for resource in state.service_resources if name in resource.nodes and _is_unwatched(resource, cib)
+    ]
     yield from (("is_running", resource.name, _unit(resource)) for resource in unwatched[:_MAX_RESOURCES])
 
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum, StrEnum
 
-from corotui.stack.cib import Cib
+from corotui.pacemaker.cib import Cib
 
 PROBE = "probe"
 """The task of a one-time monitor action, which finds out whether a resource is running on a node."""

@@ -10,8 +10,8 @@ from corotui.cluster.phrasing import format_list
 from corotui.doctor.pacemaker.failures import failure_evidence
 from corotui.doctor.pacemaker.obstacles import Obstacle, ObstacleKind
 from corotui.doctor.pacemaker.view import PacemakerView
-from corotui.ring.pacemaker import Resource
-from corotui.ring.pacemaker_commands import cleanup_remedy, command_remedy
+from corotui.pacemaker.commands import cleanup_remedy, command_remedy
+from corotui.pacemaker.status import Resource
 
 _CLAUSES = {
     ObstacleKind.NO_QUORUM: "the cluster has no quorum",

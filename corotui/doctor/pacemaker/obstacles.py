@@ -10,9 +10,9 @@ from corotui.cluster.phrasing import format_list
 from corotui.doctor.pacemaker.failures import failure_reason, failure_verb, logged_messages
 from corotui.doctor.pacemaker.model import PROBE, AgentAction, DependencyKind, ExitCode, Location
 from corotui.doctor.pacemaker.view import PacemakerView
-from corotui.ring.pacemaker import Ban, PacemakerNode, Resource
-from corotui.ring.pacemaker_cib import INFINITY, is_true, parse_score
-from corotui.stack.simulation_input import PROMOTION_SCORE
+from corotui.pacemaker.scenario import PROMOTION_SCORE
+from corotui.pacemaker.status import Ban, PacemakerNode, Resource
+from corotui.pacemaker.values import INFINITY, is_true, parse_score
 
 _HARD_ERRORS = (ExitCode.INVALID_PARAMETER, ExitCode.UNIMPLEMENTED, ExitCode.NO_PERMISSION, ExitCode.NOT_INSTALLED)
 """The exit codes after which Pacemaker does not try a node again, whatever the fail count."""

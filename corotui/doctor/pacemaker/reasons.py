@@ -18,8 +18,8 @@ from corotui.doctor.pacemaker.obstacles import (
     start_obstacles,
 )
 from corotui.doctor.pacemaker.view import PacemakerView
-from corotui.ring.pacemaker import Resource
-from corotui.ring.pacemaker_cib import is_true
+from corotui.pacemaker.status import Resource
+from corotui.pacemaker.values import is_true
 
 _UNRUNNABLE = re.compile(r"unrunnable (\S+?)(?::\d+)? \w+|colocation with (\S+?)(?::\d+)?")
 _MAX_DEPTH = 100

@@ -16,7 +16,7 @@ from corotui.doctor.pacemaker.model import (
     SchedulerInput,
     SchedulerOutput,
 )
-from corotui.ring.pacemaker import Pacemaker, PacemakerNode, Resource
+from corotui.pacemaker.status import Pacemaker, PacemakerNode, Resource
 
 
 def pacemaker_name(node: NodeEvidence, state: Pacemaker) -> str:

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_latency, format_list
+from corotui.cluster.text import parse_int
 from corotui.network.shared_interfaces import shared_interface_findings
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import detection_seconds
-from corotui.ring.tools import parse_int
 
 _LAN_LATENCY_MS = 5.0
 """The highest latency that Proxmox VE's guide recommends (pve-docs, 2026). Other vendors give no general limit."""

@@ -8,9 +8,9 @@ from math import ceil
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.pacemaker.cib import Cib
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import agent_delay, failing_devices, fencing_timeout, is_all_unmanaged
-from corotui.stack.cib import Cib
 
 _DEFAULT_FENCING_TIMEOUT = 60
 """Pacemaker's default stonith-timeout in seconds, which crmsh also uses as the minimum (sbd.py)."""

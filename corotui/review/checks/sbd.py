@@ -10,10 +10,10 @@ from math import ceil
 
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.pacemaker.cib import Cib
 from corotui.review.checks.pacemaker import set_property
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import detection_seconds
-from corotui.stack.cib import Cib
 from corotui.stack.risks import find_risks
 from corotui.stack.sbd import Sbd
 

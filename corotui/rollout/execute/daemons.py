@@ -21,7 +21,6 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import describe_membership_problem, forecast_stop
 from corotui.ring.model import NodeView, Ring
 from corotui.rollout.execute.phases import change_in_phases, finish_start, release_corosync, start_pacemakers
-from corotui.rollout.execute.proxmox_conf import wait_until_writable
 from corotui.rollout.execute.run import NodeOperation, RolloutRun
 from corotui.rollout.execute.settling import refuse_unplanned_stop
 from corotui.rollout.history.journal import LEAVE, RING, SET_UP, START, TEST, UNDO, JournalEntry
@@ -29,6 +28,7 @@ from corotui.rollout.members import REMOVED_SUFFIX, LeavingNode
 from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node import service, snapshot
 from corotui.rollout.plan.inputs import has_outdated_pings, unapplied_settings
+from corotui.rollout.proxmox.shared_conf import wait_until_writable
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, attempts, on_each
 from corotui.ssh.remote_script import RemoteScript

@@ -12,11 +12,11 @@ from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_PATH
 from corotui.errors import CommandTimeoutError, RefusedError, WorkError
 from corotui.messages.start_reasons import causal_lines, is_reload_applied
-from corotui.rollout.execute.proxmox import publish, publish_previous
 from corotui.rollout.execute.run import RolloutRun, read_sums
 from corotui.rollout.history.journal import COMMIT, STAGE, TEST
 from corotui.rollout.model import ABSENT, STARTS, KeyAction, NodePlan, ServiceAction
 from corotui.rollout.node import service
+from corotui.rollout.proxmox.publishing import publish, publish_previous
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults
 from corotui.ssh.remote_script import RemoteScript

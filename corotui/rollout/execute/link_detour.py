@@ -16,8 +16,6 @@ from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.ring.model import Ring
 from corotui.rollout.execute import files
 from corotui.rollout.execute.daemons import confirm_ring, problems_by_node, query_cluster, start_daemons
-from corotui.rollout.execute.proxmox import publish_now
-from corotui.rollout.execute.proxmox_conf import wait_until_writable
 from corotui.rollout.execute.run import RolloutRun, read_sum
 from corotui.rollout.history.generations import GenerationNote
 from corotui.rollout.history.journal import COMMIT, LINKS, UNDO, RunState
@@ -30,6 +28,8 @@ from corotui.rollout.link_detour import (
     stage_conf,
 )
 from corotui.rollout.model import ConfAction, Outcome, Plan, RolloutStatus, ServiceAction
+from corotui.rollout.proxmox.publishing import publish_now
+from corotui.rollout.proxmox.shared_conf import wait_until_writable
 from corotui.rollout.qdevice.vote import device_problems, with_device_problems
 from corotui.ssh.fanout import StopRequest, attempts
 from corotui.ssh.file_scripts import sha256_of

@@ -17,15 +17,16 @@ from corotui.cluster.events import ProgressState
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError, WorkError
-from corotui.ring.pacemaker import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker, PacemakerStatus
-from corotui.ring.pacemaker_query import fetch_pacemaker
+from corotui.pacemaker.graph import Action
+from corotui.pacemaker.query import fetch_pacemaker
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.status import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker, PacemakerStatus
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.settling import AttributeWait, Observation, observations, pacemaker_nodes
 from corotui.rollout.expectation import Expectation, unannounced_actions
 from corotui.rollout.history.journal import RESOURCES
 from corotui.rollout.impact_text import describe_actions
 from corotui.ssh.fanout import NodeResults, attempts, on_each
-from corotui.stack.simulation import Action, Scenario
 
 BACK_LIMIT = 150.0
 """The timeout for all nodes to rejoin Pacemaker, in seconds. Three nodes that restart together need 34 s."""
@@ -62,7 +63,7 @@ async def start_maintenance(run: RolloutRun) -> NodeResults[str]:
     shell = run.shells.shell(state.asked)
     run.report_step(RESOURCES, ProgressState.RUNNING, detail="unmanaged (maintenance mode)")
     (await shell.run(MAINTENANCE_ON, privileged=True, timeout=60)).expect()
-    await _poll_until(run, lambda now: not any(resource.managed for resource in now.services))
+    await _poll_until(run, lambda now: not any(resource.managed for resource in now.service_resources))
     return NodeResults()
 
 

@@ -15,7 +15,6 @@ from corotui.rollout.execute.daemons import (
     nodes_to_restore,
 )
 from corotui.rollout.execute.link_detour import run_detour
-from corotui.rollout.execute.proxmox_completion import with_proxmox
 from corotui.rollout.execute.resources import with_resources
 from corotui.rollout.execute.run import (
     RolloutRun,
@@ -65,6 +64,7 @@ from corotui.rollout.plan.recovery import (
     rollback_impact,
 )
 from corotui.rollout.plan.resets import stack_of
+from corotui.rollout.proxmox.completion import with_proxmox
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_nodes, run_to_safe_point
 from corotui.ssh.lock import lock_nodes
 

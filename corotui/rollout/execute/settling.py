@@ -8,14 +8,14 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from corotui.errors import CorotuiError, RefusedError
+from corotui.pacemaker.scenario import CibCopy, NodeAttribute, Scenario
+from corotui.pacemaker.simulation import Simulation, fetch_cib, simulate
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.expectation import Expectation, unannounced_interruptions
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
 from corotui.ssh.fanout import attempts
-from corotui.stack.simulation import CibCopy, Scenario, Simulation, fetch_cib, simulate
-from corotui.stack.simulation_input import NodeAttribute
 
 IDLE_LIMIT = 90.0
 """How long to wait for Pacemaker while no resource agent is running, in seconds. An agent may need several monitor

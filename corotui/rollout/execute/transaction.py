@@ -52,8 +52,6 @@ from corotui.rollout.execute.new_nodes import (
     set_up_new_nodes,
     unlisted_new_nodes,
 )
-from corotui.rollout.execute.proxmox_completion import with_proxmox
-from corotui.rollout.execute.proxmox_ha import pause_ha
 from corotui.rollout.execute.resources import remove_from_pacemaker, with_resources
 from corotui.rollout.execute.run import (
     Diagnose,
@@ -83,6 +81,8 @@ from corotui.rollout.model import (
 from corotui.rollout.node import service
 from corotui.rollout.plan.members import with_member_changes
 from corotui.rollout.plan.report import revert_sentence
+from corotui.rollout.proxmox.completion import with_proxmox
+from corotui.rollout.proxmox.ha import pause_ha
 from corotui.rollout.qdevice.vote import device_problems, failed_device_change, restart_device, with_device_problems
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each, run_to_safe_point
 from corotui.ssh.file_scripts import sha256_of

@@ -7,19 +7,20 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from corotui.cluster.events import Purpose
+from corotui.cluster.text import parse_int
 from corotui.errors import CorotuiError
 from corotui.logs.fence_history import missing_from, parse_fence_history
 from corotui.logs.model import LogEvent
-from corotui.ring.pacemaker import Failure
-from corotui.ring.pacemaker_query import STATUS
-from corotui.ring.pacemaker_xml import parse_status
-from corotui.ring.tools import parse_int
+from corotui.pacemaker.graph import ActionKind
+from corotui.pacemaker.query import STATUS
+from corotui.pacemaker.scenario import RecordedOperation, Scenario
+from corotui.pacemaker.simulation import fetch_cib
+from corotui.pacemaker.status import Failure
+from corotui.pacemaker.status_xml import parse_status
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.settling import AttributeWait, observations, pacemaker_nodes
 from corotui.rollout.expectation import Difference, DifferenceKind, interruptions, placement_differences
 from corotui.ssh.remote_script import RemoteScript
-from corotui.stack.simulation import ActionKind, Scenario, fetch_cib
-from corotui.stack.simulation_input import RecordedOperation
 
 _STATUS = RemoteScript(
     STATUS + '[ -n "$(daemon_pids pacemakerd)" ] && date +%s && pacemaker_status\n', limit=8 << 20, name="fence-history"

@@ -18,7 +18,7 @@ from corotui.rollout.link_detour import LinkDetour
 from corotui.rollout.members import MemberChanges, changes_from_json
 from corotui.rollout.model import ConfAction, KeyAction, NodePlan, Plan, ServiceAction, ServiceChange, StartOrder
 from corotui.rollout.new_nodes import Additions
-from corotui.rollout.proxmox_steps import ProxmoxSteps
+from corotui.rollout.proxmox.steps import ProxmoxSteps
 from corotui.source.upgrade import PackageSwap
 
 K = TypeVar("K", Plan, NodePlan)

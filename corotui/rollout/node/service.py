@@ -14,8 +14,8 @@ from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_DIR, CONF_PATH
 from corotui.errors import CorotuiError, WorkError
 from corotui.facts import daemons
+from corotui.pacemaker.status_xml import parse_status
 from corotui.ring import tools
-from corotui.ring.pacemaker_xml import parse_status
 from corotui.rollout.model import STARTS, STOPS, NodePlan, ServiceAction
 from corotui.ssh.fanout import attempts
 from corotui.ssh.remote_script import RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript, text_of
@@ -119,7 +119,7 @@ def parse_pacemaker(sections: Mapping[str, OutputSection]) -> PacemakerState:
     text = partial(text_of, sections)
     own = text("pacemaker-name").strip()
     status = parse_status(text("pacemaker-status"), time.time())
-    local = [resource for resource in status.services if own in resource.nodes] if status else []
+    local = [resource for resource in status.service_resources if own in resource.nodes] if status else []
     return PacemakerState(
         running=bool(daemons.processes(text("processes"), "pacemakerd")),
         follows=daemons.pacemaker_follows(text("service")) or "pacemaker-disabled" in sections,

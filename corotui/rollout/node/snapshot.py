@@ -9,7 +9,7 @@ from functools import partial
 
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.limits import bounded_conf
-from corotui.cluster.text import lines_of
+from corotui.cluster.text import lines_of, parse_int
 from corotui.conf.constants import CONF_PATH
 from corotui.errors import WorkError
 from corotui.facts import daemons
@@ -213,5 +213,5 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
 
 def _parse_time(text: str) -> int | None:
     """Parse a file time in Unix seconds. Return None for an implausible value, such as one after the year 4000."""
-    seconds = tools.parse_int(text)
+    seconds = parse_int(text)
     return seconds if seconds is not None and 0 < seconds < 1 << 36 else None

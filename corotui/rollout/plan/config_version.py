@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
+from corotui.cluster.text import parse_int
 from corotui.conf import edit
 from corotui.conf.document import config_version, parse
 from corotui.conf.version import Version
 from corotui.errors import UsageError
-from corotui.ring.tools import parse_int
 from corotui.rollout.model import (
     VersionRaise,
 )
 from corotui.rollout.plan.inputs import (
     PlanInputs,
 )
-from corotui.rollout.plan.proxmox_refusals import PVE_CONF, pmxcfs_of
+from corotui.rollout.proxmox.refusals import PVE_CONF, pmxcfs_of
 
 _CONFIG_VERSION = "totem.config_version"
 _SUPPORTED_SINCE = Version(2, 1)

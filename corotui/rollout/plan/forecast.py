@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from math import ceil
 
@@ -15,17 +15,15 @@ from corotui.rollout.impact import (
     Impact,
     QuorumEffect,
     QuorumImpact,
-    ResourceEffect,
-    ResourceImpact,
     Rollback,
     VoteCount,
 )
 from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, StartOrder
-from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.plan.inputs import PlanInputs
-from corotui.rollout.plan.proxmox import with_ha_steps
 from corotui.rollout.plan.resets import plan_context, with_resets
+from corotui.rollout.plan.resource_impacts import resource_impacts
 from corotui.rollout.plan.votes import awaited_nodes, is_quorate_now, is_quorate_with, votes_in_file
+from corotui.rollout.proxmox.plan import with_ha_steps
 
 _RESTART_SECONDS = 1.0
 """Seconds that a restarted corosync needs on a small machine before it starts to look for its peers."""
@@ -64,7 +62,9 @@ def with_impact(plan: Plan, inputs: PlanInputs, quorum: QuorumImpact, rollback: 
         started=started,
         restarted=restarted,
         stopped=stopped,
-        resources=resource_impacts(inputs.pacemaker, touched, plan.order, is_unmanaged=bool(plan.kept_resources)),
+        resources=resource_impacts(
+            inputs.pacemaker, touched, plan.order, is_unmanaged=bool(plan.kept_resources), leaving=stopped
+        ),
         duration=restart_time(inputs.target_effects).times(restarts) if restarts else None,
         rollback=rollback,
         rollback_restarts_all=rollback is Rollback.AUTOMATIC and _rollback_restarts_all(plan, inputs),
@@ -87,29 +87,6 @@ def _rollback_restarts_all(plan: Plan, inputs: PlanInputs) -> bool:
     if plan.order is StartOrder.TOGETHER:
         return True
     return (config_version(parse(plan.conf)) or 0) > (config_version(parse(inputs.current_conf or b"")) or 0)
-
-
-def resource_impacts(
-    states: Mapping[str, PacemakerState], stopping: Collection[str], order: StartOrder, *, is_unmanaged: bool = False
-) -> tuple[ResourceImpact, ...]:
-    """Return the effect on the resources of each node in `stopping` when Pacemaker stops there.
-
-    `is_unmanaged` is True if Pacemaker is in maintenance mode.
-    """
-    running = {name: state for name, state in states.items() if state.running}
-    stops_everywhere = order is StartOrder.TOGETHER and running.keys() <= set(stopping)
-    impacts = []
-    for name, state in running.items():
-        if name not in stopping or not state.resources:
-            continue
-        if is_unmanaged or not state.manages:
-            effect = ResourceEffect.UNMANAGED
-        elif stops_everywhere:
-            effect = ResourceEffect.STOPPED
-        else:
-            effect = ResourceEffect.MOVED
-        impacts.append(ResourceImpact(name, state.resources, effect, state.seconds))
-    return tuple(impacts)
 
 
 def quorum_during_stops(

@@ -9,6 +9,7 @@ from enum import IntEnum, auto
 from functools import cached_property
 
 from corotui.cluster.model import Cluster
+from corotui.cluster.text import parse_int
 from corotui.conf import summary
 from corotui.conf.check import check
 from corotui.conf.cmap import Cmap
@@ -80,16 +81,16 @@ def has_outdated_pings(running: Mapping[str, str]) -> bool:
     The timers follow the token timeout unless the file sets them. In 3.1.0 to 3.1.10, a reload that changes the token
     computes them from the old value (exec/cfg.c). A second reload corrects them.
     """
-    token = tools.parse_int(running.get("runtime.config.totem.token"))
+    token = parse_int(running.get("runtime.config.totem.token"))
     if not token or running.get("totem.transport", "knet") != "knet":
         return False  # with udp and udpu, the cmap has these timers but they are unused
     for link in running_links(running):
         interface = f"totem.interface.{link}"
-        pongs = tools.parse_int(running.get(f"{interface}.knet_pong_count")) or 2  # corosync's default
+        pongs = parse_int(running.get(f"{interface}.knet_pong_count")) or 2  # corosync's default
         timeout, interval = default_pings(token, pongs)
         for name, expected in (("knet_ping_timeout", timeout), ("knet_ping_interval", interval)):
-            active = tools.parse_int(running.get(f"runtime.config.{interface}.{name}"))
-            configured = tools.parse_int(running.get(f"{interface}.{name}"))
+            active = parse_int(running.get(f"runtime.config.{interface}.{name}"))
+            configured = parse_int(running.get(f"{interface}.{name}"))
             if active is not None and active != expected and not configured:
                 return True
     return False

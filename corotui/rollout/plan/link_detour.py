@@ -12,9 +12,9 @@ from corotui.rollout.link_detour import DetourStage, LinkDetour, describe_stage,
 from corotui.rollout.model import Plan, PlanStep, ServiceAction, StartOrder
 from corotui.rollout.node.service import RELOAD
 from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, has_full_reload, is_unmanaged, running_diff
-from corotui.rollout.plan.proxmox_refusals import is_proxmox
 from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.plan.votes import is_quorate_now
+from corotui.rollout.proxmox.refusals import is_proxmox
 
 
 def choose_detour(inputs: PlanInputs, actions: ServiceActions) -> LinkDetour | None:

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
+from corotui.pacemaker.cib import FenceDevice
 from corotui.prerequisites.packages import install_command_to_type
 from corotui.rollout.new_nodes import ManualCommand, ManualStep, ManualStepKind
 from corotui.rollout.node.inventory import CSYNC2_KEY, OTHER_UNITS, PCS_HOSTS, PCS_TOKENS
 from corotui.rollout.plan.newcomer import Newcomer
 from corotui.rollout.qdevice.plan import device_host
-from corotui.stack.cib import FenceDevice
 
 _MAX_LISTED = 20
 _WITH_PACEMAKER = ("ocf:pacemaker:", "ocf:heartbeat:")

@@ -33,13 +33,13 @@ from corotui.rollout.outside_changes import (
     prevailing,
 )
 from corotui.rollout.overrides import Refusal
-from corotui.rollout.plan.forecast import resource_impacts
 from corotui.rollout.plan.inputs import PlanInputs
-from corotui.rollout.plan.proxmox_refusals import absent_warnings
 from corotui.rollout.plan.refusals import belongs_to_cluster
 from corotui.rollout.plan.report import quorum_risk
 from corotui.rollout.plan.resets import ChangeContext, plan_context, with_resets
+from corotui.rollout.plan.resource_impacts import resource_impacts
 from corotui.rollout.plan.votes import Votes, running_votes, votes_in_file
+from corotui.rollout.proxmox.refusals import absent_warnings
 from corotui.ssh.fanout import NodeResults
 
 

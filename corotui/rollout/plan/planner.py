@@ -47,7 +47,6 @@ from corotui.rollout.plan.maintenance import kept_resources, maintenance_obstacl
 from corotui.rollout.plan.members import MemberPlanner
 from corotui.rollout.plan.new_nodes import query_additions
 from corotui.rollout.plan.prediction import with_prediction
-from corotui.rollout.plan.proxmox import with_publisher
 from corotui.rollout.plan.refusals import ELSEWHERE, find_absent_addresses, find_refusals
 from corotui.rollout.plan.report import (
     DIRECTORY,
@@ -60,6 +59,7 @@ from corotui.rollout.plan.report import (
     step_sentences,
 )
 from corotui.rollout.plan.resets import stack_of
+from corotui.rollout.proxmox.plan import with_publisher
 from corotui.source.releases import release_for
 from corotui.ssh.fanout import Shells, on_nodes
 

@@ -14,6 +14,9 @@ from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import one_line
 from corotui.errors import WorkError
+from corotui.pacemaker.graph import Action, ActionKind
+from corotui.pacemaker.scenario import PROMOTION_SCORE, CibCopy, NodeAttribute, Scenario
+from corotui.pacemaker.simulation import Simulation, fetch_cib, simulate
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import Impact, QuorumEffect
 from corotui.rollout.impact_text import describe_actions
@@ -24,8 +27,6 @@ from corotui.rollout.plan.stages import Stage, stages_of
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
 from corotui.stack.resets import Reset, ResetReason
-from corotui.stack.simulation import Action, ActionKind, CibCopy, Scenario, Simulation, fetch_cib, simulate
-from corotui.stack.simulation_input import PROMOTION_SCORE, NodeAttribute
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,7 +249,7 @@ def evaluate_stages(
     # Pacemaker is already trying to fence these nodes, whether or not the change is made.
     is_running = not stages[0].is_cold_start
     unclean = {node.name for node in before.nodes if node.unclean and before.quorate and is_running}
-    unmanaged = {resource.name for resource in before.services if not resource.managed}
+    unmanaged = {resource.name for resource in before.service_resources if not resource.managed}
     actions = tuple(
         action
         for simulation in simulations

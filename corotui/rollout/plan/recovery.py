@@ -15,8 +15,9 @@ from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact
 from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, StartOrder
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
-from corotui.rollout.plan.forecast import quorum_during_stops, resource_impacts, stop_groups
+from corotui.rollout.plan.forecast import quorum_during_stops, stop_groups
 from corotui.rollout.plan.resets import ChangeContext, with_resets
+from corotui.rollout.plan.resource_impacts import resource_impacts
 
 
 class RecoveryAction(StrEnum):

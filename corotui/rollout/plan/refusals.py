@@ -21,7 +21,7 @@ from corotui.rollout.model import (
 )
 from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.inputs import PlanInputs
-from corotui.rollout.plan.proxmox_refusals import find_proxmox_refusals
+from corotui.rollout.proxmox.refusals import find_proxmox_refusals
 from corotui.rollout.qdevice.changes import find_device_refusals
 
 

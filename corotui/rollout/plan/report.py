@@ -14,8 +14,8 @@ from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import ConfNode, conf_nodes, parse
 from corotui.conf.options import APPLY_METHODS
 from corotui.conf.semantic_diff import SettingChange, diff_documents
+from corotui.pacemaker.status import MAINTENANCE_ON
 from corotui.ring import tools
-from corotui.ring.pacemaker import MAINTENANCE_ON
 from corotui.rollout.history.generations import describe_difference
 from corotui.rollout.impact import QuorumImpact
 from corotui.rollout.impact_text import describe_quorum
@@ -31,13 +31,13 @@ from corotui.rollout.model import (
     ServiceAction,
 )
 from corotui.rollout.node.service import RELOAD
-from corotui.rollout.plan import proxmox
 from corotui.rollout.plan.forecast import stop_groups
 from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, running_diff
 from corotui.rollout.plan.link_detour import detour_steps
 from corotui.rollout.plan.new_node_steps import installation_steps, setup_steps, start_steps
-from corotui.rollout.plan.proxmox_refusals import published_drift
 from corotui.rollout.plan.refusals import format_nodes_by_value
+from corotui.rollout.proxmox import plan as proxmox
+from corotui.rollout.proxmox.refusals import published_drift
 from corotui.rollout.qdevice.changes import device_steps
 
 DIRECTORY = "this directory"

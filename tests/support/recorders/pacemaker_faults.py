@@ -16,9 +16,10 @@ from unittest.mock import patch
 
 from corotui.cli.main import main
 from corotui.doctor.pacemaker import gather
+from corotui.pacemaker.scenario import CibCopy
+from corotui.pacemaker.simulation import fetch_cib
 from corotui.ssh.remote_script import FramedScript, OutputSection
 from corotui.ssh.shell import Shell
-from corotui.stack.simulation import CibCopy, fetch_cib
 
 FOLDER = Path(__file__).parents[2] / "fixtures" / "doctor" / "pacemaker"
 

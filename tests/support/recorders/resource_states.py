@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from itertools import count
 from pathlib import Path
 
-from corotui.ring.pacemaker_cib import XPATH
+from corotui.pacemaker.values import XPATH
 
 RECORDINGS = Path(__file__).parents[2] / "fixtures" / "pacemaker"
 NODES = ("node1", "node2", "node3")

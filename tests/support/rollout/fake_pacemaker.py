@@ -8,12 +8,14 @@ from pathlib import Path
 import pytest
 
 from corotui.errors import WorkError
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, Resource
+from corotui.pacemaker.graph import Action
+from corotui.pacemaker.scenario import CibCopy, Scenario
+from corotui.pacemaker.simulation import Simulation
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus, Resource
 from corotui.rollout.execute import maintenance, settling, verification
 from corotui.rollout.node import service
 from corotui.rollout.plan import prediction
 from corotui.ssh.shell import Shell
-from corotui.stack.simulation import Action, CibCopy, Scenario, Simulation
 from tests.support.rollout.fixtures import Machines
 
 STATUS = Path(__file__).parents[2] / "fixtures" / "pacemaker" / "healthy.xml"

@@ -8,9 +8,8 @@ from dataclasses import dataclass, field
 from xml.etree import ElementTree as ET
 
 from corotui.cluster.limits import MAX_NAME
-from corotui.cluster.text import one_line
-from corotui.ring.tools import parse_int
-from corotui.stack.values import parse_boolean, parse_seconds
+from corotui.cluster.text import one_line, parse_int
+from corotui.pacemaker.values import parse_boolean, parse_seconds
 
 _SEPARATOR = re.compile(r"[\s,;]+")
 _MAPPED_HOST = re.compile(r"(?:^|[\s;])([^\s;:=]+)[:=]")

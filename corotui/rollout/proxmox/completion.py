@@ -12,16 +12,16 @@ from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError, WorkError, known_errors
 from corotui.ring.model import Ring
-from corotui.rollout.execute import proxmox
 from corotui.rollout.execute.daemons import query_cluster
-from corotui.rollout.execute.proxmox_conf import release_abandoned_lock, wait_until_writable
-from corotui.rollout.execute.proxmox_ha import planned_pause, resume_ha
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.generations import GenerationNote
 from corotui.rollout.history.journal import COMMIT, HA, PROXMOX, START, RunState
 from corotui.rollout.model import STARTS, Outcome, RolloutStatus
-from corotui.rollout.plan.proxmox_refusals import PVE_CONF
-from corotui.rollout.proxmox_steps import HaPause
+from corotui.rollout.proxmox import publishing
+from corotui.rollout.proxmox.ha import planned_pause, resume_ha
+from corotui.rollout.proxmox.refusals import PVE_CONF
+from corotui.rollout.proxmox.shared_conf import release_abandoned_lock, wait_until_writable
+from corotui.rollout.proxmox.steps import HaPause
 from corotui.ssh.fanout import NodeResults, on_each
 
 _RECOVER = "Run `corotui doctor` to find the cause, then run `corotui recover` to complete the change."
@@ -63,15 +63,15 @@ async def _complete(run: RolloutRun) -> tuple[str, NodeResults[None]]:
         return "", unwritable
     is_undone = state is RunState.UNDONE
     pause = _due_resume(run, state)
-    is_publishing = proxmox.is_publication_due(run, is_undone=is_undone)
+    is_publishing = publishing.is_publication_due(run, is_undone=is_undone)
     restored = None
     if pause is not None or is_publishing or _has_started_daemons(run):
         ring = await query_cluster(run)
-        members = [name for name in proxmox.proxmox_steps(run.plan).nodes if ring.quorate and name in ring.members]
+        members = [name for name in publishing.proxmox_steps(run.plan).nodes if ring.quorate and name in ring.members]
         unwritable = await on_each(members, lambda name: wait_until_writable(run, name))
         try:
             if is_publishing:
-                restored = await proxmox.publish_now(run, is_undone=is_undone)
+                restored = await publishing.publish_now(run, is_undone=is_undone)
         except CorotuiError as error:
             return f"{PVE_CONF} still differs from the file on the nodes ({error.what}).", unwritable
         try:

@@ -14,7 +14,7 @@ from xml.etree import ElementTree as ET
 
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import one_line
-from corotui.ring.pacemaker import Pacemaker, Resource
+from corotui.pacemaker.status import Pacemaker, Resource
 
 PROBE = "probe"
 """The task of a one-time monitor operation, which finds out whether a resource is running."""
@@ -81,8 +81,8 @@ def _name(element: ET.Element, attribute: str) -> str:
 def derive_actions(before: Pacemaker, after: Pacemaker, operations: Sequence[Operation]) -> tuple[Action, ...]:
     """Return the actions that lead from one state to another. Actions on fence devices are omitted."""
     actions = [Action(ActionKind.FENCE, "", node) for node in _nodes(operations, "stonith", "")]
-    earlier = {resource.name: resource for resource in before.services}
-    later = {resource.name: resource for resource in after.services}
+    earlier = {resource.name: resource for resource in before.service_resources}
+    later = {resource.name: resource for resource in after.service_resources}
     for name in earlier | later:
         actions += _resource_actions(earlier.get(name, Resource(name)), later.get(name, Resource(name)), operations)
     kinds = list(ActionKind)

@@ -13,7 +13,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError, WorkError
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.journal import HA
-from corotui.rollout.proxmox_steps import HaPause, PauseMethod
+from corotui.rollout.proxmox.steps import HaPause, PauseMethod
 from corotui.ssh.fanout import NodeResults, StopRequest, attempts, on_each
 from corotui.stack.proxmox import ArmState, ProxmoxHa, fetch_proxmox
 

@@ -16,12 +16,12 @@ from corotui.conf import edit
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import config_version, parse
 from corotui.errors import CorotuiError, WorkError
-from corotui.rollout.execute.proxmox_conf import read_published_sums, replace_published, wait_until_writable
 from corotui.rollout.execute.run import RolloutRun, read_sum
 from corotui.rollout.history.journal import COMMIT, PROXMOX, UNDO, Journal, RunState
 from corotui.rollout.model import ABSENT, ConfAction, NodePlan, Plan
-from corotui.rollout.plan.proxmox_refusals import PVE_CONF, PVE_STAGED
-from corotui.rollout.proxmox_steps import ProxmoxSteps
+from corotui.rollout.proxmox.refusals import PVE_CONF, PVE_STAGED
+from corotui.rollout.proxmox.shared_conf import read_published_sums, replace_published, wait_until_writable
+from corotui.rollout.proxmox.steps import ProxmoxSteps
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, attempts, on_each
 from corotui.ssh.shell import Shell

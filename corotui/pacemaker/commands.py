@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import PacemakerChange, Remedy
-from corotui.ring.pacemaker import MAINTENANCE_OFF, Pacemaker, Resource
+from corotui.pacemaker.status import MAINTENANCE_OFF, Pacemaker, Resource
 
 _COMMANDS: Mapping[PacemakerChange, Mapping[str, str]] = {
     PacemakerChange.END_MAINTENANCE: {

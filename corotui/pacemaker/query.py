@@ -11,9 +11,9 @@ from corotui.cluster.commands import quote
 from corotui.cluster.events import Purpose
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line
-from corotui.ring.pacemaker import Origin, Pacemaker, PacemakerStatus, QueryProblem
-from corotui.ring.pacemaker_cib import XPATH, is_true
-from corotui.ring.pacemaker_xml import parse_status
+from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus, QueryProblem
+from corotui.pacemaker.status_xml import parse_status
+from corotui.pacemaker.values import XPATH, is_true
 from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
 from corotui.ssh.shell import Shell
 

@@ -11,9 +11,9 @@ from dataclasses import replace
 from itertools import pairwise
 from xml.etree import ElementTree as ET
 
-from corotui.ring.pacemaker import Pacemaker, Resource
-from corotui.ring.pacemaker_cib import CibExcerpt
-from corotui.ring.pacemaker_elements import History, attribute_of, resource_id
+from corotui.pacemaker.status import Pacemaker, Resource
+from corotui.pacemaker.status_resources import History, attribute_of, resource_id
+from corotui.pacemaker.values import CibExcerpt
 
 
 def with_probe_states(state: Pacemaker, history: History, excerpt: CibExcerpt | None) -> Pacemaker:
@@ -121,7 +121,7 @@ def _ticket_dependents(
     available = {node.name for node in state.nodes if node.state == "online"}
     return {
         resource.name
-        for resource in state.services
+        for resource in state.service_resources
         if resource.name not in failed and not available.issubset(state.banned_nodes(resource))
     }
 

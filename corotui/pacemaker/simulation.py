@@ -10,15 +10,13 @@ from dataclasses import dataclass
 
 from corotui.cluster.events import Purpose
 from corotui.errors import WorkError
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
-from corotui.ring.pacemaker_query import STATUS
-from corotui.ring.pacemaker_xml import parse_status
+from corotui.pacemaker.graph import PROBE, Action, ActionKind, derive_actions, graph_operations
+from corotui.pacemaker.query import STATUS
+from corotui.pacemaker.scenario import CibCopy, Scenario, parse_copy, parse_xml, with_scenario, with_stopped_nodes
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.pacemaker.status_xml import parse_status
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
-from corotui.stack.simulation_actions import PROBE, Action, ActionKind, derive_actions, graph_operations
-from corotui.stack.simulation_input import CibCopy, Scenario, parse_copy, parse_xml, with_scenario, with_stopped_nodes
-
-__all__ = ["Action", "ActionKind", "CibCopy", "Scenario", "Simulation", "fetch_cib", "simulate"]
 
 _OUTPUT_LIMIT = 15 << 20
 _STORED_CIB = "/var/lib/pacemaker/cib/cib.xml"
@@ -81,10 +79,10 @@ class Simulation:
     @property
     def outages(self) -> tuple[str, ...]:
         """The resources that end up without a running instance, or without a promoted instance."""
-        after = {resource.name: resource for resource in self.after.services}
+        after = {resource.name: resource for resource in self.after.service_resources}
         return tuple(
             earlier.name
-            for earlier in self.before.services
+            for earlier in self.before.service_resources
             if (later := after.get(earlier.name)) is not None
             and ((earlier.nodes and not later.nodes) or (earlier.promoted and not later.promoted))
         )

@@ -13,7 +13,7 @@ from enum import IntEnum
 from corotui.conf.constants import CONF_PATH
 from corotui.errors import CommandTimeoutError, WorkError
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.plan.proxmox_refusals import PVE_CONF, PVE_STAGED
+from corotui.rollout.proxmox.refusals import PVE_CONF, PVE_STAGED
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import attempts
 from corotui.ssh.file_scripts import PREAMBLE

@@ -11,8 +11,8 @@ from xml.etree import ElementTree as ET
 
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import one_line
-from corotui.ring.pacemaker import PendingAction, Resource
-from corotui.ring.pacemaker_cib import is_true
+from corotui.pacemaker.status import PendingAction, Resource
+from corotui.pacemaker.values import is_true
 
 _MAX_RESOURCES = 2_000
 _PROMOTED = ("promoted", "master")  # the second name of each role was used before Pacemaker 2.1

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from xml.etree import ElementTree as ET
 
-from corotui.ring.tools import parse_int
+from corotui.cluster.text import parse_int
 
 INFINITY = 1_000_000
 """The score that Pacemaker treats as infinite."""
 _WATCHDOG_TIMEOUTS = ("stonith-watchdog-timeout", "fencing-watchdog-timeout")  # renamed after 3.0.1
 _PROPERTIES = ("have-watchdog", "enable-startup-probes", *_WATCHDOG_TIMEOUTS)
+_AMOUNT = re.compile(r"(-?\d{1,9}(?:\.\d{1,9})?)\s*([a-z]*)", re.ASCII)
+_UNITS = {"": 1.0, "s": 1.0, "sec": 1.0, "ms": 0.001, "msec": 0.001, "us": 1e-6, "usec": 1e-6}
+_UNITS |= {"m": 60.0, "min": 60.0, "h": 3600.0, "hr": 3600.0}
 _TRUE = frozenset({"true", "on", "yes", "y", "1"})
+_FALSE = frozenset({"false", "off", "no", "n", "0"})
 
 XPATH = " | ".join(
     (
@@ -53,6 +57,26 @@ class CibExcerpt:
 def is_true(value: str) -> bool:
     """True if Pacemaker reads the value as true."""
     return value.lower() in _TRUE
+
+
+def parse_boolean(text: str | None, *, default: bool) -> bool:
+    """Parse a boolean as Pacemaker and SBD do. Any other text gives the default."""
+    word = (text or "").strip().lower()
+    return word in _TRUE or (default and word not in _FALSE)
+
+
+def parse_seconds(text: str | None) -> float | None:
+    """Parse a duration such as "30", "30s", "500ms" or "1min 30s". Return None for any other text."""
+    text = (text or "").strip().lower()
+    amounts = _AMOUNT.findall(text)
+    if not amounts or _AMOUNT.sub("", text).strip() or any(unit not in _UNITS for _, unit in amounts):
+        return None
+    return sum(float(number) * _UNITS[unit] for number, unit in amounts)
+
+
+def listed_devices(lines: Iterable[str]) -> tuple[str, ...]:
+    """Return the devices in the output of `stonith_admin --list`, which prints one per line and then their number."""
+    return tuple(line.strip() for line in lines if len(line.split()) == 1)
 
 
 def parse_score(text: str) -> int:

@@ -279,7 +279,7 @@ class Pacemaker:
     """Why the state is unknown."""
 
     @property
-    def services(self) -> tuple[Resource, ...]:
+    def service_resources(self) -> tuple[Resource, ...]:
         """All resources except fence devices."""
         return tuple(resource for resource in self.resources if not resource.is_fence_device)
 
@@ -296,7 +296,7 @@ class Pacemaker:
         """
         if self.watchdog_fencing is not None:
             return self.watchdog_fencing
-        return self.fences and not self.fence_devices and any(resource.nodes for resource in self.services)
+        return self.fences and not self.fence_devices and any(resource.nodes for resource in self.service_resources)
 
     @property
     def members(self) -> tuple[PacemakerNode, ...]:
@@ -323,14 +323,14 @@ class Pacemaker:
         loses its connection to corosync.
         """
         has_remote_nodes = any(node.is_remote for node in self.nodes)
-        has_dlm = any("controld" in resource.agent for resource in self.services)
+        has_dlm = any("controld" in resource.agent for resource in self.service_resources)
         is_stable = self.is_healthy and not self.in_transition
         return is_stable and not self.maintenance and not has_remote_nodes and not has_dlm
 
     @property
     def missing(self) -> tuple[Resource, ...]:
         """The resources that are enabled but stopped."""
-        return () if self.stops_all else tuple(resource for resource in self.services if resource.is_missing)
+        return () if self.stops_all else tuple(resource for resource in self.service_resources if resource.is_missing)
 
     def banned_nodes(self, resource: Resource) -> tuple[str, ...]:
         """Return the nodes from which the resource, or its group, clone or bundle, is banned."""
@@ -340,11 +340,13 @@ class Pacemaker:
     def problems(self) -> dict[str, list[str]]:
         """The names of the resources that are not providing their service, by condition, most severe first."""
         problems = {
-            "blocked": [resource.name for resource in self.services if resource.state == "blocked"],
-            "failed": [resource.name for resource in self.services if resource.state == "failed"],
+            "blocked": [resource.name for resource in self.service_resources if resource.state == "blocked"],
+            "failed": [resource.name for resource in self.service_resources if resource.state == "failed"],
             "stopped": [resource.name for resource in self.missing if resource.state == "stopped"],
             "not promoted": [
-                resource.name for resource in self.services if resource.lacks_promotion and resource.state == "running"
+                resource.name
+                for resource in self.service_resources
+                if resource.lacks_promotion and resource.state == "running"
             ],
         }
         return {condition: names for condition, names in problems.items() if names}
@@ -353,7 +355,7 @@ class Pacemaker:
     def unsettled(self) -> dict[str, list[str]]:
         """The names of the resources that are in transition or in an unknown state, by state."""
         names: dict[str, list[str]] = {}
-        for resource in self.services:
+        for resource in self.service_resources:
             if resource.state in ("unknown", *PendingAction):
                 names.setdefault(resource.state, []).append(resource.name)
         return names
@@ -362,7 +364,9 @@ class Pacemaker:
     def running(self) -> list[str]:
         """The names of the resources that are running and have no problem."""
         return [
-            resource.name for resource in self.services if resource.state == "running" and not resource.lacks_promotion
+            resource.name
+            for resource in self.service_resources
+            if resource.state == "running" and not resource.lacks_promotion
         ]
 
     @property
@@ -389,7 +393,7 @@ class Pacemaker:
         words += [f"{format_list(names, most=3)} {condition}" for condition, names in conditions.items()]
         if self.running:
             words.append(f"{_names_or_count(self.running)} running")
-        if waiting := [resource.name for resource in self.services if resource.awaited_tickets]:
+        if waiting := [resource.name for resource in self.service_resources if resource.awaited_tickets]:
             words.append(f"{_names_or_count(waiting)} waiting for a ticket")
         return ", ".join(words)
 

@@ -11,11 +11,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from xml.etree import ElementTree as ET
 
-from corotui.ring.pacemaker import Ban, Failure, Pacemaker, PacemakerNode, PacemakerStatus, Ticket
-from corotui.ring.pacemaker_cib import parse_excerpt, parse_score, parse_xml
-from corotui.ring.pacemaker_elements import attribute_of, flag_of, read_history, read_resources, resource_id
-from corotui.ring.pacemaker_inference import with_dependencies, with_probe_states
-from corotui.ring.tools import parse_int
+from corotui.cluster.text import parse_int
+from corotui.pacemaker.status import Ban, Failure, Pacemaker, PacemakerNode, PacemakerStatus, Ticket
+from corotui.pacemaker.status_inference import with_dependencies, with_probe_states
+from corotui.pacemaker.status_resources import attribute_of, flag_of, read_history, read_resources, resource_id
+from corotui.pacemaker.values import parse_excerpt, parse_score, parse_xml
 
 # An operation key is RESOURCE_ACTION_INTERVAL. These are the actions that contain an underscore themselves.
 _ACTION_SUFFIX = re.compile(r"_(migrate_to|migrate_from|last_failure|(pre|post)_notify_[a-z]+|[a-z-]+)_\d+$")

@@ -10,9 +10,9 @@ from corotui.conf.document import config_version, parse
 from corotui.facts.pmxcfs import PmxcfsState
 from corotui.rollout.model import Plan, PlanStep, ServiceAction
 from corotui.rollout.plan.inputs import PlanInputs
-from corotui.rollout.plan.proxmox_refusals import PVE_CONF, PVE_STAGED, is_proxmox, pmxcfs_of
 from corotui.rollout.plan.votes import is_quorate_now
-from corotui.rollout.proxmox_steps import HA_MANAGER, HaPause, PauseMethod, ProxmoxSteps
+from corotui.rollout.proxmox.refusals import PVE_CONF, PVE_STAGED, is_proxmox, pmxcfs_of
+from corotui.rollout.proxmox.steps import HA_MANAGER, HaPause, PauseMethod, ProxmoxSteps
 from corotui.stack.proxmox import ArmState
 from corotui.stack.resets import ResetReason
 

@@ -1,0 +1,37 @@
+"""Predicts what happens to the resources of a node on which Pacemaker stops. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from corotui.rollout.impact import ResourceEffect, ResourceImpact
+from corotui.rollout.model import StartOrder
+from corotui.rollout.node.service import PacemakerState
+
+
+def resource_impacts(
+    states: Mapping[str, PacemakerState],
+    stopping: Collection[str],
+    order: StartOrder,
+    *,
+    is_unmanaged: bool = False,
+    leaving: Collection[str] = (),
+) -> tuple[ResourceImpact, ...]:
+    """Return the effect on the resources of each node in `stopping` when Pacemaker stops there.
+
+    `is_unmanaged` is True if Pacemaker is in maintenance mode.
+    """
+    running = {name: state for name, state in states.items() if state.running}
+    stops_everywhere = order is StartOrder.TOGETHER and running.keys() <= set(stopping)
+    impacts = []
+    for name, state in running.items():
+        if name not in stopping or not state.resources:
+            continue
+        if is_unmanaged or not state.manages:
+            effect = ResourceEffect.UNMANAGED
+        elif stops_everywhere:
+            effect = ResourceEffect.STOPPED
+        else:
+            effect = ResourceEffect.MOVED
+        impacts.append(ResourceImpact(name, state.resources, effect, state.seconds))
+    return tuple(impacts)
