@@ -78,6 +78,10 @@ _CRM_FILES = {
 _PACKAGE = re.compile(r"^[^\w\n]{0,16}(?:corosync[-_ ]+|ii +corosync +)(\d{1,3}\.\d{1,3}\.\d{1,3})", re.MULTILINE)
 
 
+class NoCorosyncData(FileError):
+    """An archive is readable, but has none of corosync's files."""
+
+
 @dataclass(slots=True)
 class ArchivedNode:
     """The data about one node in an archive."""
@@ -108,7 +112,7 @@ def read_archive(file: BufferedReader, path: str) -> tuple[ArchivedNode, ...]:
         raise FileError(path, f"the archive cannot be read: {describe_damage(error)}") from error
     found = tuple(node for node in nodes if node.conf is not None or node.log or node.outputs)
     if not found:
-        raise FileError(path, "the archive contains no corosync data; use one from `sos report` or `crm report`")
+        raise NoCorosyncData(path, "the archive contains no corosync data; use one from `sos report` or `crm report`")
     return found
 
 

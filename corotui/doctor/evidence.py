@@ -11,9 +11,11 @@ from dataclasses import dataclass, field
 from corotui.conf.host import parse_address
 from corotui.doctor.loaded_files import LoadedFiles
 from corotui.doctor.network_state import NetworkState
-from corotui.doctor.pacemaker.model import PacemakerHost, SchedulerInput, SchedulerOutput
+from corotui.doctor.pacemaker.model import PacemakerHost
 from corotui.facts.daemons import DaemonProcess, Service
 from corotui.facts.model import IpAddress, NodeFacts
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.scheduler import SchedulerOutput
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import NodeView
 from corotui.ring.node_report import KnetCounters, NodeReport
@@ -102,7 +104,7 @@ class NodeEvidence:
     """The state of the quorum device on this node, or None if it was not reported."""
     pacemaker: Pacemaker | None = None
     """The state of Pacemaker. Only one node is queried for it, so this is None for all other nodes."""
-    scheduler_input: SchedulerInput | None = None
+    scheduler_input: Cib | None = None
     """Pacemaker's configuration and failures, on the node that has `pacemaker`."""
     scheduler_output: SchedulerOutput | None = None
     """What Pacemaker's tools report about a stopped resource, on the node that has `pacemaker`."""

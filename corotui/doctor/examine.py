@@ -52,6 +52,7 @@ async def examine(
     conf: bytes | None,
     baseline: Baseline | None = None,
     is_conf_from_node: bool = False,
+    runs_agents: bool = False,
     early: Callable[[Examination], None] = _ignore,
     sleep: Sleep = asyncio.sleep,
 ) -> Examination:
@@ -67,6 +68,8 @@ async def examine(
 
     `is_conf_from_node` means that `conf` is only one node's file, which may be the faulty one. The nodes are then
     compared with the file that prevails among them.
+
+    `runs_agents` allows the monitor actions of the resources that Pacemaker does not monitor.
 
     If `baseline` shows that another tool added or removed nodes, that finding is second only to a split brain. The
     cluster is then diagnosed as the nodes define it, without the removed nodes.
@@ -100,7 +103,7 @@ async def examine(
         nodes = context.nodes
         if trials := size_trials(context):
             nodes = await try_large_packets(shells, nodes, trials)
-        nodes = await with_pacemaker_evidence(shells, context, nodes, sleep)
+        nodes = await with_pacemaker_evidence(shells, context, nodes, sleep, runs_agents=runs_agents)
         if nodes is not context.nodes:
             context, findings = await evaluate(nodes)
         return Examination(findings, context.nodes, context.conf)

@@ -147,7 +147,7 @@ def _write_node(node: NodeEvidence) -> dict[str, Any]:
 
 def _read_node(document: Mapping[str, Any]) -> NodeEvidence:
     fields = {name: value for name, value in document.items() if name != "facts" or value is not None}
-    node = decode(NodeEvidence, {**fields, "report": None})
+    node = decode(NodeEvidence, {**fields, **_upgrade_pacemaker(document), "report": None})
     node = replace(node, facts=replace(node.facts, ports=tuple(map(_upgrade_port_use, node.facts.ports))))
     node = replace(node, view=with_error_reason(node.view))
     if pauses := document.get("pauses"):
@@ -158,6 +158,16 @@ def _read_node(document: Mapping[str, Any]) -> NodeEvidence:
         return node
     sections = {name: decode(OutputSection, section) for name, section in raw_report["sections"].items()}
     return replace(node, report=parse_report(node.name, sections, float(raw_report["taken_at"])))
+
+
+def _upgrade_pacemaker(node: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields about Pacemaker that older reports store in another form."""
+    upgraded = {}
+    if (cib := node.get("scheduler_input")) and "fencing" in cib:
+        upgraded["scheduler_input"] = {**cib["fencing"], **cib}
+    if (output := node.get("scheduler_output")) and "fence_devices" in output:
+        upgraded["scheduler_output"] = {**output, "device_reports": {node["name"]: output["fence_devices"]}}
+    return upgraded
 
 
 def _upgrade_port_use(use: PortUse) -> PortUse:

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import PacemakerChange, Remedy
-from corotui.pacemaker.status import MAINTENANCE_OFF, Pacemaker, Resource
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.status import MAINTENANCE_OFF, Pacemaker
 
 _COMMANDS: Mapping[PacemakerChange, Mapping[str, str]] = {
     PacemakerChange.END_MAINTENANCE: {

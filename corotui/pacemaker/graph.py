@@ -1,29 +1,31 @@
-"""Derives typed actions from the results of `crm_simulate`. Pure.
+"""The reader of Pacemaker's transition graph. Pure.
 
-The transition graph has had the same form from Pacemaker 1.1 to 3.0, unlike the text summary. It does not say where the
-resources of a lost node ran, so the placements before and after the transition are used as well.
+The graph has had the same form from Pacemaker 1.1 to 3.0, unlike the text summary. An action that no agent runs is a
+pseudo event, such as the stop of a resource on a fenced node, or the fencing of a guest node.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from itertools import zip_longest
 from xml.etree import ElementTree as ET
 
-from corotui.cluster.limits import MAX_NAME
-from corotui.cluster.text import one_line
-from corotui.pacemaker.status import Pacemaker, Resource
+from corotui.cluster.text import parse_int
+from corotui.pacemaker.status import Pacemaker
+from corotui.pacemaker.values import attribute_of, resource_id
 
-PROBE = "probe"
-"""The task of a one-time monitor operation, which finds out whether a resource is running."""
+_RELOADS = ("reload", "reload-agent")
+_MIGRATIONS = ("migrate_to", "migrate_from")
 
 
 class ActionKind(StrEnum):
     """What Pacemaker does, in the usual order. The values appear in JSON and in the journal."""
 
     FENCE = "fence"
+    UNFENCE = "unfence"
+    """A device such as fence_scsi gives the node access to the shared storage."""
     DEMOTE = "demote"
     STOP = "stop"
     RESTART = "restart"
@@ -33,15 +35,20 @@ class ActionKind(StrEnum):
     """The resource stops on one node and starts on another."""
     MIGRATE = "migrate"
     """The resource moves to another node while it keeps running."""
+    RELOAD = "reload"
+    """The resource gets new parameters while it keeps running."""
+
+
+_INTERRUPTING = (ActionKind.FENCE, ActionKind.DEMOTE, ActionKind.STOP, ActionKind.RESTART, ActionKind.MOVE)
 
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """One action of Pacemaker."""
+    """One action of Pacemaker, on one node or one instance of a resource."""
 
     kind: ActionKind
     resource: str
-    """The resource ID without an instance number, or "" for FENCE."""
+    """The resource ID without an instance number, or "" for FENCE and UNFENCE."""
     node: str
     """The node on which the action happens. For MOVE and MIGRATE, the node that the resource leaves."""
     target: str = ""
@@ -50,70 +57,170 @@ class Action:
     @property
     def interrupts(self) -> bool:
         """True if the action takes down a node, a running instance or a promoted role, even briefly."""
-        return self.kind not in (ActionKind.START, ActionKind.PROMOTE, ActionKind.MIGRATE)
+        return self.kind in _INTERRUPTING
 
 
 @dataclass(frozen=True, slots=True)
-class Operation:
-    """An operation in a transition graph."""
-
+class _Operation:
     task: str
-    """The name of the operation, such as "stop", "migrate_to" or "stonith"."""
-    resource: str
+    instance: str
+    """The resource ID with its instance number, or "" for an operation on a node."""
     node: str
+    """Empty for a pseudo event on a resource."""
+    attributes: Mapping[str, str]
+    """The attributes of the operation and its meta attributes. Resource parameters are not included."""
+    after_fencing: tuple[str, ...]
+    """The nodes whose fencing the operation waits for."""
 
 
-def graph_operations(graph: ET.Element) -> Iterator[Operation]:
-    """Yield the operations that a transition graph runs on nodes."""
-    for element in graph.iterfind("synapse/action_set/*"):
-        if element.tag == "pseudo_event":
-            continue
-        primitive = element.find("primitive")
-        resource = "" if primitive is None else _name(primitive, "id").partition(":")[0]
-        task = PROBE if element.get("operation_key", "").endswith("_monitor_0") else element.get("operation", "")
-        yield Operation(task, resource, _name(element, "on_node"))
+class GraphReader:
+    """Reads successive transitions. Actions on fence devices are omitted."""
+
+    def __init__(self, before: Pacemaker) -> None:
+        """`before` is the state before the first transition."""
+        self._placement = _Placement(before)
+        self.actions: list[Action] = []
+        """The actions of all transitions, in order."""
+        self.probed: tuple[str, ...] = ()
+        """The nodes on which a resource is probed."""
+        self.fencing_delays: dict[str, int] = {}
+        """The seconds for which priority-fencing-delay holds back the fencing of a node."""
+        self.locks: set[tuple[str, str]] = set()
+        """The resource and node of each stop after which `shutdown-lock` keeps the resource for that node."""
+
+    def read(self, graph: ET.Element) -> list[Action]:
+        """Add the next transition, and return its new actions."""
+        operations = list(_operations(graph))
+        for operation in operations:
+            is_probe = operation.attributes.get("operation_key", "").endswith("_monitor_0")
+            if is_probe and operation.node and operation.node not in self.probed:
+                self.probed += (operation.node,)
+            if delay := parse_int(operation.attributes.get("CRM_meta_priority_fencing_delay")):
+                self.fencing_delays[operation.node] = delay
+            if operation.task == "stop" and "shutdown-lock" in operation.attributes:
+                self.locks.add((resource_id(operation.instance), operation.node))
+        kinds = list(ActionKind)
+        found = sorted(self._placement.actions(operations), key=lambda action: kinds.index(action.kind))
+        # crm_simulate does not record every result, so a later transition can repeat an action.
+        earlier = set(self.actions)
+        new = [action for action in found if action not in earlier]
+        self.actions += new
+        return new
 
 
-def _name(element: ET.Element, attribute: str) -> str:
-    return one_line(element.get(attribute, ""), limit=MAX_NAME)
+def _operations(graph: ET.Element) -> Iterator[_Operation]:
+    for synapse in graph.iterfind("synapse"):
+        inputs = synapse.iterfind("inputs/trigger/*[@operation='stonith']")
+        fenced = tuple(attribute_of(trigger, "on_node") for trigger in inputs)
+        for element in synapse.iterfind("action_set/*"):
+            task = element.get("operation", "")
+            attributes = dict(element.attrib)
+            for child in element.iterfind("attributes"):
+                attributes |= {name: value for name, value in child.items() if name.startswith("CRM_meta_")}
+            key = attribute_of(element, "internal_operation_key") or attribute_of(element, "operation_key")
+            instance = "" if task == "stonith" else key.removesuffix(f"_{task}_0")
+            yield _Operation(task, instance, attribute_of(element, "on_node"), attributes, fenced)
 
 
-def derive_actions(before: Pacemaker, after: Pacemaker, operations: Sequence[Operation]) -> tuple[Action, ...]:
-    """Return the actions that lead from one state to another. Actions on fence devices are omitted."""
-    actions = [Action(ActionKind.FENCE, "", node) for node in _nodes(operations, "stonith", "")]
-    earlier = {resource.name: resource for resource in before.service_resources}
-    later = {resource.name: resource for resource in after.service_resources}
-    for name in earlier | later:
-        actions += _resource_actions(earlier.get(name, Resource(name)), later.get(name, Resource(name)), operations)
-    kinds = list(ActionKind)
-    return tuple(sorted(actions, key=lambda action: kinds.index(action.kind)))
+class _Placement:
+    """Follows where resources run, because a pseudo event does not name the node on which it stops a resource."""
 
+    def __init__(self, before: Pacemaker) -> None:
+        self._active = {resource.name: list(resource.nodes) for resource in before.service_resources}
+        self._promoted = {resource.name: list(resource.promoted) for resource in before.service_resources}
+        self._absent = [node.name for node in before.nodes if not node.online or node.unclean]
+        self._guests = [node.name for node in before.nodes if node.is_remote]
+        self._clones = {resource.name for resource in before.service_resources if resource.is_clone}
+        self._fenced: list[str] = []
 
-def _nodes(operations: Iterable[Operation], task: str, resource: str) -> list[str]:
-    found = (operation.node for operation in operations if (operation.task, operation.resource) == (task, resource))
-    return list(dict.fromkeys(found))
+    def actions(self, operations: Sequence[_Operation]) -> list[Action]:
+        """Return the actions of one transition, and record where the resources run afterwards."""
+        actions = list(dict.fromkeys(_node_actions(operations)))
+        self._fenced = [action.node for action in actions if action.kind is ActionKind.FENCE]
+        instances: dict[str, list[_Operation]] = {}
+        for operation in operations:
+            if resource_id(operation.instance) in self._active:  # not a group, a clone or a fence device
+                instances.setdefault(operation.instance, []).append(operation)
+        taken: Counter[tuple[str, str, str]] = Counter()
+        for operation in operations:
+            if operation.node:
+                taken[resource_id(operation.instance), operation.task, operation.node] += 1
+        for instance, own in instances.items():
+            actions += self._instance_actions(resource_id(instance), own, taken)
+        self._apply(actions)
+        return actions
 
-
-def _resource_actions(before: Resource, after: Resource, operations: Sequence[Operation]) -> Iterator[Action]:
-    name = before.name
-    demoted = _nodes(operations, "demote", name)
-    stopped = _nodes(operations, "stop", name)
-    migrated = _nodes(operations, "migrate_to", name)
-    for node in before.promoted:
-        if node in demoted or node not in after.promoted:
+    def _instance_actions(
+        self, name: str, operations: Sequence[_Operation], taken: Counter[tuple[str, str, str]]
+    ) -> Iterator[Action]:
+        nodes: dict[str, list[str]] = {}
+        # An instance stops on the node on which it is demoted, so the demotion is placed first.
+        for operation in sorted(operations, key=lambda operation: operation.task != "demote"):
+            node = operation.node
+            if not node and operation.task in ("demote", "stop"):
+                node = self._implied_node(name, operation, nodes.get("demote", []), taken)
+                taken[name, operation.task, node] += 1
+            if node:
+                nodes.setdefault(operation.task, []).append(node)
+        stopped = list(dict.fromkeys(nodes.get("stop", ())))
+        if "start" in nodes and not stopped and name not in self._clones:
+            stopped = self._active[name][:1]  # after a failed migration, the scheduler omits the stop of a restart
+        for node in nodes.get("demote", ()):
             yield Action(ActionKind.DEMOTE, name, node)
-    left = [node for node in before.nodes if node not in after.nodes]
-    entered = [node for node in after.nodes if node not in before.nodes]
-    for source, target in zip_longest(left, entered, fillvalue=""):
-        if not target:
-            yield Action(ActionKind.STOP, name, source)
-        elif not source:
-            yield Action(ActionKind.START, name, target)
-        else:
-            yield Action(ActionKind.MIGRATE if source in migrated else ActionKind.MOVE, name, source, target)
-    for node in before.nodes:
-        if node in stopped and node in after.nodes:
-            yield Action(ActionKind.RESTART, name, node)
-    for node in after.promoted:
-        if node in demoted or node not in before.promoted:
+        if migration := _migration(name, operations):
+            yield migration
+            stopped = [node for node in stopped if node != migration.node]
+        for node in nodes.get("start", ()):
+            if node in stopped:
+                stopped.remove(node)
+                yield Action(ActionKind.RESTART, name, node)
+            elif stopped:
+                yield Action(ActionKind.MOVE, name, stopped.pop(0), node)
+            else:
+                yield Action(ActionKind.START, name, node)
+        for node in stopped:
+            yield Action(ActionKind.STOP, name, node)
+        for node in nodes.get("promote", ()):
             yield Action(ActionKind.PROMOTE, name, node)
+        for task in _RELOADS:
+            for node in nodes.get(task, ()):
+                yield Action(ActionKind.RELOAD, name, node)
+
+    def _implied_node(
+        self, name: str, operation: _Operation, demoted: Sequence[str], taken: Counter[tuple[str, str, str]]
+    ) -> str:
+        """Return the node on which a fencing, or the restart of a container, stops or demotes an instance."""
+        places = (self._promoted if operation.task == "demote" else self._active)[name] or self._active[name]
+        for suspects in (operation.after_fencing, demoted, self._fenced, self._absent, self._guests, places):
+            candidates = [node for node in suspects if node in places]
+            if candidates:
+                return min(candidates, key=lambda node: taken[name, operation.task, node])
+        return next(iter(operation.after_fencing), "")
+
+    def _apply(self, actions: Sequence[Action]) -> None:
+        for action in actions:
+            if action.kind in (ActionKind.STOP, ActionKind.MOVE, ActionKind.MIGRATE):
+                self._active[action.resource] = [node for node in self._active[action.resource] if node != action.node]
+            elif action.kind is ActionKind.DEMOTE and action.node in self._promoted[action.resource]:
+                self._promoted[action.resource].remove(action.node)
+        for action in actions:
+            if action.kind is ActionKind.START or action.target:
+                self._active[action.resource].append(action.target or action.node)
+            elif action.kind is ActionKind.PROMOTE:
+                self._promoted[action.resource].append(action.node)
+
+
+def _node_actions(operations: Sequence[_Operation]) -> Iterator[Action]:
+    for operation in operations:
+        if operation.task == "stonith":
+            is_unfencing = operation.attributes.get("CRM_meta_stonith_action") == "on"
+            yield Action(ActionKind.UNFENCE if is_unfencing else ActionKind.FENCE, "", operation.node)
+
+
+def _migration(name: str, operations: Sequence[_Operation]) -> Action | None:
+    """Return the migration of an instance. A migration that has already begun has only its second step left."""
+    for operation in operations:
+        if operation.task in _MIGRATIONS and operation.node:
+            source = operation.attributes.get("CRM_meta_migrate_source", "")
+            return Action(ActionKind.MIGRATE, name, source, operation.attributes.get("CRM_meta_migrate_target", ""))
+    return None

@@ -1,30 +1,39 @@
-"""Queries one node for the state of Pacemaker."""
+"""Queries one node for the state of Pacemaker and for its CIB."""
 
 from __future__ import annotations
 
+import asyncio
 import re
 import time
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
-from corotui.cluster.commands import quote
 from corotui.cluster.events import Purpose
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line
+from corotui.errors import WorkError
+from corotui.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus, QueryProblem
 from corotui.pacemaker.status_xml import parse_status
-from corotui.pacemaker.values import XPATH, is_true
-from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
+from corotui.pacemaker.values import is_true
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, RemoteScript, text_of
 from corotui.ssh.shell import Shell
 
-STATUS = "pacemaker_status() { limit 10 crm_mon --output-as=xml || limit 10 crm_mon -X -r; }\n"
-"""A shell function that prints the state as XML. Releases before 2.0.3 need the option -X for that."""
+STATUS = """\
+pacemaker_status() {
+    limit 15 crm_mon --output-as=xml --inactive && return
+    [ $? != 124 ] || return 124
+    limit 15 crm_mon -X -r
+}
+"""
+"""A shell function that prints the state as XML. Releases before 2.0.3 need -X, and 2.0.3 needs --inactive."""
+OUTPUT_LIMIT = 64 << 20
+"""The most bytes that are read from one query. The CIB of 500 resources on 32 nodes has about 13 MiB."""
 
 # Pacemaker's tools are run only while its daemon is running as root. Otherwise any local user could impersonate the
 # daemon. A node keeps Pacemaker's last 100 configurations, each with its time and author.
 SCRIPT = FramedScript(
     STATUS
-    + f"excerpt() {{ limit 10 cibadmin --query --no-children --xpath {quote(XPATH)} 2>/dev/null; }}\n"
     + r"""
 tools() {
     for tool in crm_mon pcs crm; do ! command -v "$tool" >/dev/null 2>&1 || echo "$tool"; done
@@ -38,20 +47,49 @@ earlier() {
     stat -c '%n:%Y' "$@"
     grep -HE '<(cib|node) |<nvpair .*name="(standby|maintenance|maintenance-mode)"' "$@"
 }
+read_status() { status=$(pacemaker_status) && printf '%s\n' "$status"; }
 pacemaker_pids=$(daemon_pids pacemakerd)
 section tools tools
 if [ -n "$pacemaker_pids" ]; then
-    status=$(pacemaker_status 2>/dev/null)
-    section status printf '%s\n' "$status"
-    case $status in *"<current_dc present=\"true"*) section cib excerpt ;; esac
+    section status read_status
+    case $status in *"<current_dc present=\"true"*) section cib limit 15 cibadmin -Q ;; esac
     case $status in *standby=\"true\"* | *maintenance*=\"true\"*) section earlier earlier ;; esac
 fi
 """,
     name="pacemaker",
+    seconds=45.0,
+    limit=OUTPUT_LIMIT,
+    section_limit=OUTPUT_LIMIT,
 )
 
 _EARLIER_LINE = re.compile(r"(cib\.xml|cib-\d+\.raw):(.*)")
 _ATTRIBUTE = re.compile(r'([\w-]+)="([^"]*)"')
+
+
+_FETCH_CIB = RemoteScript(
+    """\
+if [ -n "$(daemon_pids pacemakerd)" ]; then limit 15 cibadmin -Q; else [ "$2" != live ] && cat "$2"; fi
+""",
+    limit=OUTPUT_LIMIT,
+    name="fetch-cib",
+)
+_STORED_CIB = "/var/lib/pacemaker/cib/cib.xml"
+
+
+async def fetch_cib(shell: Shell, *, live_only: bool = False) -> CibCopy:
+    """Return the live CIB, or the node's stored CIB if Pacemaker is stopped there and `live_only` is not set.
+
+    Raises WorkError if the CIB cannot be read, and the errors of `Shell.run`.
+    """
+    result = await _FETCH_CIB.run(shell, "live" if live_only else _STORED_CIB, purpose=Purpose.SECRET)
+    cib = await asyncio.to_thread(parse_cib, result.stdout) if result.ok else None
+    if cib is None:
+        raise WorkError(
+            "Cannot read Pacemaker's configuration.",
+            node=shell.node,
+            next_step="Run `cibadmin --query` on the node to see the reason.",
+        )
+    return cib
 
 
 async def fetch_pacemaker(shell: Shell, purpose: Purpose = Purpose.WORK) -> Pacemaker | None:
@@ -59,29 +97,48 @@ async def fetch_pacemaker(shell: Shell, purpose: Purpose = Purpose.WORK) -> Pace
 
     Raises the errors of `FramedScript.run`.
     """
-    found = parse_pacemaker(await SCRIPT.run(shell, purpose=purpose), time.time())
-    return found and replace(found, asked=shell.node)
+    state, _ = await fetch_state_and_cib(shell, purpose)
+    return state
 
 
-def parse_pacemaker(sections: Mapping[str, OutputSection], now: float) -> Pacemaker | None:
-    """Parse the output of the Pacemaker query. Return None if Pacemaker is not installed. Never raises."""
+async def fetch_state_and_cib(shell: Shell, purpose: Purpose = Purpose.WORK) -> tuple[Pacemaker | None, CibCopy | None]:
+    """Return what `fetch_pacemaker` returns, and the CIB if Pacemaker has a DC. Takes one round trip."""
+    sections = await SCRIPT.run(shell, purpose=purpose)
+    now = time.time()
+    cib = await asyncio.to_thread(parse_cib, text_of(sections, "cib"))
+    state = await asyncio.to_thread(parse_pacemaker, sections, now, cib)
+    return state and replace(state, asked=shell.node), cib
+
+
+def parse_pacemaker(sections: Mapping[str, OutputSection], now: float, cib: CibCopy | None = None) -> Pacemaker | None:
+    """Parse the output of the Pacemaker query. Return None if Pacemaker is not installed. Never raises.
+
+    `cib` is the parsed section of that name.
+    """
+    if not sections.get("tools", MISSING_SECTION).is_complete:
+        return Pacemaker(PacemakerStatus.UNKNOWN, taken_at=now, query_problem=QueryProblem.NO_RESPONSE)
     tools = lines_of(text_of(sections, "tools"))
-    if "crm_mon" not in tools:
+    if "crm_mon" not in tools and "running" not in tools:
         return None
     tool = next((name for name in ("pcs", "crm") if name in tools), "")
-    status = parse_status(text_of(sections, "status"), now, text_of(sections, "cib"))
+    status = parse_status(text_of(sections, "status"), now, cib)
     if status is None:
-        problem = _query_problem(tools)
+        problem = _query_problem(tools, sections.get("status", MISSING_SECTION))
         if problem is not None:
             return Pacemaker(PacemakerStatus.UNKNOWN, taken_at=now, tool=tool, query_problem=problem)
         standing = PacemakerStatus.STOPPED if "resources" in tools else PacemakerStatus.UNUSED
         return Pacemaker(standing, taken_at=now, tool=tool)
+    cib_problem = None
+    if cib is None and status.standing is PacemakerStatus.KNOWN:
+        cib_problem = _query_problem(tools, sections.get("cib", MISSING_SECTION))
     origins = dict(_origins(text_of(sections, "earlier")))
-    return replace(status, tool=tool, origins=origins)
+    return replace(status, tool=tool, origins=origins, cib_problem=cib_problem)
 
 
-def _query_problem(tools: Collection[str]) -> QueryProblem | None:
-    """Return the reason for a missing status; None if Pacemaker is known not to be running."""
+def _query_problem(tools: Collection[str], output: OutputSection) -> QueryProblem | None:
+    """Return why a tool's output is unusable; None if Pacemaker is known not to be running."""
+    if output.limit is not None:
+        return QueryProblem.TOO_LARGE
     if "running" in tools:
         return QueryProblem.NO_ACCESS if "unprivileged" in tools else QueryProblem.NO_RESPONSE
     if "unprivileged" in tools and "resources" not in tools:

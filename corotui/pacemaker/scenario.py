@@ -6,44 +6,27 @@ a node's resources without stopping them, and `--quorum` has no effect on its ow
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
 from xml.etree import ElementTree as ET
 
-PROMOTION_SCORE = "master-"
-"""The prefix of the node attributes that hold promotion scores, in all releases."""
-FAIL_COUNTS = ("fail-count-", "last-failure-")
-"""The prefixes of the node attributes that record failures."""
+from corotui.cluster.text import parse_int
+from corotui.pacemaker.agents import traits_of
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.cib_history import NodeAttribute, failed_resource
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.graph import Action, ActionKind
+from corotui.pacemaker.resource_config import COMMAND_CONSTRAINTS
+from corotui.pacemaker.values import PROMOTION_SCORE, resource_id
 
 _ONLINE = {"in_ccm": "true", "crmd": "online", "join": "member", "expected": "member"}
 _OFFLINE = {"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "down"}
 _LOST = _OFFLINE | {"expected": "member"}
-_NODE_SPECIFIC = ("#", "shutdown", "terminate", "standby", "maintenance", *FAIL_COUNTS)
 _SUCCESS_CODES = ("0", "7", "8")  # running, not running and promoted
-
-
-@dataclass(frozen=True, slots=True)
-class NodeAttribute:
-    """A transient node attribute. Pacemaker erases it when it stops on the node."""
-
-    node: str
-    name: str
-    value: str = ""
-
-    @property
-    def is_from_agent(self) -> bool:
-        """False for the attributes that Pacemaker or an operator sets, which do not return after a restart."""
-        return not self.name.startswith(_NODE_SPECIFIC)
-
-
-@dataclass(frozen=True, slots=True)
-class RecordedOperation:
-    """A start, stop, promotion or demotion in a node's resource history."""
-
-    resource: str
-    node: str
-    task: str
-    call_id: str
+_ELECTED_SCORE = "1000"
+_DEFAULT_INTERVAL = 60_000  # milliseconds
+_LAST_CALL = "1000000000"
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +36,7 @@ class Scenario:
     stopping: tuple[str, ...] = ()
     """Nodes on which Pacemaker shuts down cleanly."""
     failing: tuple[str, ...] = ()
-    """Nodes that are lost without a shutdown."""
+    """Nodes that are lost without a shutdown, and do not return. These may be remote nodes."""
     starting: tuple[str, ...] = ()
     """Nodes that join. They get the transient attributes that all online nodes share, such as pingd."""
     unseen: tuple[str, ...] = ()
@@ -78,108 +61,24 @@ class Scenario:
     gains_attributes: tuple[NodeAttribute, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class CibCopy:
-    """A copy of the CIB. It can contain passwords, so it must never be logged or stored."""
-
-    xml: bytes = field(repr=False)
-
-    def root(self) -> ET.Element:
-        """Return a new element tree of the copy."""
-        return ET.fromstring(self.xml)  # noqa: S314 - `parse_copy` has checked the document
-
-    @property
-    def node_names(self) -> dict[str, str]:
-        """The Pacemaker name of each configured node, by node ID."""
-        nodes = self.root().iterfind("configuration/nodes/node")
-        return {node.get("id", ""): node.get("uname", "") for node in nodes}
-
-    @property
-    def attributes(self) -> tuple[NodeAttribute, ...]:
-        """The transient attributes of the online nodes."""
-        return tuple(
-            NodeAttribute(state.get("uname", ""), name, value)
-            for state in _online_states(self.root())
-            for name, value in _attributes(state).items()
-        )
-
-    @property
-    def rule_attributes(self) -> frozenset[str]:
-        """The names of the node attributes that rules use, except built-in and permanent attributes."""
-        root = self.root()
-        elements = root.iterfind("configuration//*")
-        keys = ("attribute", "score-attribute", "node-attribute")
-        used = {name for element in elements for key in keys if (name := element.get(key)) and name[0] != "#"}
-        return frozenset(used - {pair.get("name") for pair in root.iterfind("configuration/nodes//nvpair")})
-
-    @property
-    def decisive_attributes(self) -> tuple[NodeAttribute, ...]:
-        """The transient attributes that decide where resources run: promotion scores, and those that rules use."""
-        used = self.rule_attributes
-        return tuple(
-            attribute
-            for attribute in self.attributes
-            if attribute.name in used or attribute.name.startswith(PROMOTION_SCORE)
-        )
-
-    def parameters_naming(self, node: str) -> tuple[tuple[str, str], ...]:
-        """Return the resource and name of each parameter that lists a node. Fence devices are not included."""
-        return tuple(
-            (primitive.get("id", ""), pair.get("name", ""))
-            for primitive in self.root().iterfind("configuration/resources//primitive")
-            if primitive.get("class") != "stonith"
-            for pair in primitive.iterfind("instance_attributes/nvpair")
-            if node in pair.get("value", "").replace(",", " ").split()
-        )
-
-    @property
-    def has_pending_operations(self) -> bool:
-        """True if a resource agent is running an operation. Pacemaker records this by default since 2.0."""
-        return any(state.find(".//lrm_rsc_op[@op-status='-1']") is not None for state in _online_states(self.root()))
-
-    @property
-    def operations(self) -> frozenset[RecordedOperation]:
-        """The last operation that changed the state of each resource on each node."""
-        return frozenset(
-            RecordedOperation(history.get("id", "").partition(":")[0], state.get("uname", ""), task, call_id)
-            for state in self.root().iterfind("status/node_state")
-            for history in state.iter("lrm_resource")
-            for task, call_id in ((entry.get("operation", ""), entry.get("call-id", "")) for entry in history)
-            if task in ("start", "stop", "promote", "demote")
-        )
-
-
-def parse_xml(data: bytes, tag: str) -> ET.Element | None:
-    """Return the root of an XML document from a node, or None if it is invalid or its root is not `tag`."""
-    if b"<!DOCTYPE" in data:  # no release prints a DTD, and entities could expand without limit
-        return None
-    try:
-        root = ET.fromstring(data)  # noqa: S314 - bounded, and without a document type
-    except (ET.ParseError, ValueError, LookupError):
-        return None
-    return root if root.tag == tag else None
-
-
-def parse_copy(data: bytes) -> CibCopy | None:
-    """Return a copy of the CIB, or None if `data` is not a CIB."""
-    root = parse_xml(data, "cib")
-    return None if root is None or root.find("configuration") is None else CibCopy(data)
-
-
-def with_scenario(cib: CibCopy, scenario: Scenario) -> CibCopy:
-    """Return the CIB as Pacemaker's scheduler would see it at the start of the scenario."""
-    root = cib.root()
+def with_scenario(cib: CibCopy, scenario: Scenario, now: float) -> CibCopy:
+    """Return the CIB as Pacemaker's scheduler would see it at the start of the scenario. `now` is in Unix seconds."""
+    scenario = _with_agent_reactions(scenario, cib)
+    root = cib.new_tree()
     status = _child(root, "status")
-    shared = _shared_attributes(root)
+    shared = _shared_attributes(cib) if scenario.starting else {}
     for name in scenario.starting:
         state = _node_state(root, name)
-        _reset(state, _ONLINE)
+        _reset(state, _ONLINE, _locked(state))
         for attribute, value in shared.items():
             _set_attribute(state, attribute, value)
     for name in scenario.stopping:
-        _set_attribute(_node_state(root, name), "shutdown", "1")
+        _set_attribute(_node_state(root, name), "shutdown", f"{now:.0f}")  # shutdown-lock-limit counts from it
     for name in scenario.failing:
-        _node_state(root, name).attrib.update(_LOST)
+        if name in cib.config.remote_nodes:
+            _lose_connection(root, name, now)
+        else:
+            _node_state(root, name).attrib.update(_LOST)
     for name in scenario.unseen:
         status.remove(_node_state(root, name))
     if scenario.quorum is not None:
@@ -196,10 +95,8 @@ def with_scenario(cib: CibCopy, scenario: Scenario) -> CibCopy:
         _remove_node_attribute(root, name, "standby")
     for resource in scenario.cleans_up:
         _clean_up(root, resource)
-    for constraints in root.iterfind("configuration/constraints"):
-        _remove(
-            constraints, lambda item: item.get("rsc") in scenario.clears_bans and item.get("id", "").startswith("cli-")
-        )
+    for resource in scenario.clears_bans:
+        _clear_bans(root, resource)
     if scenario.loses_tickets:
         _remove(status, lambda element: element.tag == "tickets")
     for lost in scenario.loses_attributes:
@@ -212,12 +109,121 @@ def with_scenario(cib: CibCopy, scenario: Scenario) -> CibCopy:
     return CibCopy(ET.tostring(root))
 
 
-def with_stopped_nodes(cib: CibCopy, names: tuple[str, ...]) -> CibCopy:
-    """Return the CIB after these nodes have completed their shutdown, which `crm_simulate` does not record."""
-    root = cib.root()
-    for name in names:
-        _reset(_node_state(root, name), _OFFLINE)
+def with_version(cib: CibCopy, version: str) -> CibCopy:
+    """Return the CIB as a DC of this Pacemaker version would hold it, unless the CIB already names a version."""
+    root = cib.new_tree()
+    options = _child(_child(root, "configuration"), "crm_config")
+    if options.find(".//nvpair[@name='dc-version']") is not None:
+        return cib
+    properties = ET.SubElement(options, "cluster_property_set", id="corotui-version")
+    ET.SubElement(properties, "nvpair", id="corotui-version-value", name="dc-version", value=version)
     return CibCopy(ET.tostring(root))
+
+
+def with_stopped_nodes(cib: CibCopy, names: Collection[str], locks: Collection[tuple[str, str]], now: float) -> CibCopy:
+    """Return the CIB after these nodes have completed their shutdown, which `crm_simulate` does not record.
+
+    `locks` are the resources and nodes whose history the controller keeps for `shutdown-lock`.
+    """
+    if not names:
+        return cib
+    root = cib.new_tree()
+    for name in names:
+        state = _node_state(root, name)
+        for history in state.iter("lrm_resource"):
+            if (resource_id(history.get("id", "")), name) in locks:
+                history.set("shutdown-lock", f"{now:.0f}")
+        _reset(state, _OFFLINE, _locked(state))
+    return CibCopy(ET.tostring(root))
+
+
+def without_fenced_guests(cib: CibCopy, actions: Sequence[Action]) -> CibCopy:
+    """Return the CIB without the resources that a transition has stopped by fencing their guest node.
+
+    The controller erases the history of a fenced guest, but `crm_simulate` does so only for other nodes.
+    """
+    fenced = {action.node for action in actions if action.kind is ActionKind.FENCE}
+    if not fenced:
+        return cib
+    stopped = set()
+    for action in actions:
+        if action.kind in (ActionKind.STOP, ActionKind.MOVE):
+            stopped.add((action.resource, action.node))
+    root = cib.new_tree()
+    for state in root.iterfind("status/node_state"):
+        node = state.get("uname", "")
+        for histories in state.iterfind("lrm/lrm_resources") if node in fenced else ():
+            histories[:] = [item for item in histories if (resource_id(item.get("id", "")), node) not in stopped]
+    return CibCopy(ET.tostring(root))
+
+
+def _with_agent_reactions(scenario: Scenario, cib: CibCopy) -> Scenario:
+    """Add the promotion scores that known agents set or withdraw after the scenario has taken their primary away."""
+    leaving = {*scenario.stopping, *scenario.failing}
+    if not leaving:
+        return scenario
+    lost: list[NodeAttribute] = []
+    gained: list[NodeAttribute] = []
+    config = cib.config
+    for resource, agent in config.agents.items():
+        traits = traits_of(agent)
+        if traits.election is None and traits.score_levels is None:
+            continue
+        scores = dict(_promotion_scores(config, resource, cib.history.online))
+        if not scores or max(scores, key=scores.__getitem__) not in leaving:
+            continue
+        parameters = config.config(resource).parameters
+        name = f"{PROMOTION_SCORE}{resource}"
+        staying = {node: score for node, score in scores.items() if node not in leaving}
+        electable = []
+        for node, score in staying.items():
+            if not traits.is_safe_score(score, parameters):
+                lost.append(NodeAttribute(node, name))
+            if traits.is_electable(resource, parameters, config.attributes[node]):
+                electable.append(node)
+        if electable and max(staying.values()) < 0:
+            gained.append(NodeAttribute(electable[0], name, _ELECTED_SCORE))
+    return replace(
+        scenario,
+        loses_attributes=(*scenario.loses_attributes, *lost),
+        gains_attributes=(*scenario.gains_attributes, *gained),
+    )
+
+
+def _promotion_scores(config: Cib, resource: str, nodes: Collection[str]) -> Iterator[tuple[str, int]]:
+    for node in nodes:
+        score = config.promotion_score(resource, node)
+        if score is not None:
+            yield node, score
+
+
+def _lose_connection(root: ET.Element, name: str, now: float) -> None:
+    """Record a failed monitor of the connection to a remote node, and keep the connection from starting again."""
+    for history in root.iterfind("status/node_state//lrm_resource"):
+        if history.get("id") == name and len(history):
+            last = max(history, key=lambda operation: parse_int(operation.get("call-id")) or 0)
+            if last.get("rc-code") == "0" and last.get("operation") in ("start", "monitor", "migrate_from"):
+                _add_failed_monitor(history, last, now)
+    constraints = _child(_child(root, "configuration"), "constraints")
+    ban = ET.SubElement(constraints, "rsc_location", id=f"corotui-lost-{name}", rsc=name)
+    rule = ET.SubElement(ban, "rule", id=f"corotui-lost-{name}-rule", score="-INFINITY")
+    ET.SubElement(rule, "expression", id=f"corotui-lost-{name}-all", attribute="#uname", operation="defined")
+
+
+def _add_failed_monitor(history: ET.Element, model: ET.Element, now: float) -> None:
+    name = history.get("id", "")
+    interval = parse_int(model.get("interval")) or _DEFAULT_INTERVAL
+    failure = {
+        "id": f"{name}_last_failure_0",
+        "operation": "monitor",
+        "operation_key": f"{name}_monitor_{interval}",
+        "interval": str(interval),
+        "call-id": _LAST_CALL,
+        "rc-code": "1",
+        "last-rc-change": f"{now:.0f}",
+    }
+    _remove(history, lambda operation: operation.get("id") == failure["id"])
+    ET.SubElement(history, "lrm_rsc_op", model.attrib | failure)
 
 
 def _child(parent: ET.Element, tag: str, **attributes: str) -> ET.Element:
@@ -239,31 +245,28 @@ def _node_state(root: ET.Element, name: str) -> ET.Element:
     return ET.SubElement(status, "node_state", {"id": node.get("id", ""), "uname": name, **_OFFLINE})
 
 
-def _reset(state: ET.Element, membership: dict[str, str]) -> None:
-    """Set a node's membership, and erase its resource history and transient attributes."""
+def _locked(state: ET.Element) -> list[ET.Element]:
+    return [history for history in state.iter("lrm_resource") if parse_int(history.get("shutdown-lock"))]
+
+
+def _reset(state: ET.Element, membership: dict[str, str], kept: Collection[ET.Element]) -> None:
+    """Set a node's membership, and erase its transient attributes and all resource history except `kept`."""
     state.attrib.update(membership)
     state[:] = []
+    if kept:
+        _child(_child(state, "lrm", id=state.get("id", "")), "lrm_resources").extend(kept)
 
 
-def _online_states(root: ET.Element) -> Iterator[ET.Element]:
-    return (state for state in root.iterfind("status/node_state") if state.get("join") == "member")
-
-
-def _attributes(state: ET.Element) -> dict[str, str]:
-    pairs = state.iterfind("transient_attributes/instance_attributes/nvpair")
-    return {pair.get("name", ""): pair.get("value", "") for pair in pairs}
-
-
-def _shared_attributes(root: ET.Element) -> dict[str, str]:
+def _shared_attributes(cib: CibCopy) -> dict[str, str]:
     """Return the transient attributes that a joining node is expected to get from its resource agents."""
-    nodes = [_attributes(state) for state in _online_states(root)]
+    history = cib.history
+    counts = Counter((attribute.name, attribute.value) for attribute in history.attributes if attribute.is_from_agent)
     shared = {}
-    for attributes in nodes:
-        for name, value in attributes.items():
-            if name.startswith(PROMOTION_SCORE):
-                shared[name] = "1"  # the new instance can be promoted, but is the last choice
-            elif not name.startswith(_NODE_SPECIFIC) and all(other.get(name) == value for other in nodes):
-                shared[name] = value
+    for (name, value), count in counts.items():
+        if name.startswith(PROMOTION_SCORE):
+            shared[name] = "1"  # the new instance can be promoted, but is the last choice
+        elif count == len(history.online):
+            shared[name] = value
     return shared
 
 
@@ -291,20 +294,26 @@ def _remove_node_attribute(root: ET.Element, node: str, attribute: str) -> None:
             _remove_pairs(element, attribute)
 
 
+def _clear_bans(root: ET.Element, resource: str) -> None:
+    def is_from_command(constraint: ET.Element) -> bool:
+        return constraint.get("rsc") == resource and constraint.get("id", "").startswith(COMMAND_CONSTRAINTS)
+
+    for constraints in root.iterfind("configuration/constraints"):
+        _remove(constraints, is_from_command)
+
+
 def _clean_up(root: ET.Element, resource: str) -> None:
     """Clear the failures of a resource, or of all members of a group or clone."""
     configured = [element for element in root.iterfind("configuration/resources//*") if element.get("id") == resource]
     names = {resource} | {member.get("id", "") for element in configured for member in element.iter("primitive")}
 
     def is_fail_count(element: ET.Element) -> bool:
-        # The name is "fail-count-RESOURCE#OPERATION_INTERVAL", or "fail-count-RESOURCE" before 1.1.17.
-        name = element.get("name", "").partition("#")[0].partition(":")[0]
-        return element.tag == "nvpair" and name in {prefix + member for prefix in FAIL_COUNTS for member in names}
+        return element.tag == "nvpair" and failed_resource(element.get("name", "")) in names
 
     status = _child(root, "status")
     _remove(status, is_fail_count)
     for history in status.iter("lrm_resource"):
-        if history.get("id", "").partition(":")[0] not in names:
+        if resource_id(history.get("id", "")) not in names:
             continue
         _remove(history, lambda operation: operation.get("id", "").endswith("_last_failure_0"))
         if any(operation.get("rc-code") not in _SUCCESS_CODES for operation in history):

@@ -1,60 +1,64 @@
 """Predicts what Pacemaker will do after a supposed change, by running `crm_simulate` on a node.
 
-The tools work on a temporary copy of the CIB and do not connect to the cluster, so nothing is changed.
+The tools work on a temporary copy of the CIB. They do not connect to the cluster and run no agent.
 """
 
 from __future__ import annotations
 
+import asyncio
 import time
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from xml.etree import ElementTree as ET
 
 from corotui.cluster.events import Purpose
 from corotui.errors import WorkError
-from corotui.pacemaker.graph import PROBE, Action, ActionKind, derive_actions, graph_operations
-from corotui.pacemaker.query import STATUS
-from corotui.pacemaker.scenario import CibCopy, Scenario, parse_copy, parse_xml, with_scenario, with_stopped_nodes
+from corotui.pacemaker.cib_xml import CibCopy, parse_cib
+from corotui.pacemaker.graph import Action, ActionKind, GraphReader
+from corotui.pacemaker.query import OUTPUT_LIMIT, STATUS
+from corotui.pacemaker.scenario import Scenario, with_scenario, with_stopped_nodes, without_fenced_guests
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.pacemaker.status_xml import parse_status
+from corotui.pacemaker.values import parse_xml
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
-_OUTPUT_LIMIT = 15 << 20
-_STORED_CIB = "/var/lib/pacemaker/cib/cib.xml"
-
-_FETCH = RemoteScript(
-    """\
-if [ -n "$(daemon_pids pacemakerd)" ]; then limit 15 cibadmin -Q; else [ "$2" != live ] && cat "$2"; fi
-""",
-    limit=_OUTPUT_LIMIT,
-    name="fetch-cib",
-)
-
-# Remote nodes and bundles need several transitions, because their resources are placed after the connection is up.
-_SIMULATE = RemoteScript(
-    STATUS
-    + r"""
-dir=$(mktemp -d /run/corotui-simulation.XXXXXX 2>/dev/null || mktemp -d) && cd "$dir" || exit 1
+ON_COPY = """\
+dir=$(mktemp -d /run/corotui-simulation.XXXXXX 2>/dev/null || mktemp -d -p "${XDG_RUNTIME_DIR:-/tmp}") || exit 1
+cd "$dir" || exit 1
 trap 'rm -rf "$dir"' EXIT
 trap 'exit 1' HUP INT PIPE TERM
+unset CIB_shadow CIB_port CIB_server
 export CIB_shadow_dir="$dir" CIB_file="$dir/cib.xml"
+"""
+"""Shell code that points Pacemaker's tools to cib.xml in a private directory, which is in memory if possible."""
+
+_MAX_TRANSITIONS = 5
+_BASE_LIMIT = 30  # seconds for one transition of a small cluster
+_STATUS_LIMIT = 60  # seconds for the other tools and the transfer
+_OPERATIONS_PER_SECOND = 3
+"""A low estimate of the speed of `crm_simulate --simulate`, which searches the whole CIB for each result it records."""
+
+_SIMULATE = RemoteScript(
+    STATUS
+    + ON_COPY
+    + r"""
 cat >input
 sed -n 1p input >cib.xml
-pacemaker_status 2>/dev/null || exit 1
+! grep -q . cib.xml || pacemaker_status 2>/dev/null || exit 1
 sed -n 2p input >cib.xml
-for transition in 1 2 3 4; do
-  limit 30 crm_simulate -Q -S -x cib.xml -G graph.xml -O next.xml >/dev/null 2>&1 || exit
-  mv next.xml cib.xml
-  printf '\0' && cat graph.xml
-  grep -q 'type="remote"\|<bundle \|name="remote-node"' cib.xml && grep -q 'operation="start"' graph.xml || break
-done
-printf '\0' && pacemaker_status 2>/dev/null && printf '\0' && cat cib.xml
+limit "$2" crm_simulate -Q -S -x cib.xml -G graph.xml -O next.xml >/dev/null 2>&1 || exit
+mv next.xml cib.xml
+printf '\0' && cat graph.xml && printf '\0' && pacemaker_status 2>/dev/null && printf '\0' && cat cib.xml
 """,
-    timeout=90.0,
-    limit=_OUTPUT_LIMIT,
+    limit=2 * OUTPUT_LIMIT,
     name="simulate",
 )
-"""Script that reads the current and the supposed CIB, one per line. It prints the current status, the transition
-graphs, the resulting status and the resulting CIB, separated by NUL."""
+"""Script that simulates one transition, within the seconds in its argument.
+
+It reads the current CIB, which may be empty, and the supposed CIB, one per line. It prints the current status, the
+transition graph, the resulting status and the resulting CIB, separated by NUL.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +74,8 @@ class Simulation:
     """The resulting CIB, which can be the input of a further scenario."""
     probed: tuple[str, ...] = ()
     """The nodes on which the state of some resource is still unknown. The simulation assumes that it is stopped."""
+    fencing_delays: Mapping[str, int] = field(default_factory=dict)
+    """The seconds for which priority-fencing-delay holds back the fencing of a node."""
 
     @property
     def fenced(self) -> tuple[str, ...]:
@@ -78,71 +84,74 @@ class Simulation:
 
     @property
     def outages(self) -> tuple[str, ...]:
-        """The resources that end up without a running instance, or without a promoted instance."""
-        after = {resource.name: resource for resource in self.after.service_resources}
-        return tuple(
-            earlier.name
-            for earlier in self.before.service_resources
-            if (later := after.get(earlier.name)) is not None
-            and ((earlier.nodes and not later.nodes) or (earlier.promoted and not later.promoted))
-        )
+        """The resources that provide their service before the scenario, but not afterwards."""
+        lost = {resource.name for resource in self.after.needed_resources if not resource.is_serving}
+        return tuple(item.name for item in self.before.needed_resources if item.is_serving and item.name in lost)
 
 
-async def fetch_cib(shell: Shell, *, live_only: bool = False) -> CibCopy:
-    """Return the live CIB, or the node's stored CIB if Pacemaker is stopped there and `live_only` is not set.
-
-    Raises WorkError if the CIB cannot be read, and the errors of `Shell.run`.
-    """
-    result = await _FETCH.run(shell, "live" if live_only else _STORED_CIB, purpose=Purpose.SECRET)
-    cib = parse_copy(result.stdout) if result.ok else None
-    if cib is None:
-        raise WorkError(
-            "Cannot read Pacemaker's configuration.",
-            node=shell.node,
-            next_step="Run `cibadmin --query` on the node to see the reason.",
-        )
-    return cib
+@dataclass(frozen=True, slots=True)
+class _Transition:
+    before: Pacemaker | None
+    graph: ET.Element
+    after: Pacemaker
+    cib: CibCopy
 
 
 async def simulate(shell: Shell, cib: CibCopy, scenario: Scenario) -> Simulation:
-    """Return what Pacemaker would do in the scenario. Takes one round trip.
+    """Return what Pacemaker would do in the scenario. Takes one round trip for each transition.
 
+    Remote nodes and bundles need several transitions, because their resources are placed after the connection is up.
     Raises WorkError if the simulation fails, and the errors of `Shell.run`.
     """
-    result = await _SIMULATE.run(shell, data=simulation_request(cib, scenario), purpose=Purpose.SECRET)
-    simulation = parse_simulation(result.stdout, scenario) if result.ok else None
-    if simulation is None:
+    now = time.time()
+    current = await asyncio.to_thread(with_scenario, cib, Scenario(), now)
+    supposed = await asyncio.to_thread(with_scenario, cib, scenario, now)
+    limit = _BASE_LIMIT + len(cib.config.resources) * len(cib.config.node_names) // _OPERATIONS_PER_SECOND
+    transition = await _run_transition(shell, current, supposed, limit)
+    before = transition.before
+    assert before is not None
+    reader = GraphReader(before)
+    actions = reader.read(transition.graph)
+    for _ in range(_MAX_TRANSITIONS - 1):
+        if not actions or not cib.config.remote_nodes:
+            break
+        supposed = await asyncio.to_thread(without_fenced_guests, transition.cib, actions)
+        transition = await _run_transition(shell, None, supposed, limit)
+        actions = reader.read(transition.graph)
+    settled = await asyncio.to_thread(with_stopped_nodes, transition.cib, scenario.stopping, reader.locks, now)
+    return Simulation(tuple(reader.actions), before, transition.after, settled, reader.probed, reader.fencing_delays)
+
+
+async def _run_transition(shell: Shell, current: CibCopy | None, supposed: CibCopy, limit: int) -> _Transition:
+    lines = [b"" if current is None else current.xml, supposed.xml]
+    request = b"".join(line.replace(b"\n", b" ") + b"\n" for line in lines)
+    result = await _SIMULATE.run(shell, str(limit), data=request, purpose=Purpose.SECRET, timeout=limit + _STATUS_LIMIT)
+    transition = await asyncio.to_thread(_parse, result.stdout, current) if result.ok else None
+    if transition is None:
         raise WorkError(
             "Cannot predict what Pacemaker will do, because `crm_simulate` failed.",
             node=shell.node,
-            next_step="Run `crm_simulate --live-check --run` on the node to see the reason.",
+            next_step="Run `crm_simulate --live-check --simulate` on the node to see the reason.",
         )
-    return simulation
+    return transition
 
 
-def simulation_request(cib: CibCopy, scenario: Scenario) -> bytes:
-    """Return the input of the simulation script."""
-    copies = (with_scenario(cib, Scenario()), with_scenario(cib, scenario))
-    return b"".join(copy.xml.replace(b"\n", b" ") + b"\n" for copy in copies)
-
-
-def parse_simulation(output: bytes, scenario: Scenario) -> Simulation | None:
+def _parse(output: bytes, current: CibCopy | None) -> _Transition | None:
     """Parse the output of the simulation script. Return None if it is incomplete or invalid."""
     parts = output.split(b"\0")
-    if len(parts) < 4:
+    if len(parts) != 4:
         return None
-    before = _parse_placement(parts[0])
-    graphs = [parse_xml(part, "transition_graph") for part in parts[1:-2]]
-    after = _parse_placement(parts[-2])
-    cib = parse_copy(parts[-1])
-    if before is None or after is None or cib is None or any(graph is None for graph in graphs):
+    graph = parse_xml(parts[1])
+    cib = parse_cib(parts[3])
+    if cib is None or graph is None or graph.tag != "transition_graph":
         return None
-    operations = [operation for graph in graphs if graph is not None for operation in graph_operations(graph)]
-    probed = dict.fromkeys(operation.node for operation in operations if operation.task == PROBE)
-    actions = derive_actions(before, after, operations)
-    return Simulation(actions, before, after, with_stopped_nodes(cib, scenario.stopping), tuple(probed))
+    before = None if current is None else _parse_placement(parts[0], current)
+    after = _parse_placement(parts[2], cib)
+    if after is None or (before is None and current is not None):
+        return None
+    return _Transition(before, graph, after, cib)
 
 
-def _parse_placement(data: bytes) -> Pacemaker | None:
-    status = parse_status(data.decode(errors="replace"), time.time())
+def _parse_placement(data: bytes, cib: CibCopy) -> Pacemaker | None:
+    status = parse_status(data, time.time(), cib)
     return status if status is not None and status.standing is PacemakerStatus.KNOWN else None

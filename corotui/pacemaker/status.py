@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
+from functools import cached_property
 
 from corotui.cluster.phrasing import format_count, format_list
+from corotui.pacemaker.resource import PendingAction, Resource
+from corotui.pacemaker.services import PacemakerService, find_services
 
 MAINTENANCE_ON = "crm_attribute -n maintenance-mode -v true"
 MAINTENANCE_OFF = "crm_attribute -n maintenance-mode -D"
@@ -29,16 +32,7 @@ class QueryProblem(StrEnum):
     NO_ACCESS = "no-access"  # Pacemaker is running, but the user may not query it
     NO_RESPONSE = "no-response"  # Pacemaker is running, but is starting, stopping or hung
     CONFIGURATION_UNREADABLE = "configuration-unreadable"  # no daemon is visible, and the user may not read the CIB
-
-
-class PendingAction(StrEnum):
-    """An action in progress on a resource. crm_mon prints it in place of the role."""
-
-    STARTING = "starting"
-    STOPPING = "stopping"
-    MIGRATING = "migrating"
-    PROMOTING = "promoting"
-    DEMOTING = "demoting"
+    TOO_LARGE = "too-large"  # the output was cut off at the size limit
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,98 +86,6 @@ class PacemakerNode:
 
 
 @dataclass(frozen=True, slots=True)
-class Resource:
-    """A resource. All instances of a clone together are one resource."""
-
-    name: str
-    """The resource ID."""
-    agent: str = ""
-    """The resource agent, such as "systemd:postgresql"."""
-    nodes: tuple[str, ...] = ()
-    """The nodes on which the resource is active, including those on which it is starting or stopping."""
-    promoted: tuple[str, ...] = ()
-    """The nodes on which the resource is promoted, such as the primary of a database."""
-    is_off: bool = False
-    """Whether the resource is disabled."""
-    failed: bool = False
-    """Whether the resource has failed and has not recovered."""
-    blocked: bool = False
-    """Whether Pacemaker takes no action on the resource until it is cleaned up."""
-    managed: bool = True
-    """Whether Pacemaker starts, stops and monitors the resource."""
-    orphaned: bool = False
-    """Whether the resource is still running although it was removed from the configuration."""
-    is_clone: bool = False
-    """Whether the resource can run on several nodes."""
-    changes: Mapping[str, float] = field(default_factory=dict, compare=False)
-    """The time of the last start, stop, promotion or demotion on each node, in Unix seconds by the local clock."""
-    seconds: float = field(default=0.0, compare=False)
-    """The combined duration in seconds of the resource's last stop and start, as recorded by Pacemaker."""
-    parents: tuple[str, ...] = ()
-    """The IDs of the group, clone or bundle that contain the resource."""
-    transitions: Mapping[str, PendingAction] = field(default_factory=dict)
-    """The action in progress, by node."""
-    failed_on: tuple[str, ...] = ()
-    """The nodes on which an active instance has failed."""
-    stopped_instances: int = 0
-    """The number of instances that are not active."""
-    needs_promotion: bool = False
-    """Whether the resource is promotable, and its target role allows promotion."""
-    is_probed: bool = True
-    """False if the resource may be active on a node that Pacemaker has not probed yet."""
-    is_stranded: bool = False
-    """Whether the resource was last seen only on nodes that are no longer online."""
-    disabled_by: str = ""
-    """The disabled resource that this resource cannot run without."""
-    awaited_tickets: tuple[str, ...] = ()
-    """The tickets that this site lacks to start or promote the resource."""
-
-    @property
-    def is_fence_device(self) -> bool:
-        """True if the resource is a fence device."""
-        return self.agent.startswith("stonith:")
-
-    @property
-    def state(self) -> str:
-        """The resource's most significant state, as one word."""
-        if self.blocked:
-            return "blocked"
-        if self.failed:
-            return "failed"
-        if self.is_unknown:
-            return "unknown"
-        if self.transitions and self.transitions.keys() >= set(self.nodes):
-            return next(iter(self.transitions.values())).value
-        if self.nodes:
-            return "running"
-        return "off" if self.is_off or self.disabled_by else "stopped"
-
-    @property
-    def is_unknown(self) -> bool:
-        """True if Pacemaker does not know whether the resource is running."""
-        return self.is_stranded or (self._is_wanted and not self.nodes and not self.is_probed)
-
-    @property
-    def is_missing(self) -> bool:
-        """True if the resource is known to be stopped, although it should be running at this site."""
-        return self.state in ("stopped", "failed", "blocked") and not self.nodes and self._is_wanted
-
-    @property
-    def lacks_promotion(self) -> bool:
-        """True if the resource is running and should have a promoted instance, but has none."""
-        is_settled = (
-            self.is_probed and not self.is_stranded and PendingAction.PROMOTING not in self.transitions.values()
-        )
-        is_unpromoted = not self.promoted and PendingAction.DEMOTING not in self.transitions.values()
-        is_up = bool(set(self.nodes) - self.transitions.keys())
-        return self.needs_promotion and self._is_wanted and is_up and is_settled and is_unpromoted
-
-    @property
-    def _is_wanted(self) -> bool:
-        return not (self.is_off or self.orphaned or self.disabled_by or self.awaited_tickets)
-
-
-@dataclass(frozen=True, slots=True)
 class Ticket:
     """A ticket, which allows one site of a multi-site cluster to run the resources that depend on it."""
 
@@ -228,7 +130,7 @@ class Ban:
     """Whether the constraint applies only to the promoted role."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)  # no slots: cached properties
 class Pacemaker:
     """The Pacemaker state as reported by one node."""
 
@@ -277,13 +179,38 @@ class Pacemaker:
     """Whether Pacemaker relies on a lost node's watchdog to reset it (SBD). None if the CIB was not read."""
     query_problem: QueryProblem | None = None
     """Why the state is unknown."""
+    cib_problem: QueryProblem | None = None
+    """Why the CIB could not be read although the status could. Dependencies and probes are then unknown."""
 
     @property
+    def is_unread(self) -> bool:
+        """True if the state of the resources is not known, or only in part."""
+        return self.standing in (PacemakerStatus.UNKNOWN, PacemakerStatus.STARTING) or self.cib_problem is not None
+
+    @cached_property
+    def services(self) -> tuple[PacemakerService, ...]:
+        """The services that the resources provide."""
+        return find_services(self.service_resources, stops_all=self.stops_all)
+
+    @cached_property
+    def _service_by_resource(self) -> dict[str, PacemakerService]:
+        return {item.name: service for service in self.services for item in (*service.resources, *service.implicit)}
+
+    def service_of(self, resource: Resource) -> PacemakerService:
+        """Return the service that one of `service_resources` or `needed_resources` belongs to."""
+        return self._service_by_resource[resource.name]
+
+    @cached_property
+    def needed_resources(self) -> tuple[Resource, ...]:
+        """The resources that the services need. A lost container or connection shows in the resource inside it."""
+        return tuple(resource for service in self.services for resource in service.resources)
+
+    @cached_property
     def service_resources(self) -> tuple[Resource, ...]:
         """All resources except fence devices."""
         return tuple(resource for resource in self.resources if not resource.is_fence_device)
 
-    @property
+    @cached_property
     def fence_devices(self) -> tuple[Resource, ...]:
         """The resources that are fence devices."""
         return tuple(resource for resource in self.resources if resource.is_fence_device)
@@ -330,7 +257,7 @@ class Pacemaker:
     @property
     def missing(self) -> tuple[Resource, ...]:
         """The resources that are enabled but stopped."""
-        return () if self.stops_all else tuple(resource for resource in self.service_resources if resource.is_missing)
+        return () if self.stops_all else tuple(resource for resource in self.needed_resources if resource.is_missing)
 
     def banned_nodes(self, resource: Resource) -> tuple[str, ...]:
         """Return the nodes from which the resource, or its group, clone or bundle, is banned."""
@@ -339,15 +266,13 @@ class Pacemaker:
     @property
     def problems(self) -> dict[str, list[str]]:
         """The names of the resources that are not providing their service, by condition, most severe first."""
+        unserving = [item for item in self.needed_resources if item.state == "running" and not item.is_serving]
         problems = {
-            "blocked": [resource.name for resource in self.service_resources if resource.state == "blocked"],
-            "failed": [resource.name for resource in self.service_resources if resource.state == "failed"],
+            "blocked": [resource.name for resource in self.needed_resources if resource.state == "blocked"],
+            "failed": [resource.name for resource in self.needed_resources if resource.state == "failed"],
             "stopped": [resource.name for resource in self.missing if resource.state == "stopped"],
-            "not promoted": [
-                resource.name
-                for resource in self.service_resources
-                if resource.lacks_promotion and resource.state == "running"
-            ],
+            "not promoted": [item.name for item in unserving if item.lacks_promotion],
+            "below clone-min": [item.name for item in unserving if len(item.working) < item.min_instances],
         }
         return {condition: names for condition, names in problems.items() if names}
 
@@ -355,19 +280,27 @@ class Pacemaker:
     def unsettled(self) -> dict[str, list[str]]:
         """The names of the resources that are in transition or in an unknown state, by state."""
         names: dict[str, list[str]] = {}
-        for resource in self.service_resources:
+        for resource in self.needed_resources:
             if resource.state in ("unknown", *PendingAction):
                 names.setdefault(resource.state, []).append(resource.name)
         return names
 
     @property
+    def impaired(self) -> dict[str, list[str]]:
+        """The names of the clones that work although an instance has failed or is blocked, by condition."""
+        names: dict[str, list[str]] = {}
+        for resource in self.needed_resources:
+            if resource.is_serving and (resource.blocked_on or resource.failed_on):
+                word = "blocked" if resource.blocked_on else "failed"
+                nodes = format_list(resource.blocked_on or resource.failed_on, most=2)
+                names.setdefault(f"{word} on {nodes}", []).append(resource.name)
+        return names
+
+    @property
     def running(self) -> list[str]:
         """The names of the resources that are running and have no problem."""
-        return [
-            resource.name
-            for resource in self.service_resources
-            if resource.state == "running" and not resource.lacks_promotion
-        ]
+        listed = {name for names in self.problems.values() for name in names}
+        return [item.name for item in self.needed_resources if item.state == "running" and item.name not in listed]
 
     @property
     def summary(self) -> str:
@@ -381,6 +314,8 @@ class Pacemaker:
                 return "no DC elected yet, resource states unknown"
             case PacemakerStatus.UNKNOWN if self.query_problem is QueryProblem.NO_RESPONSE:
                 return "not responding, resource states unknown"
+            case PacemakerStatus.UNKNOWN if self.query_problem is QueryProblem.TOO_LARGE:
+                return "resource states unknown (the status is too large)"
             case PacemakerStatus.UNKNOWN:
                 return "resource states unknown (no permission)"
         online = sum(node.online for node in self.members)
@@ -389,11 +324,11 @@ class Pacemaker:
             words.insert(0, "maintenance mode")
         words += [f"{node.name} unclean" for node in self.nodes if node.unclean]
         words += [f"{node.name} in {node.state}" for node in self.nodes if node.state in ("standby", "maintenance")]
-        conditions = self.problems | self.unsettled
+        conditions = self.problems | self.impaired | self.unsettled
         words += [f"{format_list(names, most=3)} {condition}" for condition, names in conditions.items()]
         if self.running:
             words.append(f"{_names_or_count(self.running)} running")
-        if waiting := [resource.name for resource in self.service_resources if resource.awaited_tickets]:
+        if waiting := [resource.name for resource in self.needed_resources if resource.awaited_tickets]:
             words.append(f"{_names_or_count(waiting)} waiting for a ticket")
         return ", ".join(words)
 
@@ -418,6 +353,7 @@ class Pacemaker:
                 }
                 for resource in self.resources
             ],
+            "services": [service.to_json() for service in self.services],
             "tickets": [
                 {"name": ticket.name, "granted": ticket.granted, "standby": ticket.standby} for ticket in self.tickets
             ],

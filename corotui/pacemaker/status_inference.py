@@ -9,14 +9,22 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from itertools import pairwise
-from xml.etree import ElementTree as ET
 
-from corotui.pacemaker.status import Pacemaker, Resource
-from corotui.pacemaker.status_resources import History, attribute_of, resource_id
-from corotui.pacemaker.values import CibExcerpt
+from corotui.cluster.text import parse_int
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.resource_config import DependencyKind
+from corotui.pacemaker.services import is_connection
+from corotui.pacemaker.status import Pacemaker
+from corotui.pacemaker.status_resources import History
+from corotui.pacemaker.values import UNPROMOTED_ROLES, is_true
+
+_Role = tuple[str, bool]
+"""A resource, and whether its promotion rather than its start is meant."""
 
 
-def with_probe_states(state: Pacemaker, history: History, excerpt: CibExcerpt | None) -> Pacemaker:
+def with_probe_states(state: Pacemaker, history: History, copy: CibCopy | None) -> Pacemaker:
     """Return the state with the unprobed nodes, and with the resources marked whose state Pacemaker does not know."""
     online = {node.name for node in state.nodes if node.online}
     absent = {node.name for node in state.nodes} - online
@@ -29,19 +37,22 @@ def with_probe_states(state: Pacemaker, history: History, excerpt: CibExcerpt | 
     silent = {node.name for node in state.members} - {item.node for items in history.values() for item in items}
     has_absent_member = any(not node.online for node in state.members)
     failed = {failure.resource for failure in state.failures}
+    probed = {} if copy is None else copy.history.probed
+    bundles = {resource.parents[-1] for resource in state.resources if resource.is_implicit and resource.parents}
+    settled = [node.name for node in state.members if node.online and not node.shutting_down and not node.unclean]
     unprobed = set(pending)
     resources = []
     for resource in state.resources:
         operations = history.get(resource.name, [])
         was_stopped = any(operation.task == "stop" for operation in operations)
-        if excerpt is not None and excerpt.probes_everywhere:
-            missing = _missing_probes(state, resource, excerpt)
+        if copy is not None and probed and copy.config.probes_everywhere:
+            missing = _missing_probes(resource, settled, probed, bundles)
             unprobed |= missing
             may_be_hidden = not missing.issubset(state.banned_nodes(resource))
         else:
             # A node that has just rejoined has no history. The same is true of a node that never ran a resource.
             may_have_rejoined = bool(silent) and not resource.managed and not resource.nodes and not was_stopped
-            may_be_hidden = bool(pending) or (excerpt is None and state.maintenance and may_have_rejoined)
+            may_be_hidden = bool(pending) or (not probed and state.maintenance and may_have_rejoined)
         # An unmanaged resource keeps running on a node on which Pacemaker has stopped.
         may_be_hidden |= has_absent_member and not resource.managed
         is_probed = not may_be_hidden or (resource.name in failed and resource.managed and not resource.nodes)
@@ -50,84 +61,109 @@ def with_probe_states(state: Pacemaker, history: History, excerpt: CibExcerpt | 
     return replace(state, resources=tuple(resources), unprobed=tuple(sorted(unprobed)))
 
 
-def _missing_probes(state: Pacemaker, resource: Resource, excerpt: CibExcerpt) -> set[str]:
-    """Return the online members that have no result for the resource.
+def _missing_probes(
+    resource: Resource, nodes: Collection[str], probed: Mapping[str, Collection[str]], bundles: set[str]
+) -> set[str]:
+    """Return the nodes that have no result for the resource.
 
     Pacemaker does not probe removed resources, remote connections and the contents of bundles on every member.
     """
-    if resource.orphaned or resource.agent.endswith(":remote") or not excerpt.bundles.isdisjoint(resource.parents):
+    if resource.orphaned or is_connection(resource) or not bundles.isdisjoint(resource.parents):
         return set()
-    nodes = (node for node in state.members if node.online and not node.shutting_down and not node.unclean)
-    return {node.name for node in nodes if resource.name not in excerpt.probed.get(node.name, (resource.name,))}
+    return {node for node in nodes if node in probed and resource.name not in probed[node]}
 
 
-def with_dependencies(state: Pacemaker, root: ET.Element, excerpt: CibExcerpt | None) -> Pacemaker:
+def with_dependencies(state: Pacemaker, cib: Cib | None) -> Pacemaker:
     """Return the state with the resources marked that wait for a disabled resource or for a ticket."""
-    dependents = _dependents(state, root, excerpt)
-    disabled_by: dict[str, str] = {}
+    dependents = _dependents(state, cib)
+    disabled_by: dict[_Role, str] = {}
     for resource in state.resources:
-        if resource.is_off and not resource.nodes and resource.name not in disabled_by:
-            disabled_by |= dict.fromkeys(_reachable({resource.name}, dependents), resource.name)
+        if resource.is_off and not resource.nodes and (resource.name, False) not in disabled_by:
+            disabled_by |= dict.fromkeys(_reachable({(resource.name, False)}, dependents), resource.name)
     needs_ticket = {
-        ticket.name: _ticket_dependents(state, ticket.name, dependents, excerpt)
+        ticket.name: _ticket_dependents(state, ticket.name, dependents, cib)
         for ticket in state.tickets
         if not ticket.is_active
     }
-    never_promoted = excerpt.never_promoted if excerpt else set()
     resources = []
     for resource in state.resources:
-        needs_promotion = resource.needs_promotion and never_promoted.isdisjoint(resource.parents)
-        is_idle = not resource.nodes or (needs_promotion and not resource.promoted)
-        marked = replace(resource, needs_promotion=needs_promotion)
+        marked = resource if cib is None else _with_clone_settings(resource, cib)
+        is_idle = not resource.nodes or (marked.needs_promotion and not resource.promoted)
         if is_idle and not resource.is_off and not resource.orphaned:
-            tickets = tuple(name for name, waiting in needs_ticket.items() if resource.name in waiting)
-            marked = replace(marked, disabled_by=disabled_by.get(resource.name, ""), awaited_tickets=tickets)
+            awaited = (resource.name, bool(resource.nodes))
+            tickets = tuple(name for name, waiting in needs_ticket.items() if awaited in waiting)
+            marked = replace(marked, disabled_by=disabled_by.get(awaited, ""), awaited_tickets=tickets)
         resources.append(marked)
     return replace(state, resources=tuple(resources))
 
 
-def _dependents(state: Pacemaker, root: ET.Element, excerpt: CibExcerpt | None) -> dict[str, set[str]]:
-    """Return the resources that directly need each resource. Groups and clones are replaced by their members."""
-    dependents: dict[str, set[str]] = {}
-    for group in root.iterfind("resources//group"):
-        members = [resource_id(attribute_of(element, "id")) for element in group.iterfind("resource")]
-        for earlier, later in pairwise(members):
-            dependents.setdefault(earlier, set()).add(later)
+def _with_clone_settings(resource: Resource, cib: Cib) -> Resource:
+    if not resource.is_clone or resource.name not in cib.resources:
+        return resource
+    config = cib.resources[resource.name]
+    # crm_mon does not show that a stopped bundle is promotable.
+    is_promotable = is_true(config.meta_value("promotable"))
+    may_promote = config.promoted_max > 0 and config.meta_value("target-role") not in UNPROMOTED_ROLES
+    return replace(
+        resource,
+        needs_promotion=(resource.needs_promotion or (is_promotable and not resource.nodes)) and may_promote,
+        min_instances=max(1, parse_int(config.meta_value("clone-min")) or 1),
+    )
+
+
+def _dependents(state: Pacemaker, cib: Cib | None) -> dict[_Role, set[_Role]]:
+    """Return the roles that directly need each role. Groups and clones are replaced by their members."""
+    dependents: dict[_Role, set[_Role]] = {(item.name, False): {(item.name, True)} for item in state.resources}
     contents = _contents(state)
-    for needed, names in excerpt.dependents.items() if excerpt else ():
-        for member in contents.get(needed, ()):
-            dependents.setdefault(member, set()).update(*(contents.get(name, ()) for name in names))
+    for node in state.nodes:
+        if node.host_resource:
+            dependents.setdefault((node.host_resource, False), set()).add((node.name, False))
+    if cib is None:
+        groups = {item.parents[0] for item in state.resources if item.parents and item.service == item.parents[0]}
+        for group in groups:
+            for earlier, later in pairwise(contents[group]):
+                dependents[earlier, False].add((later, False))
+        return dependents
+    for dependency in cib.dependencies:
+        if dependency.kind is not DependencyKind.APART:
+            waiting = {(name, dependency.for_promotion) for name in contents.get(dependency.dependent, ())}
+            for member in contents.get(dependency.needed, ()):
+                dependents.setdefault((member, dependency.needs_promoted), set()).update(waiting)
     return dependents
 
 
-def _contents(state: Pacemaker) -> dict[str, set[str]]:
+def _contents(state: Pacemaker) -> dict[str, list[str]]:
     """Return the resources that each ID in a constraint stands for."""
-    contents: dict[str, set[str]] = {}
+    contents: dict[str, list[str]] = {}
     for resource in state.resources:
         for name in (resource.name, *resource.parents):
-            contents.setdefault(name, set()).add(resource.name)
+            contents.setdefault(name, []).append(resource.name)
     return contents
 
 
 def _ticket_dependents(
-    state: Pacemaker, ticket: str, dependents: Mapping[str, set[str]], excerpt: CibExcerpt | None
-) -> set[str]:
-    """Return the resources that need the ticket. Without the CIB, these are all that have no other reason to stop."""
-    contents = _contents(state)
-    named = excerpt.tickets.get(ticket, set()) - {""} if excerpt else set()
-    if excerpt is not None and named <= contents.keys():  # otherwise the constraint refers to a tag or a template
-        return _reachable({member for name in named for member in contents[name]}, dependents)
-    failed = _reachable({failure.resource for failure in state.failures}, dependents)
+    state: Pacemaker, ticket: str, dependents: Mapping[_Role, set[_Role]], cib: Cib | None
+) -> set[_Role]:
+    """Return the roles that need the ticket. Without the CIB, these are all that have no other reason to stop."""
+    if cib is not None:
+        contents = _contents(state)
+        roles = set()
+        for rule in cib.tickets:
+            for name in rule.resources if rule.ticket == ticket else ():
+                roles |= {(member, rule.for_promotion) for member in contents.get(name, ())}
+        return _reachable(roles, dependents)
+    failed = _reachable({(failure.resource, False) for failure in state.failures}, dependents)
     available = {node.name for node in state.nodes if node.state == "online"}
     return {
-        resource.name
+        (resource.name, is_promotion)
         for resource in state.service_resources
-        if resource.name not in failed and not available.issubset(state.banned_nodes(resource))
+        if (resource.name, False) not in failed and not available.issubset(state.banned_nodes(resource))
+        for is_promotion in (False, True)
     }
 
 
-def _reachable(start: Collection[str], dependents: Mapping[str, set[str]]) -> set[str]:
-    """Return the given resources and all resources that need them, directly or indirectly."""
+def _reachable(start: Collection[_Role], dependents: Mapping[_Role, set[_Role]]) -> set[_Role]:
+    """Return the given roles and all roles that need them, directly or indirectly."""
     found = set(start)
     queue = list(start)
     while queue:

@@ -7,18 +7,15 @@ import time
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import lru_cache
 from xml.etree import ElementTree as ET
 
-from corotui.cluster.limits import MAX_NAME
-from corotui.cluster.text import one_line
-from corotui.pacemaker.status import PendingAction, Resource
-from corotui.pacemaker.values import is_true
+from corotui.pacemaker.resource import PendingAction, Resource
+from corotui.pacemaker.values import PROMOTED_ROLES, UNPROMOTED_ROLES, attribute_of, flag_of, resource_id
 
-_MAX_RESOURCES = 2_000
-_PROMOTED = ("promoted", "master")  # the second name of each role was used before Pacemaker 2.1
-_UNPROMOTED = ("unpromoted", "slave")
-_ACTIVE = ("started", *_PROMOTED, *_UNPROMOTED, *PendingAction)
+_ACTIVE = ("started", *PROMOTED_ROLES, *UNPROMOTED_ROLES, *PendingAction)
 _COLLECTIONS = ("group", "clone", "bundle")
+_REPLICA_PART = re.compile(r"((docker|podman|rkt)-)?\d+|ip-[\da-fA-F.:_]+")
 _PENDING = "193"  # PCMK_OCF_UNKNOWN, the result of an operation that has not finished
 
 
@@ -39,21 +36,6 @@ class HistoryOperation:
 
 History = dict[str, list[HistoryOperation]]
 """The operations by resource. The operations of each node are in the order in which they ran."""
-
-
-def attribute_of(element: ET.Element, name: str) -> str:
-    """Return an attribute as one line of bounded length; empty if it is missing."""
-    return one_line(element.get(name, ""), limit=MAX_NAME)
-
-
-def flag_of(element: ET.Element, name: str) -> bool:
-    """Return a boolean attribute; False if it is missing."""
-    return is_true(element.get(name, ""))
-
-
-def resource_id(instance: str) -> str:
-    """Return the resource ID of an instance. The instances of a globally unique clone are named "ID:NUMBER"."""
-    return instance.partition(":")[0]
 
 
 def read_history(root: ET.Element, now: float) -> History:
@@ -79,6 +61,7 @@ def read_history(root: ET.Element, now: float) -> History:
     return history
 
 
+@lru_cache(maxsize=4096)
 def _time(text: str) -> float | None:
     """Parse a Pacemaker timestamp from a node: "Tue Dec 22 01:21:26 2026", or "2026-12-22 01:21:26Z" since 3.0."""
     for form in ("%a %b %d %H:%M:%S %Y", "%Y-%m-%d %H:%M:%SZ"):
@@ -93,7 +76,7 @@ def read_resources(root: ET.Element, history: History) -> Iterator[Resource]:
     for element in root.iterfind("resources//resource"):
         instances.setdefault(resource_id(attribute_of(element, "id")), []).append(element)
     parent_of = {child: parent for parent in root.iter() for child in parent}
-    for name, elements in list(instances.items())[:_MAX_RESOURCES]:
+    for name, elements in instances.items():
         parents = [parent for parent in _ancestors(elements[0], parent_of) if parent.tag in _COLLECTIONS]
         yield _resource(name, elements, parents, history.get(name, []))
 
@@ -114,20 +97,22 @@ def _resource(
 
     target_role = instances[0].get("target_role", "").lower()
     failed = [item for item in instances if flag_of(item, "failed") and not flag_of(item, "failure_ignored")]
-    nodes = _nodes_with_role(instances, _ACTIVE)
+    # After a failed migration, an instance is active although its role is Stopped.
+    active = [item for item in instances if _role(item) in _ACTIVE or flag_of(item, "active")]
+    nodes = _nodes_of(active)
     is_clone = any(parent.tag != "group" for parent in parents)
     transitions = {node: role for role in PendingAction for node in _nodes_with_role(instances, (role,))}
     if not is_clone and not failed and _is_between_migration_steps(nodes, operations):
         transitions = dict.fromkeys(nodes, PendingAction.MIGRATING)
     # A promotable bundle has no multi_state attribute.
     is_promotable = any(flag_of(parent, "multi_state") for parent in parents) or any(
-        _role(instance) in (*_PROMOTED, *_UNPROMOTED) for instance in instances
+        _role(instance) in (*PROMOTED_ROLES, *UNPROMOTED_ROLES) for instance in instances
     )
     return Resource(
         name,
         attribute_of(instances[0], "resource_agent"),
         nodes,
-        _nodes_with_role(instances, _PROMOTED),
+        _nodes_with_role(instances, PROMOTED_ROLES),
         is_off=target_role == "stopped" or (not nodes and any(_is_disabled(parent) for parent in parents)),
         failed=bool(failed),
         blocked=any_has("blocked"),
@@ -138,9 +123,12 @@ def _resource(
         seconds=_slowest(operations, "stop") + _slowest(operations, "start"),
         parents=tuple(resource_id(attribute_of(parent, "id")) for parent in parents),
         transitions=transitions,
-        failed_on=_nodes_with_role(failed, _ACTIVE),
-        stopped_instances=sum(_role(instance) not in _ACTIVE for instance in instances),
-        needs_promotion=is_promotable and target_role not in _UNPROMOTED,
+        failed_on=_nodes_of([item for item in failed if item in active]),
+        blocked_on=_nodes_of([item for item in active if flag_of(item, "blocked")]),
+        promotion_seconds=_slowest(operations, "promote"),
+        is_implicit=bool(parents) and _is_created_by(name, parents[0]),
+        stopped_instances=len(instances) - len(active),
+        needs_promotion=is_promotable and target_role not in UNPROMOTED_ROLES,
     )
 
 
@@ -154,8 +142,17 @@ def _is_disabled(parent: ET.Element) -> bool:
 
 
 def _nodes_with_role(instances: Sequence[ET.Element], roles: Collection[str]) -> tuple[str, ...]:
-    nodes = (node for instance in instances if _role(instance) in roles for node in instance.iter("node"))
-    return tuple(dict.fromkeys(attribute_of(node, "name") for node in nodes))
+    return _nodes_of([instance for instance in instances if _role(instance) in roles])
+
+
+def _nodes_of(instances: Sequence[ET.Element]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(attribute_of(node, "name") for instance in instances for node in instance.iter("node")))
+
+
+def _is_created_by(name: str, parent: ET.Element) -> bool:
+    """True for the container, address and connection of a replica, whose IDs Pacemaker derives from the bundle's."""
+    prefix = f"{attribute_of(parent, 'id')}-"
+    return parent.tag == "bundle" and name.startswith(prefix) and bool(_REPLICA_PART.fullmatch(name, len(prefix)))
 
 
 def _is_between_migration_steps(nodes: Sequence[str], operations: Sequence[HistoryOperation]) -> bool:

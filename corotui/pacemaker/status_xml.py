@@ -12,19 +12,22 @@ from dataclasses import replace
 from xml.etree import ElementTree as ET
 
 from corotui.cluster.text import parse_int
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.redundancy import with_redundancy
+from corotui.pacemaker.service_names import with_service_names
 from corotui.pacemaker.status import Ban, Failure, Pacemaker, PacemakerNode, PacemakerStatus, Ticket
 from corotui.pacemaker.status_inference import with_dependencies, with_probe_states
-from corotui.pacemaker.status_resources import attribute_of, flag_of, read_history, read_resources, resource_id
-from corotui.pacemaker.values import parse_excerpt, parse_score, parse_xml
+from corotui.pacemaker.status_resources import read_history, read_resources
+from corotui.pacemaker.values import attribute_of, flag_of, parse_score, parse_xml, resource_id
 
 # An operation key is RESOURCE_ACTION_INTERVAL. These are the actions that contain an underscore themselves.
 _ACTION_SUFFIX = re.compile(r"_(migrate_to|migrate_from|last_failure|(pre|post)_notify_[a-z]+|[a-z-]+)_\d+$")
 
 
-def parse_status(text: str, now: float, cib: str = "") -> Pacemaker | None:
+def parse_status(text: bytes | str, now: float, copy: CibCopy | None = None) -> Pacemaker | None:
     """Parse the XML that `crm_mon` printed at `now`. Return None if `crm_mon` failed to connect or the XML is invalid.
 
-    `cib` is the output of the query in pacemaker_cib.py. Without it, probes and dependencies are inferred from the XML.
+    Without a copy of the CIB, probes and dependencies are inferred from the XML.
     """
     root = parse_xml(text)
     coordinator = None if root is None else root.find("summary/current_dc")
@@ -55,10 +58,13 @@ def parse_status(text: str, now: float, cib: str = "") -> Pacemaker | None:
         ban_constraints=bans,
         tickets=tuple(_tickets(root)),
     )
-    excerpt = parse_excerpt(cib)
-    if excerpt is not None:
-        state = replace(state, watchdog_fencing=excerpt.watchdog_fencing)
-    return with_dependencies(with_probe_states(state, history, excerpt), root, excerpt)
+    cib = None if copy is None else copy.config
+    if cib is not None:
+        state = replace(state, watchdog_fencing=cib.relies_on_watchdog)
+    state = with_service_names(state, cib)
+    state = with_probe_states(state, history, copy)
+    state = with_dependencies(state, cib)
+    return with_redundancy(state, cib)
 
 
 def _node(element: ET.Element) -> PacemakerNode:

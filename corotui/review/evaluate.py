@@ -32,7 +32,7 @@ def make_review(
         (
             *(finding for outcome in outcomes for finding in _outcome_findings(evidence, outcome)),
             *cluster_findings(evidence),
-            *pacemaker_findings(evidence),
+            *pacemaker_findings(evidence, outcomes),
             *sbd_findings(evidence),
             *other_findings,
         )

@@ -7,7 +7,8 @@ from dataclasses import dataclass, field
 
 from corotui.conf.platforms import CloudPlatform, platform_for
 from corotui.facts.model import NodeFacts
-from corotui.pacemaker.status import Resource
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.resource import Resource
 from corotui.ring.model import NodeView, Ring
 from corotui.stack.model import Stack
 from corotui.stack.transition import CorosyncSettings
@@ -24,16 +25,6 @@ class NodeFencing:
 
 
 @dataclass(frozen=True, slots=True)
-class Leftovers:
-    """The traces of earlier commands and failures that still restrict where resources may run."""
-
-    constraints: Mapping[str, str] = field(default_factory=dict)
-    """The resource of each constraint that a `move` or `ban` command created, by constraint ID."""
-    failed_on: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """The nodes on which each resource has a fail count."""
-
-
-@dataclass(frozen=True, slots=True)
 class ReviewEvidence:
     """The state of a running cluster."""
 
@@ -47,9 +38,15 @@ class ReviewEvidence:
     configured_votes: int | None = None
     """The expected votes according to corosync.conf, or None if they follow the membership."""
     fencing: Mapping[str, NodeFencing] = field(default_factory=dict)
-    leftovers: Leftovers = Leftovers()
-    node_attributes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
-    """The permanent attributes of each node, by Pacemaker name. A fencing topology can select nodes by them."""
+    live_cib: Cib | None = None
+    """The CIB with its status section, which has the fail counts and the transient attributes."""
+    is_from_file: bool = False
+    """True if the evidence comes from a CIB file, which shows neither corosync nor the nodes' own settings."""
+
+    @property
+    def cib(self) -> Cib | None:
+        """The most complete CIB that was read."""
+        return self.live_cib or self.stack.cib
 
     @property
     def views(self) -> tuple[NodeView, ...]:
@@ -57,10 +54,16 @@ class ReviewEvidence:
         return tuple(view for view in self.ring.nodes if view.name in self.ring.members and view.is_responding)
 
     @property
-    def services(self) -> tuple[Resource, ...]:
-        """The Pacemaker resources that are running now, excluding fence devices."""
+    def resources(self) -> tuple[Resource, ...]:
+        """The resources that provide a service now."""
         status = self.stack.status
-        return tuple(resource for resource in status.service_resources if resource.nodes) if status else ()
+        return tuple(resource for resource in status.needed_resources if resource.is_serving) if status else ()
+
+    @property
+    def remote_nodes(self) -> tuple[str, ...]:
+        """The online remote nodes. A guest node is not included, because it fails with the node that hosts it."""
+        nodes = self.stack.status.nodes if self.stack.status else ()
+        return tuple(node.name for node in nodes if node.is_remote and node.online and not node.host_resource)
 
     @property
     def platform(self) -> CloudPlatform | None:

@@ -2,52 +2,74 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from itertools import takewhile
+from collections.abc import Mapping
 from math import ceil
 
-from corotui.pacemaker.cib import Cib, FenceDevice, FencingLevel
+from corotui.cluster.text import parse_int
+from corotui.pacemaker.cib import Cib, FenceDevice
+from corotui.pacemaker.fencing import Coverage, CoverageKind, failing_devices, fence_coverage
 from corotui.pacemaker.values import parse_seconds
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.model import FencingMethod, PredictedFencing, SingleFailure
 
+_KDUMP_TIMEOUT = 60.0  # seconds for which fence_kdump listens by default (fence_kdump(8))
+_DEFAULT_TRIES = 2  # of an action of a fence agent (pacemaker-fenced(7), pcmk_reboot_retries)
+_SBD_DEFAULT_TIMEOUT = 5  # seconds (sbd(8))
 PROXMOX_FENCING_SECONDS = 120
 """How long Proxmox HA waits for a lost node's lock to expire before it recovers the guests."""
 
 
-def predict_fencing(evidence: ReviewEvidence, failure: SingleFailure, node: str) -> PredictedFencing:
-    """Return how one of the nodes that a failure cuts off is fenced."""
-    cib = evidence.stack.cib
+def predict_fencing(
+    evidence: ReviewEvidence, failure: SingleFailure, node: str, priority_delays: Mapping[str, int]
+) -> PredictedFencing:
+    """Return how one of the nodes that a failure cuts off is fenced.
+
+    `priority_delays` are the delays that Pacemaker's scheduler requests, by Pacemaker name.
+    """
+    cib = evidence.cib
     proxmox = evidence.stack.of(node).proxmox
     if proxmox is not None and proxmox.is_armed:
         return PredictedFencing(
             node, FencingMethod.WATCHDOG, earliest=PROXMOX_FENCING_SECONDS, latest=PROXMOX_FENCING_SECONDS
         )
-    if cib is None or not cib.agents or not evidence.stack.of(node).runs_pacemaker:
+    is_remote = node in evidence.remote_nodes
+    if cib is None or not cib.agents or not (is_remote or evidence.stack.of(node).runs_pacemaker):
         return PredictedFencing(node, FencingMethod.NOT_USED)
-    detection = detection_seconds(evidence)
+    # The loss of a remote node is noticed by the next monitor action of its connection.
+    earliest = 0 if is_remote else detection_seconds(evidence)
+    latest = ceil(cib.config(node).detection_seconds) if is_remote else earliest
     if not cib.is_fencing_enabled:
-        return PredictedFencing(node, FencingMethod.DISABLED, earliest=detection, latest=detection)
+        return PredictedFencing(node, FencingMethod.DISABLED, earliest=earliest, latest=latest)
     if not failure.keeps_quorum and cib.no_quorum_policy != "ignore":
         return PredictedFencing(node, FencingMethod.NO_QUORUM)
     if is_all_unmanaged(evidence):
         return PredictedFencing(node, FencingMethod.POSTPONED)
 
-    usable = {survivor: _usable_devices(evidence, cib, survivor, node) for survivor in failure.survivors}
+    survivors = {}
+    for survivor in failure.survivors:
+        if evidence.stack.of(survivor).runs_pacemaker:
+            survivors[evidence.pacemaker_name(survivor)] = survivor
     name = evidence.pacemaker_name(node)
-    levels = cib.levels_for(name, evidence.node_attributes.get(name, {}))
-    devices = _chosen_devices(cib, levels, {device for names in usable.values() for device in names})
-    if devices:
-        names = tuple(device.name for device in devices)
-        executors = [survivor for survivor in failure.survivors if set(names) & set(usable[survivor])]
+    status = evidence.stack.status
+    reports = {evidence.pacemaker_name(peer): fencing.devices for peer, fencing in evidence.fencing.items()}
+    failed = failing_devices(status)
+    coverage = fence_coverage(cib, name, status, executors=list(survivors), reports=reports, failed=failed)
+    if coverage.kind is CoverageKind.DEVICE:
+        names = coverage.device_names
+        executors = [survivors[executor] for executor in coverage.executors]
         executors.sort(key=lambda survivor: not _monitors(evidence, survivor, names))
-        shortest, longest = _delay(evidence, devices[0], node)
-        begin = detection + _kdump_wait(cib, levels, names)
-        return PredictedFencing(node, FencingMethod.DEVICE, names, tuple(executors), begin + shortest, begin + longest)
+        shortest, longest = _delay(evidence, coverage.devices[0], node)
+        wait = _kdump_wait(cib, coverage) + priority_delays.get(name, 0)
+        earliest += wait + shortest
+        latest += wait + longest
+        return PredictedFencing(node, FencingMethod.DEVICE, names, tuple(executors), earliest, latest)
     sbd = evidence.stack.of(node).sbd
-    if sbd is not None and cib.relies_on_watchdog:
-        wait = ceil(cib.watchdog_timeout) if cib.watchdog_timeout > 0 else 2 * sbd.watchdog_timeout
-        return PredictedFencing(node, FencingMethod.WATCHDOG, earliest=detection + wait, latest=detection + wait)
+    may_run_sbd = sbd is not None or is_remote or evidence.is_from_file
+    if coverage.kind is CoverageKind.WATCHDOG and may_run_sbd:
+        wait = ceil(cib.watchdog_timeout)
+        if wait < 0:
+            wait = 2 * (sbd.watchdog_timeout if sbd else _SBD_DEFAULT_TIMEOUT)
+        return PredictedFencing(node, FencingMethod.WATCHDOG, earliest=earliest + wait, latest=latest + wait)
     return PredictedFencing(node, FencingMethod.NO_DEVICE)
 
 
@@ -62,46 +84,24 @@ def is_all_unmanaged(evidence: ReviewEvidence) -> bool:
     return status is not None and bool(status.resources) and not any(resource.managed for resource in status.resources)
 
 
+def timeout_option(cib: Cib) -> str:
+    """Return the name of the device option that overrides stonith-timeout. It depends on stonith-action."""
+    return f"pcmk_{cib.fencing_action}_timeout"
+
+
 def fencing_timeout(cib: Cib, device: FenceDevice) -> float:
-    """Return the seconds that Pacemaker allows a device. The device's own option overrides stonith-timeout."""
-    return parse_seconds(device.options.get("pcmk_reboot_timeout")) or cib.fencing_timeout
+    """Return the seconds that Pacemaker allows a device."""
+    return parse_seconds(device.options.get(timeout_option(cib))) or cib.fencing_timeout
 
 
-def failing_devices(evidence: ReviewEvidence) -> set[str]:
-    """Return the fence devices that have failed and run on no node."""
-    status = evidence.stack.status
-    if status is None:
-        return set()
-    failed = {failure.resource for failure in status.failures}
-    devices = (resource for resource in status.resources if resource.is_fence_device)
-    return {device.name for device in devices if device.failed or (device.name in failed and not device.nodes)}
-
-
-def _usable_devices(evidence: ReviewEvidence, cib: Cib, executor: str, target: str) -> tuple[str, ...]:
-    """Return the devices with which one node can fence another, according to `stonith_admin` or else the CIB."""
-    name = evidence.pacemaker_name(target)
-    if not evidence.stack.of(executor).runs_pacemaker:
-        return ()
-    configured = tuple(device.name for device in cib.devices_for(name) if not device.is_kdump)
-    reported = evidence.fencing[executor].devices.get(name) if executor in evidence.fencing else None
-    failing = failing_devices(evidence)
-    return tuple(device for device in configured if device not in failing and (reported is None or device in reported))
-
-
-def _chosen_devices(cib: Cib, levels: Sequence[FencingLevel], usable: set[str]) -> list[FenceDevice]:
-    """Return the devices that Pacemaker tries first. A level of a fencing topology needs all of its devices."""
-    by_name = {device.name: device for device in cib.devices}
-    if not levels:
-        return [device for device in cib.devices if device.name in usable]
-    complete = next((level.devices for level in levels if usable.issuperset(level.devices)), ())
-    return [by_name[name] for name in complete]
-
-
-def _kdump_wait(cib: Cib, levels: Sequence[FencingLevel], chosen: tuple[str, ...]) -> int:
+def _kdump_wait(cib: Cib, coverage: Coverage) -> int:
     """Return the time that earlier levels wait in vain, because the node's kernel has not crashed."""
-    earlier = takewhile(lambda level: level.devices != chosen, levels)
-    names = {name for level in earlier for name in level.devices}
-    return sum(ceil(fencing_timeout(cib, device)) for device in cib.devices if device.is_kdump and device.name in names)
+    seconds = 0.0
+    for device in coverage.waits_for:
+        tries = parse_int(device.options.get(f"pcmk_{cib.fencing_action}_retries")) or _DEFAULT_TRIES
+        listening = parse_seconds(device.options.get("timeout")) or _KDUMP_TIMEOUT
+        seconds += min(tries * listening, fencing_timeout(cib, device))
+    return ceil(seconds)
 
 
 def _monitors(evidence: ReviewEvidence, node: str, devices: tuple[str, ...]) -> bool:

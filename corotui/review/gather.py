@@ -6,23 +6,24 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.model import Node
 from corotui.cluster.text import lines_of
 from corotui.conf.summary import summarize
 from corotui.conf.version import Version
 from corotui.errors import CorotuiError
 from corotui.facts.model import NodeFacts
-from corotui.pacemaker.scenario import CibCopy
-from corotui.pacemaker.simulation import Simulation, fetch_cib, simulate
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.query import fetch_cib
+from corotui.pacemaker.simulation import Simulation
 from corotui.pacemaker.values import listed_devices
-from corotui.review.evidence import Leftovers, NodeFencing, ReviewEvidence
+from corotui.review.evidence import NodeFencing, ReviewEvidence
 from corotui.review.failures import list_failures
-from corotui.review.leftovers import find_leftovers
 from corotui.review.model import SingleFailure
-from corotui.review.outcomes import scenario_of
+from corotui.review.simulations import remote_node_failures, simulate_failures
 from corotui.ring.expected import expected_ring
 from corotui.ring.query import query_ring
-from corotui.ssh.fanout import Shells, on_each, on_nodes
+from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
 from corotui.ssh.shell import Shell
 from corotui.stack.model import Stack
@@ -51,7 +52,12 @@ done
 
 
 async def gather_review(
-    shells: Shells, nodes: Sequence[Node], conf: bytes, release: Version, facts: Mapping[str, NodeFacts]
+    shells: Shells,
+    nodes: Sequence[Node],
+    conf: bytes,
+    release: Version,
+    facts: Mapping[str, NodeFacts],
+    report: EventSink = ignore_event,
 ) -> tuple[ReviewEvidence, dict[SingleFailure, Simulation | None]]:
     """Return the evidence, and each single failure with Pacemaker's reaction. Nodes that fail are left out."""
     expected = expected_ring(nodes, conf, release)
@@ -69,12 +75,15 @@ async def gather_review(
         facts,
         addresses={names[number]: links for number, links in addresses.items() if number in names},
         configured_votes=expected.expected_votes,
-        leftovers=Leftovers() if cib is None else find_leftovers(cib),
-        node_attributes={} if cib is None else _node_attributes(cib),
+        live_cib=None if cib is None else cib.config,
     )
-    fencing = await on_nodes(shells.for_nodes(stack.nodes), lambda shell: _fetch_fencing(shell, stack))
+    fencing = await on_nodes(
+        shells.for_nodes(stack.nodes), lambda shell: _fetch_fencing(shell, stack, evidence.remote_nodes)
+    )
     evidence = replace(evidence, fencing=fencing.ok)
-    return evidence, await _simulate_failures(shells, evidence, cib)
+    workers = [shells.shell(name) for name in _pacemaker_nodes(stack)]
+    failures = (*list_failures(evidence), *remote_node_failures(evidence))
+    return evidence, await simulate_failures(workers, evidence, failures, cib, report)
 
 
 def _pacemaker_nodes(stack: Stack) -> list[str]:
@@ -90,19 +99,13 @@ async def _fetch_cib(shells: Shells, stack: Stack) -> CibCopy | None:
     return None
 
 
-def _node_attributes(cib: CibCopy) -> dict[str, dict[str, str]]:
-    return {
-        node.get("uname", ""): {pair.get("name", ""): pair.get("value", "") for pair in node.iter("nvpair")}
-        for node in cib.root().iterfind("configuration/nodes/node")
-    }
-
-
-async def _fetch_fencing(shell: Shell, stack: Stack) -> NodeFencing:
+async def _fetch_fencing(shell: Shell, stack: Stack, remote_nodes: Sequence[str]) -> NodeFencing:
     peers = []
     if stack.of(shell.node).runs_pacemaker and stack.cib is not None and stack.cib.devices:
         peers = [
             node.pacemaker_name for name, node in stack.nodes.items() if name != shell.node and node.pacemaker_name
         ]
+        peers += remote_nodes
     return parse_fencing(await _SCRIPT.run(shell, *peers), peers)
 
 
@@ -114,21 +117,3 @@ def parse_fencing(sections: Mapping[str, OutputSection], peers: Sequence[str]) -
         if section is not None and section.is_complete and section.exit_code == 0:
             devices[peer] = listed_devices(lines_of(section.text))
     return NodeFencing(devices, tuple(text_of(sections, "disabled").split()))
-
-
-async def _simulate_failures(
-    shells: Shells, evidence: ReviewEvidence, cib: CibCopy | None
-) -> dict[SingleFailure, Simulation | None]:
-    """Spread the simulations over the nodes, each of which runs one at a time."""
-    simulations: dict[SingleFailure, Simulation | None] = dict.fromkeys(list_failures(evidence))
-    pending = [(failure, scenario) for failure in simulations if (scenario := scenario_of(evidence, failure))]
-    workers = _pacemaker_nodes(evidence.stack)
-    if cib is None:
-        return simulations
-
-    async def work(name: str) -> None:
-        for failure, scenario in pending[workers.index(name) :: len(workers)]:
-            simulations[failure] = await simulate(shells.shell(name), cib, scenario)
-
-    await on_each(workers, work)  # a failed simulation stays None, and is reported as unknown
-    return simulations

@@ -92,14 +92,30 @@ class Fate(StrEnum):
         return self in (Fate.DOWN, Fate.NO_PRIMARY, Fate.TWICE)
 
 
+class Caveat(StrEnum):
+    """What an outcome depends on, beyond what Pacemaker's scheduler knows."""
+
+    AGENT = "depends-on-agent"
+    """corotui does not know whether the agent changes its promotion scores after the failure."""
+    ELECTION = "agent-elects"
+    """The agent chooses the new primary, so the node may be another one."""
+    REGISTRATION = "needs-registration"
+    """The former primary stays out of the replication until an operator registers it."""
+    NO_CURRENT_DATA = "no-current-data"
+    """The promotion scores show that no standby has current data of its own."""
+
+
 @dataclass(frozen=True, slots=True)
 class ServiceOutcome:
-    """The effect of a failure on one service. Services that are not affected are not listed."""
+    """The effect of a failure on one resource of a service. Resources that are not affected are not listed."""
 
     service: str
     fate: Fate
     node: str = ""
     """The node on which the service starts or is promoted."""
+    part_of: str = ""
+    """The name of the service that the resource belongs to."""
+    caveat: Caveat | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,6 +145,8 @@ class Review:
     acknowledged: tuple[Finding, ...] = ()
     """The findings that cluster.toml acknowledges. They do not affect the exit code."""
     unreachable: tuple[str, ...] = ()
+    limits: tuple[str, ...] = ()
+    """Sentences about what the review could not see or has assumed."""
 
     @property
     def is_resilient(self) -> bool:
@@ -142,4 +160,5 @@ class Review:
             "findings": [finding.to_json() for finding in self.findings],
             "acknowledged": [finding.to_json() for finding in self.acknowledged],
             "unreachable": list(self.unreachable),
+            "limits": list(self.limits),
         }

@@ -3,15 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from math import ceil
 
-from corotui.pacemaker.graph import ActionKind
+from corotui.pacemaker.agents import traits_of
+from corotui.pacemaker.graph import Action, ActionKind
+from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.services import is_connection
 from corotui.pacemaker.simulation import Simulation
-from corotui.pacemaker.status import Resource
+from corotui.pacemaker.status import Pacemaker
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import predict_fencing
-from corotui.review.model import FailureOutcome, Fate, FencingMethod, PredictedFencing, ServiceOutcome, SingleFailure
+from corotui.review.model import (
+    Caveat,
+    FailureOutcome,
+    Fate,
+    FencingMethod,
+    PredictedFencing,
+    ServiceOutcome,
+    SingleFailure,
+)
 from corotui.stack.model import Layer
 from corotui.stack.resets import Reset, predict_resets
 from corotui.stack.transition import Stop, Transition
@@ -22,29 +34,42 @@ PROXMOX_GUESTS = "HA guests"
 
 def scenario_of(evidence: ReviewEvidence, failure: SingleFailure) -> Scenario | None:
     """Return the scenario that Pacemaker must simulate for a failure, or None if no simulation is needed."""
-    if not evidence.services or (failure.keeps_quorum and not failure.lost):
+    if not evidence.resources or (failure.keeps_quorum and not failure.lost):
         return None
     return Scenario(failing=tuple(map(evidence.pacemaker_name, failure.lost)), quorum=failure.keeps_quorum)
 
 
 def evaluate_failure(evidence: ReviewEvidence, failure: SingleFailure, simulation: Simulation | None) -> FailureOutcome:
     """Return the outcome of a failure. `simulation` is the result of `scenario_of`, or None if there is none."""
-    fencing = tuple(predict_fencing(evidence, failure, node) for node in failure.lost)
+    delays = simulation.fencing_delays if simulation else {}
+    fencing = tuple(predict_fencing(evidence, failure, node, delays) for node in failure.lost)
     resets = _resets(evidence, failure)
     services = [*_proxmox_guests(evidence, failure, resets)]
     if scenario_of(evidence, failure) is not None:
         services += _services(evidence, failure, fencing, resets, simulation)
-    recovering = {service.service for service in services if not service.fate.is_outage and service.node}
     seconds = None
-    if recovering:
-        start = max((resource.seconds for resource in evidence.services if resource.name in recovering), default=0)
-        seconds = max((lost.latest for lost in fencing), default=0) + ceil(start)
+    if any(service.node for service in services):
+        seconds = max((lost.latest for lost in fencing), default=0) + ceil(_recovery_seconds(evidence, services))
     return FailureOutcome(failure, fencing, resets, tuple(services), seconds)
+
+
+def _recovery_seconds(evidence: ReviewEvidence, services: Sequence[ServiceOutcome]) -> float:
+    """Return the recorded time of the slowest promotion, plus that of the slowest start, which may wait for it."""
+    fates = {service.service: service.fate for service in services if service.node}
+    promotion = 0.0
+    start = 0.0
+    for resource in evidence.resources:
+        fate = fates.get(resource.name)
+        if fate is not None and resource.promoted:
+            promotion = max(promotion, resource.promotion_seconds)
+        if fate in (Fate.MOVES, Fate.RESTARTS):
+            start = max(start, resource.seconds)
+    return promotion + start
 
 
 def _resets(evidence: ReviewEvidence, failure: SingleFailure) -> tuple[Reset, ...]:
     """Return the surviving nodes that reset themselves."""
-    if failure.keeps_quorum and not failure.lost:
+    if (failure.keeps_quorum and not failure.lost) or failure.subject in evidence.remote_nodes:
         return ()
     stop = Stop(failure.lost, failure.survivors, loses_quorum=not failure.keeps_quorum, is_clean=False)
     transition = Transition(
@@ -64,9 +89,9 @@ def _proxmox_guests(
     if Layer.PROXMOX_HA not in evidence.stack.layers:
         return
     if resets or not failure.keeps_quorum:
-        yield ServiceOutcome(PROXMOX_GUESTS, Fate.DOWN)
+        yield ServiceOutcome(PROXMOX_GUESTS, Fate.DOWN, part_of=PROXMOX_GUESTS)
     elif any((proxmox := evidence.stack.of(node).proxmox) and proxmox.is_armed for node in failure.lost):
-        yield ServiceOutcome(PROXMOX_GUESTS, Fate.MOVES, "another node")
+        yield ServiceOutcome(PROXMOX_GUESTS, Fate.MOVES, "another node", PROXMOX_GUESTS)
 
 
 def _services(
@@ -80,41 +105,89 @@ def _services(
     is_split = failure.is_race and any(lost.method is FencingMethod.DISABLED for lost in fencing)
     # crm_simulate assumes that fencing succeeds. Without it, Pacemaker recovers nothing from the lost node.
     is_blocked = any(lost.method in (FencingMethod.NO_DEVICE, FencingMethod.POSTPONED) for lost in fencing)
-    for before in evidence.services:
+    status = evidence.stack.status
+    assert status is not None  # a scenario exists only if resources run
+    unreachable = _with_guests(status, gone)
+    reaction = None if simulation is None else _Reaction(simulation, gone)
+    for before in evidence.resources:
+        if is_connection(before) and before.name in failure.lost:
+            continue  # this resource is the failed node
+        fate: Fate | None
         if is_split and (before.promoted or not before.is_clone):
-            yield ServiceOutcome(before.name, Fate.TWICE)
+            fate, node = Fate.TWICE, ""
         elif is_blocked:
-            yield from _without_recovery(before, gone)
-        elif simulation is None:
-            yield ServiceOutcome(before.name, Fate.UNKNOWN)
+            fate, node = _loss(before, before, unreachable), ""
+        elif reaction is None:
+            fate, node = Fate.UNKNOWN, ""
         else:
-            yield from _simulated(before, simulation, gone)
+            fate, node = reaction.fate_of(before)
+        if fate is not None:
+            # Without fencing or quorum, no agent can make a difference.
+            caveat = _caveat(evidence, before, fate) if failure.keeps_quorum and not is_blocked else None
+            yield ServiceOutcome(before.name, fate, node, status.service_of(before).name, caveat)
 
 
-def _without_recovery(resource: Resource, gone: set[str]) -> Iterator[ServiceOutcome]:
-    if gone.issuperset(resource.nodes):
-        yield ServiceOutcome(resource.name, Fate.DOWN)
-    elif resource.promoted and gone.issuperset(resource.promoted):
-        yield ServiceOutcome(resource.name, Fate.NO_PRIMARY)
+def _with_guests(state: Pacemaker, nodes: set[str]) -> set[str]:
+    """Return the nodes, and the guest nodes and containers that run on them."""
+    hosted = {resource.name for resource in state.resources if resource.nodes and nodes.issuperset(resource.nodes)}
+    return nodes | {node.name for node in state.nodes if node.host_resource in hosted}
 
 
-def _simulated(before: Resource, simulation: Simulation, gone: set[str]) -> Iterator[ServiceOutcome]:
-    name = before.name
-    after = next((resource for resource in simulation.after.service_resources if resource.name == name), Resource(name))
-    running = [node for node in after.nodes if node not in gone]
-    promoted = [node for node in after.promoted if node not in gone]
-    new_primaries = [node for node in promoted if node not in before.promoted]
-    new_nodes = [node for node in running if node not in before.nodes]
-    restarts = [
-        action for action in simulation.actions if action.resource == name and action.kind is ActionKind.RESTART
-    ]
-    if not running:
-        yield ServiceOutcome(name, Fate.DOWN)
-    elif before.promoted and not promoted:
-        yield ServiceOutcome(name, Fate.NO_PRIMARY)
-    elif new_primaries:
-        yield ServiceOutcome(name, Fate.PROMOTED, new_primaries[0])
-    elif new_nodes:
-        yield ServiceOutcome(name, Fate.MOVES, new_nodes[0])
-    elif restarts:
-        yield ServiceOutcome(name, Fate.RESTARTS, restarts[0].node)
+def _loss(before: Resource, after: Resource, gone: set[str]) -> Fate | None:
+    """Return how a resource is down without the instances on the nodes that are gone, or None if it is not."""
+    nodes = tuple(node for node in after.nodes if node not in gone)
+    remaining = replace(after, nodes=nodes, needs_promotion=bool(before.promoted))
+    if remaining.is_serving:
+        return None
+    return Fate.NO_PRIMARY if replace(remaining, needs_promotion=False).is_serving else Fate.DOWN
+
+
+class _Reaction:
+    """The result of a simulation, indexed by resource."""
+
+    def __init__(self, simulation: Simulation, gone: set[str]) -> None:
+        self._gone = _with_guests(simulation.after, gone)
+        self._after = {resource.name: resource for resource in simulation.after.needed_resources}
+        self._actions: dict[str, list[Action]] = {}
+        for action in simulation.actions:
+            self._actions.setdefault(action.resource, []).append(action)
+
+    def fate_of(self, before: Resource) -> tuple[Fate | None, str]:
+        """Return what happens to a resource and on which node it recovers. The fate is None if it keeps working."""
+        after = self._after.get(before.name, Resource(before.name))
+        if loss := _loss(before, after, self._gone):
+            return loss, ""
+        for node in after.promoted:
+            if node not in before.promoted and node not in self._gone:
+                return Fate.PROMOTED, node
+        actions = self._actions.get(before.name, [])
+        interrupted = {action.node for action in actions if action.interrupts}
+        if before.promoted:
+            return (Fate.RESTARTS, after.promoted[0]) if interrupted.issuperset(before.promoted) else (None, "")
+        for node in after.nodes:
+            if node not in before.nodes and node not in self._gone:
+                return Fate.MOVES, node
+        for action in actions:  # an instance of a unique clone can move to a node that already has one
+            if action.kind is ActionKind.MOVE and action.target in after.nodes and action.node not in after.nodes:
+                return Fate.MOVES, action.target
+        if interrupted.issuperset(before.working):
+            return Fate.RESTARTS, after.nodes[0]
+        return None, ""
+
+
+def _caveat(evidence: ReviewEvidence, before: Resource, fate: Fate) -> Caveat | None:
+    cib = evidence.cib
+    if fate not in (Fate.PROMOTED, Fate.NO_PRIMARY) or cib is None:
+        return None
+    traits = traits_of(before.agent)
+    parameters = cib.config(before.name).parameters
+    standbys = [node for node in before.working if node not in before.promoted]
+    scores = [score for node in standbys if (score := cib.promotion_score(before.name, node)) is not None]
+    if not traits.is_known:
+        return Caveat.AGENT
+    if fate is Fate.NO_PRIMARY:
+        is_stale = bool(scores) and not any(traits.is_safe_score(score, parameters) for score in scores)
+        return Caveat.NO_CURRENT_DATA if is_stale else None
+    if traits.needs_registration(parameters):
+        return Caveat.REGISTRATION
+    return Caveat.ELECTION if traits.election is not None and max(scores, default=0) < 0 else None

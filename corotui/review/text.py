@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from corotui.cluster.phrasing import format_list
-from corotui.review.model import Component, FailureOutcome, Fate, FencingMethod, PredictedFencing, SingleFailure
+from corotui.review.model import Caveat, Component, FailureOutcome, Fate, FencingMethod, PredictedFencing, SingleFailure
 from corotui.stack.resets import ResetReason
 
 HEADINGS = ("if this fails", "quorum", "fencing", "services")
@@ -23,6 +23,12 @@ _FATES = {
     Fate.UNKNOWN: ("could not be simulated", "could not be simulated"),
 }
 """The singular and the plural phrase for each fate."""
+_CAVEATS = {
+    Caveat.AGENT: "depends on the agent",
+    Caveat.ELECTION: "or on the standby that the agent elects",
+    Caveat.REGISTRATION: "the former primary needs manual registration",
+    Caveat.NO_CURRENT_DATA: "no standby has current data",
+}
 
 
 class Phrase(NamedTuple):
@@ -97,11 +103,12 @@ def _method(failure: SingleFailure, group: Sequence[PredictedFencing]) -> Iterat
 
 
 def _services(outcome: FailureOutcome) -> Iterator[Phrase]:
-    groups: dict[tuple[Fate, str], list[str]] = {}
+    groups: dict[tuple[Fate, str, Caveat | None], list[str]] = {}
     for service in sorted(outcome.services, key=lambda service: not service.fate.is_outage):
-        groups.setdefault((service.fate, service.node), []).append(service.service)
-    for (fate, node), names in groups.items():
-        yield Phrase(describe_fate(names, fate, node), fate.is_outage)
+        groups.setdefault((service.fate, service.node, service.caveat), []).append(service.service)
+    for (fate, node, caveat), names in groups.items():
+        note = "" if caveat is None else f" ({_CAVEATS[caveat]})"
+        yield Phrase(f"{describe_fate(names, fate, node)}{note}", fate.is_outage)
     if outcome.recovery_seconds is not None:
         yield Phrase(f"down for about {outcome.recovery_seconds} s")
 

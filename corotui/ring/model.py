@@ -223,8 +223,18 @@ class Ring:
 
     @property
     def is_operational(self) -> bool:
-        """True if corosync is healthy and /etc/pve, if there is one, has no problem. Users see this as "healthy"."""
+        """True if corosync is healthy and /etc/pve, if there is one, has no problem."""
         return self.healthy and self.pmxcfs_severity is Severity.OK
+
+    @property
+    def is_fully_read(self) -> bool:
+        """False if the state of Pacemaker's resources could not be read."""
+        return self.pacemaker is None or not self.pacemaker.is_unread
+
+    @property
+    def is_known_healthy(self) -> bool:
+        """True if the cluster is operational and no query has failed. Users see this as "healthy"."""
+        return self.is_operational and self.is_fully_read
 
     @property
     def links(self) -> tuple[LinkSummary, ...]:
@@ -251,7 +261,7 @@ class Ring:
     def to_json(self) -> dict[str, object]:
         """Return the cluster state as a JSON object."""
         return {
-            "healthy": self.is_operational,
+            "healthy": self.is_known_healthy,
             "quorate": self.quorate,
             "expected": self.expected_count,
             "members": list(self.members),

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 
 from corotui.cluster.events import Purpose
 from corotui.errors import CorotuiError, NodeUnreachableError
-from corotui.pacemaker.query import fetch_pacemaker
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.query import fetch_state_and_cib
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import ErrorReason, NodeView, Ring
@@ -113,15 +113,26 @@ def as_unreachable(view: NodeView, error: CorotuiError) -> NodeView:
 async def query_pacemaker(
     ring: Ring, shell: Callable[[str], Awaitable[Shell]], purpose: Purpose = Purpose.WORK
 ) -> Pacemaker | None:
-    """Return the Pacemaker state from one node, preferably a cluster member; None if no node responds.
+    """Return the Pacemaker state from one node, preferably a cluster member; None if no node has Pacemaker."""
+    state, _ = await query_pacemaker_and_cib(ring, shell, purpose)
+    return state
 
-    If Pacemaker is not running on that node, the next node is queried.
-    """
+
+async def query_pacemaker_and_cib(
+    ring: Ring, shell: Callable[[str], Awaitable[Shell]], purpose: Purpose = Purpose.WORK
+) -> tuple[Pacemaker | None, CibCopy | None]:
+    """Return the Pacemaker state and the CIB from one node. If Pacemaker does not answer there, query the next node."""
     views = [view for view in ring.nodes if view.has_pacemaker and view.is_responding]
     found: Pacemaker | None = None
     for view in sorted(views, key=lambda view: view.name not in ring.members):
-        with suppress(CorotuiError):
-            found = await fetch_pacemaker(await shell(view.name), purpose) or found
-        if found is not None and found.standing in (PacemakerStatus.KNOWN, PacemakerStatus.STARTING):
-            break
-    return found
+        try:
+            state, cib = await fetch_state_and_cib(await shell(view.name), purpose)
+        except CorotuiError:
+            state = Pacemaker(PacemakerStatus.UNKNOWN, view.name, time.time(), query_problem=QueryProblem.NO_RESPONSE)
+            cib = None
+        if state is not None and state.standing in (PacemakerStatus.KNOWN, PacemakerStatus.STARTING):
+            return state, cib
+        # A stopped Pacemaker on one node does not show that it is stopped on a node that could not be read.
+        if found is None or found.standing is not PacemakerStatus.UNKNOWN:
+            found = state or found
+    return found, None

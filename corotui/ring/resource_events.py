@@ -6,7 +6,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from corotui.cluster.finding import Severity
-from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus, Resource
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.services import PacemakerService, ServiceState
+from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind
 from corotui.ring.model import RingEvent
 
@@ -33,7 +35,8 @@ class ResourceTracker:
             old = self._settled.get(resource.name)
             if _is_settled(resource):
                 settled[resource.name] = resource
-                events += self._changes(old or resource, resource, state.taken_at, lost_at)
+                changes = self._changes(old or resource, resource, state.taken_at, lost_at)
+                events += [_rated(event, state.service_of(resource)) for event in changes]
             elif old is not None:
                 settled[resource.name] = old
         self._settled = settled
@@ -61,6 +64,12 @@ class ResourceTracker:
             seconds = None if ended is None else max(0.0, began - ended)
             severity = Severity.WARNING if demoted else Severity.INFO
             yield RingEvent(began, EventKind.RESOURCE_PROMOTED, severity, node, replace(fields, seconds=seconds))
+
+
+def _rated(event: RingEvent, service: PacemakerService) -> RingEvent:
+    """The loss of a resource is an error only if its service is down, which one replica of a bundle does not decide."""
+    is_minor = event.severity is Severity.ERROR and service.state is not ServiceState.DOWN
+    return replace(event, severity=Severity.WARNING) if is_minor else event
 
 
 def _is_settled(resource: Resource) -> bool:

@@ -9,19 +9,22 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.commands import cleanup_remedy
-from corotui.pacemaker.status import Failure, Pacemaker, PendingAction, Resource
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.status import Failure, Pacemaker
 
 _UNMANAGED = "The resource is unmanaged, so Pacemaker takes no action on it."
 
 
 def resource_findings(state: Pacemaker) -> Iterator[Finding]:
     """Yield the findings for all resources. The failed connection to an unclean remote node is part of that node's."""
-    enabled = [resource for resource in state.service_resources if resource.state != "off" and not resource.orphaned]
-    severity = Severity.ERROR if len(state.missing) == len(enabled) else Severity.WARNING
+    missing = {resource.name for resource in state.missing}
+    enabled = [resource for resource in state.needed_resources if resource.state != "off" and not resource.orphaned]
+    severity = Severity.ERROR if len(missing) == len(enabled) else Severity.WARNING
     unclean = {node.name for node in state.nodes if node.unclean and node.is_remote}
-    findings = (
-        _finding(state, resource, severity) for resource in state.service_resources if resource.name not in unclean
-    )
+    # A container or connection that is only stopped shows in the resource inside it.
+    failed = [part for service in state.services for part in service.implicit if failures_of(state, part.name)]
+    resources = (resource for resource in (*state.needed_resources, *failed) if resource.name not in unclean)
+    findings = (_finding(state, resource, severity, resource.name in missing) for resource in resources)
     yield from [finding for finding in findings if finding is not None][:MAX_LISTED]
     yield from _unmanaged(state)
     yield from _tickets(state)
@@ -45,19 +48,20 @@ def _failed_nodes(failures: Sequence[Failure]) -> list[str]:
     return list(dict.fromkeys(failure.node for failure in failures))
 
 
-def _finding(state: Pacemaker, resource: Resource, severity: Severity) -> Finding | None:
+def _finding(state: Pacemaker, resource: Resource, severity: Severity, is_missing: bool) -> Finding | None:
     failures = failures_of(state, resource.name)
-    if resource in state.missing or resource.failed or resource.blocked:
-        return _fault(state, resource, failures, severity)
-    if (
-        len(resource.nodes) > 1
-        and not resource.is_clone
-        and PendingAction.MIGRATING not in resource.transitions.values()
-    ):
+    if is_missing or resource.failed or resource.blocked:
+        is_outage = not state.service_of(resource).is_working
+        return _fault(state, resource, failures, severity if is_outage else Severity.WARNING)
+    if resource.is_active_twice:
         what = f"{resource.name} is running on {format_list(resource.nodes)} simultaneously."
         return Finding(Severity.ERROR, "resource-twice", what, why="The instances may write to the same data.")
     if resource.lacks_promotion:
         return _not_promoted(state, resource, failures)
+    if resource.working and resource.is_wanted and len(resource.working) < resource.min_instances:
+        what = f"{resource.name} is running on {format_list(resource.working, most=3)}, which is not enough."
+        why = f"The clone needs {resource.min_instances} instances (clone-min)."
+        return Finding(severity, "resource-stopped", what, why=why)
     if not failures:
         return None
     online = {node.name for node in state.nodes if node.state == "online"}
@@ -83,15 +87,18 @@ def _finding(state: Pacemaker, resource: Resource, severity: Severity) -> Findin
 
 def _fault(state: Pacemaker, resource: Resource, failures: list[Failure], severity: Severity) -> Finding:
     if resource.blocked:
-        what = f"{resource.name} is blocked."
+        where = f" on {format_list(resource.blocked_on, most=3)}" if resource.is_serving else ""
+        what = f"{resource.name} is blocked{where}."
         why = "Pacemaker takes no action on the resource until it is cleaned up."
     elif resource.nodes:
-        where = resource.failed_on or _failed_nodes(failures) or resource.nodes
-        what = f"{resource.name} has failed on {format_list(where)}."
+        nodes = resource.failed_on or _failed_nodes(failures) or resource.nodes
+        what = f"{resource.name} has failed on {format_list(nodes)}."
         why = "Pacemaker is trying to recover the resource." if resource.managed else _UNMANAGED
     else:
         what = f"{resource.name} is stopped."
         why = _why_stopped(state, resource, failures)
+    if resource.is_serving:
+        why += f" The resource is still running on {format_list(resource.working, most=3)}."
     return Finding(
         severity,
         "resource-failed" if failures or resource.failed or resource.blocked else "resource-stopped",

@@ -10,6 +10,7 @@ from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, 
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.pacemaker.commands import command_remedy
+from corotui.pacemaker.query import OUTPUT_LIMIT
 from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus, QueryProblem
 from corotui.ring.model import Ring
 from corotui.ring.resource_findings import failure_evidence, failures_of, resource_findings
@@ -42,11 +43,28 @@ def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
         if not nodes:  # corosync has stopped too since Pacemaker was queried, and that has its own finding
             return ()
         return (_stopped(Severity.ERROR, nodes, "Resources are not being started, moved or monitored."),)
-    findings = [*_cluster(state), *_nodes(state, ring), *resource_findings(state)]
+    findings = [*_unread_cib(state), *_cluster(state), *_nodes(state, ring), *resource_findings(state)]
     return by_severity(findings)
 
 
+def _unread_cib(state: Pacemaker) -> Iterator[Finding]:
+    if state.cib_problem is not None:
+        reason = "is too large" if state.cib_problem is QueryProblem.TOO_LARGE else "could not be read"
+        yield Finding(
+            Severity.WARNING,
+            "pacemaker-unknown",
+            f"Pacemaker's configuration (the CIB) {reason} on {state.asked}.",
+            node=state.asked,
+            why="Constraints, fail counts and fence devices were not checked.",
+            remedies=(Remedy("check Pacemaker", manual=f"Run `cibadmin --query` on {state.asked}."),),
+        )
+
+
 def _unknown(state: Pacemaker) -> Finding:
+    if state.query_problem is QueryProblem.TOO_LARGE:
+        what = f"Pacemaker's status is larger than {OUTPUT_LIMIT >> 20} MiB, so the resource states are unknown."
+        remedy = Remedy("check Pacemaker", manual=f"Run `crm_mon --one-shot` on {state.asked}.")
+        return Finding(Severity.WARNING, "pacemaker-unknown", what, node=state.asked, remedies=(remedy,))
     if state.query_problem is QueryProblem.NO_RESPONSE:
         return Finding(
             Severity.WARNING,

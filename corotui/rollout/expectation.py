@@ -7,10 +7,12 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from corotui.cluster.phrasing import format_list
+from corotui.pacemaker.cib_history import NodeAttribute, RecordedOperation
+from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.graph import Action, ActionKind
-from corotui.pacemaker.scenario import CibCopy, NodeAttribute, RecordedOperation
+from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.simulation import Simulation
-from corotui.pacemaker.status import Pacemaker, Resource
+from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.impact import Impact
 
 
@@ -37,7 +39,7 @@ class Expectation:
 
     def missing_attributes(self, cib: CibCopy) -> tuple[NodeAttribute, ...]:
         """Return the attributes that the resource agents have not set again yet."""
-        present = {(attribute.node, attribute.name) for attribute in cib.attributes}
+        present = {(attribute.node, attribute.name) for attribute in cib.history.attributes}
         return tuple(attribute for attribute in self.attributes if (attribute.node, attribute.name) not in present)
 
 
@@ -53,12 +55,15 @@ def placements_of(status: Pacemaker) -> tuple[Placement, ...]:
 def unannounced_actions(simulation: Simulation, impact: Impact, expectation: Expectation) -> tuple[Action, ...]:
     """Return the simulated actions that the approved impact does not include.
 
-    An additional instance is harmless, such as a resource that starts because the restart erased its failures.
+    Unfencing and reloads are harmless. So is an additional instance, such as a resource that starts because the restart
+    erased its failures.
     """
     running = {resource.name: len(resource.nodes) for resource in simulation.before.service_resources}
     expected = {placement.resource: len(placement.nodes) for placement in expectation.placements}
 
     def is_announced(action: Action) -> bool:
+        if action.kind in (ActionKind.UNFENCE, ActionKind.RELOAD):
+            return True
         if action.kind is ActionKind.START and running.get(action.resource, 0) >= expected.get(action.resource, 0):
             return True
         return action in impact.actions
@@ -143,7 +148,12 @@ def interruptions(
     expectation: Expectation, impact: Impact, new_operations: Iterable[RecordedOperation]
 ) -> Iterator[Difference]:
     """Yield the resources that the plan left alone, but on which Pacemaker ran an operation."""
-    announced = {(action.resource, node) for action in impact.actions for node in (action.node, action.target)}
+    announced = {
+        (action.resource, node)
+        for action in impact.actions
+        if action.kind is not ActionKind.RELOAD
+        for node in (action.node, action.target)
+    }
     changed = {(operation.resource, operation.node) for operation in new_operations} - announced
     moving = {action.resource for action in impact.actions}
     for placement in expectation.placements:

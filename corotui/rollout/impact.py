@@ -9,6 +9,7 @@ from corotui.pacemaker.graph import Action
 from corotui.stack.model import Layer
 from corotui.stack.resets import Reset
 from corotui.stack.risks import StackRisk
+from corotui.stack.unknowns import IMPACT_UNKNOWN
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +85,8 @@ class ResourceEffect(StrEnum):
 
     UNMANAGED = "unmanaged"
     """The resources keep running in maintenance mode."""
+    LEFT_RUNNING = "left-running"
+    """The resources are unmanaged, so they keep running on a node that does not rejoin."""
     MOVED = "moved"
     """Pacemaker moves the resources to other nodes, or stops those that cannot move."""
     STOPPED = "stopped"
@@ -140,6 +143,8 @@ class Impact:
     resources: tuple[ResourceImpact, ...] = ()
     actions: tuple[Action, ...] = ()
     """What Pacemaker will do, in order, according to its own simulation. Nodes have their Pacemaker names."""
+    down_services: tuple[str, ...] = ()
+    """The services that work now and are down after the change, according to the simulation."""
     is_simulated: bool = False
     """True if `actions` is complete. False if Pacemaker is not affected, or if it could not be simulated."""
     has_exact_nodes: bool = True
@@ -149,6 +154,11 @@ class Impact:
     rollback: Rollback = Rollback.NONE
     rollback_restarts_all: bool = False
     """True if a rollback may have to restart corosync on all nodes simultaneously."""
+
+    @property
+    def is_unknown(self) -> bool:
+        """True if something that the prediction of resets and resources needs could not be read."""
+        return any(risk.code == IMPACT_UNKNOWN for risk in self.risks)
 
 
 NO_IMPACT = Impact()

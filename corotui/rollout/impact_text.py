@@ -62,6 +62,11 @@ def describe_resources(impact: ResourceImpact) -> str:
     names = format_list(impact.resources, most=_MAX_NAMES)
     if impact.effect is ResourceEffect.UNMANAGED:
         return f"Pacemaker will leave {names} running in maintenance mode."
+    if impact.effect is ResourceEffect.LEFT_RUNNING:
+        return (
+            f"Pacemaker does not manage {names}, so the node will leave the cluster with that still running. When "
+            "maintenance mode ends, Pacemaker can start a second copy on another node."
+        )
     if impact.effect is ResourceEffect.STOPPED:
         return f"Pacemaker will stop on all nodes, which stops {names}. Restarting Pacemaker takes {_FULL_RESTART}."
     sentence = f"Pacemaker will move {names} to another node, or stop any resource that cannot move."
@@ -81,7 +86,7 @@ def describe_actions(actions: Sequence[Action]) -> str:
         listed = format_list(sorted(set(names)), most=_MAX_NAMES)
         if target:
             place = f"from {source} to {target}"
-        elif kind is ActionKind.FENCE:
+        elif not resource:
             place = listed
         else:
             place = f"on {listed}"
@@ -100,7 +105,9 @@ def _resource_rows(impact: Impact) -> Iterator[str]:
     kept = [entry for entry in impact.resources if entry.effect is ResourceEffect.UNMANAGED]
     if names := tuple(dict.fromkeys(name for entry in kept for name in entry.resources)):
         yield describe_resources(ResourceImpact("", names, ResourceEffect.UNMANAGED))
-    affected = [entry for entry in impact.resources if entry not in kept]
+    left = [entry for entry in impact.resources if entry.effect is ResourceEffect.LEFT_RUNNING]
+    yield from (f"{entry.node}: {describe_resources(entry)}" for entry in left)
+    affected = [entry for entry in impact.resources if entry not in (*kept, *left)]
     if not impact.actions:
         yield from (f"{entry.node}: {describe_resources(entry)}" for entry in affected)
         return
@@ -126,9 +133,13 @@ def impact_rows(impact: Impact) -> Iterator[tuple[str, str]]:
         yield "Nodes", nodes
     for sentence in _resource_rows(impact):
         yield "Resources", sentence
+    if impact.down_services:
+        yield "Services", f"{format_list(impact.down_services, most=_MAX_NAMES)} will be down after the change."
     for group in group_resets(impact.resets):
         yield "Fencing", describe_resets(group)
-    if impact.layers and not impact.resets:
+    if impact.is_unknown:
+        yield "Fencing", "unknown"
+    elif impact.layers and not impact.resets:
         yield "Fencing", f"none expected ({describe_layers(impact.layers)})"
     for risk in impact.risks:
         yield "Risk", risk.message if risk.severity is Severity.ERROR else f"{risk.message} {risk.advice}"

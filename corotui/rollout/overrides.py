@@ -150,7 +150,17 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
 
 
 def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
-    affected = [resources for resources in impact.resources if resources.effect is not ResourceEffect.UNMANAGED]
+    affected = []
+    for resources in impact.resources:
+        if resources.effect is ResourceEffect.LEFT_RUNNING:
+            next_step = (
+                "End maintenance mode first, so that Pacemaker moves the resources, or stop them by hand. To leave "
+                "them running, use --allow-pacemaker."
+            )
+            what = describe_resources(resources)
+            yield Refusal("pacemaker", what, node=resources.node, next_step=next_step, override=Override.PACEMAKER)
+        elif resources.effect is not ResourceEffect.UNMANAGED:
+            affected.append(resources)
     proceed = "Use --allow-pacemaker to proceed."
     move_first = (
         "Move the resources first (`pcs node standby` or `crm node standby`), or use --allow-pacemaker to proceed."

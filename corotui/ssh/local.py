@@ -24,15 +24,17 @@ class LocalShell(CommandShell):
         *,
         report: EventSink = ignore_event,
         prompts: CachedPrompts | None = None,
+        uses_sudo: bool = True,
     ) -> None:
         """Initialize the shell. `prompts` is the password cache that it shares with other shells.
 
-        If `prompts` is not given, the operator is never prompted.
+        If `prompts` is not given, the operator is never prompted. Without `uses_sudo`, privileged commands run as
+        the current user.
         """
         root = os.geteuid() == 0
         user = "root" if root else getpass.getuser()
         cached = prompts or CachedPrompts(NonInteractive())
-        super().__init__(node.name, user, sudo=not root, prompts=cached, report=report)
+        super().__init__(node.name, user, sudo=uses_sudo and not root, prompts=cached, report=report)
 
     async def _spawn(self, line: str) -> Process:
         # Never inherit stdin, or a command that reads it would take key presses from the console.

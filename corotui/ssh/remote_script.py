@@ -33,6 +33,7 @@ CONF_SECTION = "conf"
 Other sections are decoded as UTF-8.
 """
 
+_SECTION_LIMIT = 1 << 20
 _COMMENT = re.compile(r"^ *#.*\n", re.MULTILINE)
 _FUNCTION = re.compile(r"^(\w+)\(\) \{(?: [^\n]*\}|\n.*?^\})\n", re.MULTILINE | re.DOTALL)
 _WORD = re.compile(r"\w+")
@@ -212,6 +213,8 @@ class FramedScript:
     """The maximum number of output bytes that are kept. A script that prints much more is terminated."""
     reuse_shell: bool = False
     """True if the script may run in the root shell of an earlier command. See `RemoteScript.reuse_shell`."""
+    section_limit: int = _SECTION_LIMIT
+    """The maximum number of bytes that are kept of one section. A longer section is marked as truncated."""
 
     @property
     def script(self) -> RemoteScript:
@@ -244,7 +247,7 @@ class FramedScript:
             stdout = result.stdout
             is_late = False
             is_cut = result.truncated
-        return split_sections(stdout, sentinel, is_late=is_late, is_cut=is_cut)
+        return split_sections(stdout, sentinel, is_late=is_late, is_cut=is_cut, section_limit=self.section_limit)
 
 
 def new_sentinel() -> str:
@@ -266,7 +269,7 @@ def without_sentinels(text: str) -> str:
 
 
 def split_sections(
-    stdout: bytes, sentinel: str, *, is_late: bool = False, is_cut: bool = False
+    stdout: bytes, sentinel: str, *, is_late: bool = False, is_cut: bool = False, section_limit: int = _SECTION_LIMIT
 ) -> dict[str, OutputSection]:
     """Split the output of a FramedScript into sections by name. Never raises.
 
@@ -280,8 +283,12 @@ def split_sections(
     hung: list[str] = []
 
     def keep(code: int | None = None, limit: int | None = None) -> None:
-        if name:
-            text = data.decode("latin-1") if name == CONF_SECTION else bounded_text(data).removesuffix("\n")
+        if name == CONF_SECTION:
+            sections[name] = OutputSection(data.decode("latin-1"), code, tuple(hung), limit)
+        elif name:
+            text = bounded_text(data, limit=section_limit).removesuffix("\n")
+            if limit is None and len(data) > section_limit:
+                limit = section_limit
             sections[name] = OutputSection(text, code, tuple(hung), limit)
 
     markers = list(re.finditer(_MARKER % re.escape(sentinel.encode()), stdout, re.MULTILINE))

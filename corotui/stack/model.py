@@ -7,7 +7,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from corotui.pacemaker.cib import Cib
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus, Resource
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.dlm import Dlm
 from corotui.stack.proxmox import ProxmoxHa
 from corotui.stack.sbd import Sbd
@@ -21,6 +22,18 @@ class Layer(StrEnum):
     SBD_DISK = "sbd-disk"
     DLM = "dlm"
     PROXMOX_HA = "proxmox-ha"
+
+
+class StackQuery(StrEnum):
+    """A query of the software above corosync. Each value is the command with which an operator can repeat it."""
+
+    SBD = "systemctl show sbd"
+    DLM = "systemctl show dlm"
+    CIB = "cibadmin --query"
+    STATUS = "crm_mon --one-shot"
+    NODE_NAME = "crm_node --name"
+    SCRIPT = "sh -s"
+    """The whole script, which timed out or printed too much."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,8 +52,8 @@ class NodeStack:
     """SBD's settings if they exist although its service is neither active nor enabled."""
     dlm: Dlm | None = None
     proxmox: ProxmoxHa | None = None
-    unreadable: tuple[str, ...] = ()
-    """The layers whose query timed out or was cut short, such as "sbd"."""
+    unreadable: tuple[StackQuery, ...] = ()
+    """The queries that failed, timed out or were cut off."""
 
     @property
     def resources(self) -> tuple[Resource, ...]:

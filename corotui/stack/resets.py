@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.pacemaker.fencing import Coverage, CoverageKind, fence_coverage
 from corotui.stack.model import NodeStack, Stack
 from corotui.stack.proxmox import WATCHDOG_TIMEOUT
 from corotui.stack.sbd import Sbd
@@ -85,7 +86,7 @@ def _stopping_resets(stack: Stack, transition: Transition, stop: Stop) -> Iterat
     """Yield the resets of the nodes on which corosync stops."""
     for name in stop.nodes:
         node = stack.of(name)
-        devices = _devices(stack, transition, name)
+        devices = coverage_of(stack, transition, name).device_names
         if not stop.is_clean and node.sbd and node.sbd.resets_when_unhealthy:
             yield Reset(name, ResetReason.SBD_COROSYNC_LOST, node.sbd.watchdog_timeout)
         elif not stop.is_clean and devices and node.runs_pacemaker and not stop.loses_quorum:
@@ -118,7 +119,7 @@ def _staying_resets(stack: Stack, transition: Transition, stop: Stop) -> Iterato
         node = stack.of(name)
         sbd = node.sbd if node.sbd and node.sbd.resets_when_unhealthy else None
         if stop.loses_quorum and _fences_without_quorum(stack, node):
-            yield Reset(name, ResetReason.QUORUM_POLICY, devices=_devices(stack, transition, name))
+            yield Reset(name, ResetReason.QUORUM_POLICY, devices=coverage_of(stack, transition, name).device_names)
         # A Pacemaker that was stopped cleanly has switched this check off (sbd-pacemaker.c, compute_status).
         elif stop.loses_quorum and sbd and sbd.watches_pacemaker and node.runs_pacemaker:
             yield Reset(name, ResetReason.SBD_QUORUM, sbd.watchdog_timeout)
@@ -161,7 +162,7 @@ def _proxmox_resets(stack: Stack, transition: Transition, stop: Stop) -> Iterato
 
 def _startup_fencing(stack: Stack, transition: Transition) -> Iterator[Reset]:
     for name in unclean_nodes(stack, transition):
-        if devices := _devices(stack, transition, name):
+        if devices := coverage_of(stack, transition, name).device_names:
             yield Reset(name, ResetReason.STARTUP_FENCING, devices=devices)
 
 
@@ -207,9 +208,8 @@ def pacemaker_name(stack: Stack, transition: Transition, node: str) -> str:
     return stack.of(node).pacemaker_name or known.get(node_id or 0, node)
 
 
-def _devices(stack: Stack, transition: Transition, node: str) -> tuple[str, ...]:
-    """Return the names of the devices with which Pacemaker would fence a node."""
-    cib = stack.cib
-    if cib is None or not cib.is_fencing_enabled:
-        return ()
-    return tuple(device.name for device in cib.devices_for(pacemaker_name(stack, transition, node)))
+def coverage_of(stack: Stack, transition: Transition, node: str) -> Coverage:
+    """Return how Pacemaker would fence a node. Without a CIB, it fences none."""
+    if stack.cib is None:
+        return Coverage(CoverageKind.FENCING_DISABLED)
+    return fence_coverage(stack.cib, pacemaker_name(stack, transition, node), stack.status)

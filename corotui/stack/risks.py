@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_duration, format_list
 from corotui.facts.pmxcfs import PmxcfsState
+from corotui.pacemaker.fencing import CoverageKind
 from corotui.stack.model import Stack
-from corotui.stack.resets import ResetReason, device_outlasts_watchdog, pacemaker_name, predict_resets, unclean_nodes
+from corotui.stack.resets import ResetReason, coverage_of, device_outlasts_watchdog, predict_resets, unclean_nodes
 from corotui.stack.sbd import Sbd
 from corotui.stack.transition import CorosyncSettings, Transition
 
@@ -42,7 +43,6 @@ def transition_risks(stack: Stack, transition: Transition) -> tuple[StackRisk, .
         *(risk for risk in find_risks(stack, transition.after) if risk.code not in existing),
         *_changed_timeouts(stack, transition),
         *_blocked_services(stack, transition),
-        *_unreadable_layers(stack, transition),
         *_pmxcfs_risks(stack, transition),
     )
 
@@ -134,9 +134,9 @@ def _changed_timeouts(stack: Stack, transition: Transition) -> Iterator[StackRis
 
 def _blocked_services(stack: Stack, transition: Transition) -> Iterator[StackRisk]:
     cib = stack.cib
-    if cib is not None and cib.agents and not cib.relies_on_watchdog:
+    if cib is not None and cib.agents:
         unclean = unclean_nodes(stack, transition)
-        if names := [name for name in unclean if not cib.devices_for(pacemaker_name(stack, transition, name))]:
+        if names := [name for name in unclean if coverage_of(stack, transition, name).kind is CoverageKind.NONE]:
             yield StackRisk(
                 "unclean-unfenceable",
                 Severity.WARNING,
@@ -171,17 +171,3 @@ def _pmxcfs_risks(stack: Stack, transition: Transition) -> Iterator[StackRisk]:
         elif restarted and state in (PmxcfsState.STOPPED, PmxcfsState.FAILED, PmxcfsState.LOCAL):
             message = f"pmxcfs on {name} is not connected, so Proxmox VE already counts the node as offline."
             yield StackRisk("pmxcfs-unhealthy", Severity.ERROR, message, restart)
-
-
-def _unreadable_layers(stack: Stack, transition: Transition) -> Iterator[StackRisk]:
-    """Report nodes for which no prediction is possible, if the transition could make them reset."""
-    if not transition.stops and transition.before == transition.after:
-        return
-    for name, node in stack.nodes.items():
-        if node.unreadable:
-            yield StackRisk(
-                "fencing-unknown",
-                Severity.ERROR,
-                f"The query of {format_list(node.unreadable)} on {name} is incomplete, so resets cannot be predicted.",
-                f"Run `systemctl status sbd dlm` and `cibadmin -Q` on {name} to find the command that hangs.",
-            )

@@ -7,7 +7,7 @@ sbd_settings() {
     echo "File=$1"
     [ ! -f "$1" ] || grep -E '^[[:space:]]*(export[[:space:]]+)?SBD_[A-Z_]+=' "$1" | head -n 200
     if [ -d /run/systemd/system ]; then
-        limit 5 systemctl show sbd -p ActiveState -p UnitFileState -p TimeoutStartUSec
+        limit 5 systemctl show sbd -p ActiveState -p UnitFileState -p TimeoutStartUSec || return
     fi
     [ -z "$(daemon_pids sbd)" ] || echo Running=yes
     # sbd reads the file only when it starts. After an edit, only the kernel knows the timeout that is in effect.
@@ -26,26 +26,22 @@ sbd_settings() {
 dlm_state() {
     for lockspace in /sys/kernel/dlm/*; do [ ! -d "$lockspace" ] || echo "Lockspace=${lockspace##*/}"; done
     [ -z "$(daemon_pids dlm_controld)" ] || echo Running=yes
-    [ ! -d /run/systemd/system ] || limit 5 systemctl show dlm -p ActiveState -p UnitFileState
+    [ ! -d /run/systemd/system ] || limit 5 systemctl show dlm -p ActiveState -p UnitFileState || return
     [ ! -f /etc/dlm/dlm.conf ] || grep -E '^[[:space:]]*protocol[[:space:]]*=' /etc/dlm/dlm.conf
     return 0
 }
 
-# reduced_cib: print the parts of Pacemaker's configuration that concern fencing. The parameters of resources hold
-# passwords, so only listed elements and options leave the node. A stopped Pacemaker keeps its configuration on disk.
-reduced_cib() {
-    if [ -n "$pacemaker_pids" ] && limit 5 cibadmin -Q; then
-        true
-    else
+# configuration: print the CIB without its status section, which grows with the product of nodes and resources. Without
+# corosync, Pacemaker is stopped or about to exit, and its next start uses the copy on disk.
+configuration() {
+    local header
+    if [ -z "$pacemaker_pids" ] || [ -z "$corosync_pids" ]; then
         cat /var/lib/pacemaker/cib/cib.xml
-    fi | awk -v RS='<' '
-        /^\/?(cib|crm_config|node|primitive|template|clone|master|group|bundle)[ \t\n\/>]/ { printf "<%s", $0 }
-        /^\/?(rsc_ticket|resource_ref|fencing-level|node_state|ticket_state)[ \t\n\/>]/ { printf "<%s", $0 }
-        /^nvpair.*[ \t\n]name="(stonith-|fencing-|pcmk_|startup-fencing"|no-quorum-policy"|have-watchdog")/ ||
-        /^nvpair.*[ \t\n]name="(priority-fencing-delay|delay|target-role|remote-node)"/ {
-            sub(/\/?>[ \t\r\n]*$/, "")
-            print "<" $0 "/>"
-        }'
+        return
+    fi
+    header=$(limit 10 cibadmin -Q --no-children --xpath /cib) || return
+    printf '%s>\n' "${header%/>}"
+    limit 10 cibadmin -Q -o configuration && echo '</cib>'
 }
 
 if [ -e /etc/sysconfig/sbd ]; then
@@ -56,8 +52,8 @@ fi
 if [ -d /sys/kernel/dlm ] || [ -e /usr/sbin/dlm_controld ] || [ -e /etc/dlm/dlm.conf ]; then
     section dlm dlm_state
 fi
-if [ -n "$pacemaker_pids" ] || [ -e /var/lib/pacemaker/cib/cib.xml ]; then
-    section cib reduced_cib
+if { [ -n "$pacemaker_pids" ] && [ -n "$corosync_pids" ]; } || [ -e /var/lib/pacemaker/cib/cib.xml ]; then
+    section cib configuration
 fi
 if [ -n "$pacemaker_pids" ]; then
     section pacemaker-name limit 5 crm_node -n

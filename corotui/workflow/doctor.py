@@ -65,6 +65,8 @@ class Doctor(Operations):
     directory: Directory
     shells: NodeShells
     local: LocalState
+    runs_agents: bool = field(default=False, init=False)
+    """True if the operator allows the doctor to run the monitor actions of resource agents."""
     incidents: tuple[Incident, ...] = field(default=(), init=False)
     """The incidents that the last complete diagnosis found in the nodes' logs."""
 
@@ -157,6 +159,7 @@ class Doctor(Operations):
             conf=state.conf,
             baseline=baseline,
             is_conf_from_node=not self.directory.is_saved,
+            runs_agents=self.runs_agents,
             early=show_early,
         )
         self.local.follow_nodes(found.conf)

@@ -7,8 +7,9 @@ from dataclasses import replace
 
 from corotui.cluster.finding import PacemakerChange, Remedy
 from corotui.conf.version import Version
+from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario
-from corotui.pacemaker.simulation import fetch_cib, simulate
+from corotui.pacemaker.simulation import simulate
 from corotui.ring.model import Ring
 from corotui.rollout.impact import Impact
 from corotui.rollout.model import StartOrder

@@ -58,7 +58,9 @@ class Resilience(Operations):
                 raise RefusedError("No node has a corosync.conf, so there is no cluster to review.")
             conf = confs.most_common(1)[0][0]
             shells = await self.shells.opening()
-            evidence, simulations = await gather_review(shells, state.cluster.nodes, conf, self.release, facts)
+            evidence, simulations = await gather_review(
+                shells, state.cluster.nodes, conf, self.release, facts, self.store.report
+            )
             checked: list[Finding] = []
             for findings in collect_findings(facts, state.cluster.install, conf).values():
                 checked += [finding for finding in findings if finding.code in _CHECK_CODES]

@@ -11,7 +11,8 @@ from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.ring import Run, render_history
 from corotui.directory import Directory
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus, Resource
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.history.legacy import legacy_event
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.workflow.state import Progress, ProgressKind

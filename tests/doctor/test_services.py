@@ -10,13 +10,14 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from corotui.doctor.pacemaker.cib import read_scheduler_input
 
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.finding import Finding, PacemakerChange, Severity
-from corotui.doctor.pacemaker.cib import read_scheduler_input
 from corotui.doctor.pacemaker.failures import agent_messages, unit_messages
 from corotui.doctor.pacemaker.model import SchedulerInput
-from corotui.pacemaker.scenario import CibCopy, Scenario, with_scenario
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.scenario import Scenario, with_scenario
 from corotui.workflow.fix_impact import scenario_of
 from corotui.workflow.fix_result import new_symptoms, still_present
 from tests.support.fake_shell import Reply, Request, mark_of

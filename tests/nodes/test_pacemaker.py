@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from corotui import practice as practice_clusters
+from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario
-from corotui.pacemaker.simulation import fetch_cib, simulate
+from corotui.pacemaker.simulation import simulate
 from corotui.practice import PracticeCluster, Shape
 from corotui.rollout.execute import settling
 from tests.support.nodes.cli_runner import (

@@ -5,19 +5,20 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from corotui.review.leftovers import find_leftovers
 
 from corotui.cluster.cluster_toml import parse_cluster
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.review import render_outcomes
 from corotui.errors import FileError
 from corotui.facts.model import Cloud
-from corotui.pacemaker.cib import FenceDevice, FencingLevel, parse_cib
-from corotui.pacemaker.scenario import CibCopy
-from corotui.pacemaker.status import Failure, Resource
+from corotui.pacemaker.cib import FenceDevice, FencingLevel
+from corotui.pacemaker.cib_xml import CibCopy, parse_cib
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.status import Failure
 from corotui.review.evaluate import make_review
 from corotui.review.evidence import NodeFencing
 from corotui.review.failures import list_failures
-from corotui.review.leftovers import find_leftovers
 from corotui.review.text import describe_failure
 from corotui.ring.model import LinkView
 from corotui.stack.model import Stack

@@ -10,10 +10,11 @@ import pytest
 from corotui.conf.version import Version
 from corotui.logs.fence_history import parse_fence_history
 from corotui.pacemaker.cib import Cib, TicketRule
+from corotui.pacemaker.cib_history import NodeAttribute
+from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.graph import Action, ActionKind
-from corotui.pacemaker.scenario import CibCopy, NodeAttribute
+from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.simulation import Simulation
-from corotui.pacemaker.status import Resource
 from corotui.rollout.approval import required_flags
 from corotui.rollout.execute.verification import History, newly_fenced
 from corotui.rollout.expectation import Expectation, Placement, placement_differences, unannounced_interruptions

@@ -9,7 +9,7 @@ import pytest
 from corotui.cluster.finding import Remedy
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.pacemaker.cib import FenceDevice
-from corotui.pacemaker.status import Resource
+from corotui.pacemaker.resource import Resource
 from corotui.rollout.approval import required_flags
 from corotui.rollout.model import StartOrder
 from corotui.stack.dlm import Dlm

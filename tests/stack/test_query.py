@@ -8,7 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from corotui.pacemaker.cib import TicketRule, parse_cib
+from corotui.pacemaker.cib import TicketRule
+from corotui.pacemaker.cib_xml import parse_cib
 from corotui.pacemaker.values import parse_seconds
 from corotui.stack.dlm import parse_dlm
 from corotui.stack.query import SCRIPT, fetch_node_stack

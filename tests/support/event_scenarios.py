@@ -12,7 +12,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus, Resource
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus
 from corotui.ring.events import ChangeTracker
 from corotui.ring.history.store import changes_in_gap
 from corotui.ring.model import DeviceView, Ring, RingEvent

@@ -7,9 +7,10 @@ from ipaddress import ip_address, ip_network
 
 from corotui.facts.model import Address, Interface, NodeFacts, Route
 from corotui.pacemaker.cib import FenceDevice
-from corotui.pacemaker.scenario import CibCopy
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.simulation import Simulation
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus, Resource
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.review.evaluate import make_review
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.failures import list_failures

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from corotui.pacemaker.cib import Cib, FenceDevice
-from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus, Resource
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus
 from corotui.ring.model import NodeView, Ring
 from corotui.rollout.model import ServiceRequest
 from corotui.rollout.node.service import PacemakerState

@@ -5,9 +5,8 @@ from __future__ import annotations
 import argparse
 import time
 from collections.abc import Awaitable, Sequence
-from contextlib import ExitStack, closing
+from contextlib import closing
 from dataclasses import replace
-from io import BufferedReader
 from pathlib import Path
 
 from corotui.cli import exit_codes
@@ -20,17 +19,12 @@ from corotui.cluster.finding import NODE_UNREACHABLE, Finding, RollOut, Severity
 from corotui.cluster.phrasing import format_count, format_datetime, parse_past
 from corotui.directory.files import write_private
 from corotui.doctor import CAUSE_COUNT
-from corotui.doctor.archives import ArchivedNode, read_archive
 from corotui.doctor.causes.services import DISABLED
-from corotui.doctor.incident_findings import missing_logs, unread_logs
-from corotui.doctor.past_events import diagnose_archive
+from corotui.doctor.from_files import diagnose_files
 from corotui.doctor.remedies import with_related_fixes
-from corotui.doctor.report import MAX_BYTES, read_document, render_page, write_document
-from corotui.errors import CorotuiError, FileError, RefusedError, UsageError, is_known_error, known_errors
-from corotui.incidents.analysis import analyse
+from corotui.doctor.report import render_page, write_document
+from corotui.errors import CorotuiError, RefusedError, UsageError, is_known_error, known_errors
 from corotui.incidents.selection import DEFAULT_PERIOD
-from corotui.logs.files import read_logs
-from corotui.logs.unpack import is_archive
 from corotui.rollout.model import Outcome
 from corotui.workflow.doctor import make_bundle
 from corotui.workflow.fix_plan import FixPlan, runnable_remedies
@@ -42,15 +36,17 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
     if args.node is not None and args.fix is None:
         raise UsageError("--node requires --fix. A diagnosis always examines all nodes.", changed="")
     options = {"--from": args.files, "--at": args.at, "--fix": args.fix, "--prove": args.prove}
+    options["--run-agents"] = args.run_agents
     given = [option for option, value in options.items() if value]
     if given[1:] and given[0] in ("--from", "--at"):
         raise UsageError(f"{given[1]} cannot be combined with {given[0]}.", changed="")
     if args.files:
-        return _diagnose_files(args.files, out)
+        return await _diagnose_files(args.files, out)
     at = None if args.at is None else parse_past(args.at, time.time())
     failed = interrupted = False
     async with open_cluster(args, out, evaluate=bool(args.prove or args.fix)) as workflow:
         began = time.monotonic()
+        workflow.doctor.runs_agents = args.run_agents
         if args.prove:
             await _attempt(workflow.nodes.discover(), out)
             await _attempt(workflow.nodes.probe(), out)
@@ -75,61 +71,26 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
     return _exit_code(findings) or (exit_codes.FAILED if failed else exit_codes.DONE)
 
 
-def _diagnose_files(paths: Sequence[str], out: Output) -> int:
-    """Diagnose from a corotui report or from `sos report` and `crm report` archives, and return the exit code."""
+async def _diagnose_files(paths: Sequence[str], out: Output) -> int:
+    """Diagnose from a corotui report, a CIB or support archives, and return the exit code."""
     began = time.monotonic()
-    with ExitStack() as stack:
-        files = {path: stack.enter_context(_open(path)) for path in paths}
-        nodes = []
-        bundle = None
-        if all(is_archive(file.peek(512)) for file in files.values()):
-            nodes = [node for path, file in files.items() for node in read_archive(file, path)]
-        elif len(files) > 1:
-            raise UsageError(
-                "--from accepts either one corotui report, or archives from `sos report` and `crm report`.", changed=""
-            )
-        else:
-            bundle = read_document(files[paths[0]].read(MAX_BYTES + 1), paths[0])
-    if bundle is None:
-        findings = _diagnose_archives(nodes, paths)
-        title = ", ".join(node.name for node in nodes)
-        source = "the archived files, logs and command output"
-    else:
-        findings = bundle.diagnose()
-        made = format_datetime(bundle.made_at)
-        title = f"{bundle.cluster.name}, {format_count(len(bundle.nodes), 'node')}, as of {made}"
-        source = "the report"
-    out.data(title)
-    _print_findings(findings, time.monotonic() - began, out, source=source)
-    return _exit_code(findings)
+    diagnosis = await diagnose_files(paths)
+    out.data(diagnosis.title)
+    _print_findings(diagnosis.findings, time.monotonic() - began, out, source=diagnosis.source, limits=diagnosis.limits)
+    for sentence in diagnosis.limits:
+        out.info(sentence)
+    return _exit_code(diagnosis.findings)
 
 
-def _diagnose_archives(nodes: Sequence[ArchivedNode], paths: Sequence[str]) -> tuple[Finding, ...]:
-    """Return the findings for the archived nodes, with the incidents from a second pass over the archives."""
-    if not all(path != "-" and Path(path).is_file() for path in paths):
-        what = "The logs were not searched for incidents, because a pipe can be read only once. Pass a file."
-        return (*diagnose_archive(nodes), unread_logs(what))
-    try:
-        report = analyse(read_logs(paths))
-    except FileError as error:
-        return (*diagnose_archive(nodes), unread_logs(f"No log could be searched for incidents: {error.what}"))
-    return (*diagnose_archive(nodes, report.incidents), *missing_logs(report))
-
-
-def _open(path: str) -> BufferedReader:
-    """Open a file for reading, or standard input for "-". Raises FileError on failure."""
-    try:
-        return Path("/dev/stdin" if path == "-" else path).open("rb")
-    except OSError as error:
-        raise FileError(path, f"cannot be read: {error.strerror}") from error
-
-
-def _print_findings(findings: Sequence[Finding], seconds: float, out: Output, *, source: str = "") -> None:
+def _print_findings(
+    findings: Sequence[Finding], seconds: float, out: Output, *, source: str = "", limits: Sequence[str] = ()
+) -> None:
     """Print the findings, errors first. `source` describes the files that were examined, or is "" for live nodes."""
     errors = [finding for finding in findings if finding.severity is Severity.ERROR]
     less_urgent = [finding for finding in findings if finding.severity is not Severity.ERROR]
     counts = {"looked_at": CAUSE_COUNT, "seconds": round(seconds, 1)}
-    out.document({"healthy": not errors, **counts, "findings": findings})
+    is_complete = not any(finding.code == "pacemaker-unknown" for finding in findings)
+    out.document({"healthy": is_complete and not errors, **counts, "findings": findings, "limits": list(limits)})
     summary = f"Checked {source or format_count(CAUSE_COUNT, 'possible cause')} in {seconds:.1f} s."
     if all(finding.code == DISABLED and finding.severity is Severity.INFO for finding in findings):
         out.data(f"{out.mark('ok')} No problems found. {summary}")

@@ -23,6 +23,7 @@ from corotui.cli.session import open_workflow
 from corotui.cluster.text import outgoing_line
 from corotui.errors import WorkError
 from corotui.facts.pmxcfs import PmxcfsState
+from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.event_kinds import FROM_LOGS, EventKind
 from corotui.ring.model import NodeView, Ring
@@ -116,6 +117,7 @@ _METRICS: Final = {
         "Whether the resource is running on the node. A stopped resource has the value 0 and an empty node label.",
         "resource node agent",
     ),
+    "pacemaker_service_state": ("Whether the service is up, degraded, down, disabled or unknown.", "service state"),
 }
 """Maps each metric name, without the prefix, to the metric's help text and label names (except `cluster`)."""
 _COUNTERS: Final = ("events", "retransmits", "token_losses", "link_downs")
@@ -145,7 +147,7 @@ def ring_metrics(
 
 
 def _cluster_samples(ring: Ring) -> Iterator[Sample]:
-    yield "healthy", ring.is_operational, ()
+    yield "healthy", ring.is_known_healthy, ()
     yield "nodes", ring.expected_count, ("expected",)
     yield "nodes", len(ring.members), ("member",)
     for labels, count in Counter((finding.code, finding.severity) for finding in ring.findings).items():
@@ -217,6 +219,9 @@ def _pacemaker_samples(state: Pacemaker) -> Iterator[Sample]:
     yield "pacemaker_maintenance_mode", state.maintenance, ()
     for node in state.nodes:
         yield "pacemaker_nodes", 1, (node.name, "remote" if node.is_remote else "member", node.state)
+    for service in state.services:
+        for value in ServiceState:
+            yield "pacemaker_service_state", service.state is value, (service.name, value.value)
     for resource in state.resources:
         for name in resource.nodes or ("",):
             yield "pacemaker_resources", bool(name), (resource.name, name, resource.agent)

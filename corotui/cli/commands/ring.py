@@ -121,7 +121,7 @@ def check_state(ring: Ring) -> CheckState:
     is_split = any(finding.code in (SEPARATE_RINGS, SPLIT_BRAIN) for finding in ring.findings)
     if not ring.quorate or is_split or Severity.ERROR in (ring.pacemaker_severity, ring.pmxcfs_severity):
         return CheckState.CRITICAL
-    return CheckState.OK if ring.is_operational and ring.pacemaker_severity is Severity.OK else CheckState.WARNING
+    return CheckState.OK if ring.is_known_healthy and ring.pacemaker_severity is Severity.OK else CheckState.WARNING
 
 
 def check_line(cluster: str, ring: Ring) -> str:
@@ -352,7 +352,8 @@ def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     """Print a summary line, followed by the nodes, links and quorum device as the console shows them."""
     state = ""
-    if not all(node.reachable for node in ring.nodes) and not shows_fault(ring):
+    lacks_login = not all(node.reachable for node in ring.nodes) and not shows_fault(ring)
+    if lacks_login or (ring.is_operational and not ring.is_fully_read):
         state = "not fully checked, "
     elif ring.any_reachable:
         state = "healthy, " if ring.is_operational else "not healthy, "

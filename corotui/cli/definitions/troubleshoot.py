@@ -35,14 +35,18 @@ corotui offers to save the cluster as one.
 --at TIME diagnoses a past incident from the recorded history (see `corotui history`) and the nodes' logs. The exit code
 is 0 regardless of the findings. TIME is {TIME_FORMS}.
 
---from FILE diagnoses without contacting any node. FILE is a report from `corotui report`, or one or more archives from
-`sos report` or `crm report`.""",
+--run-agents also checks whether the resources that Pacemaker does not monitor are still running, for example in
+maintenance mode. It runs the monitor action of their agents, and some agents, such as SAPInstance, change the node.
+
+--from FILE diagnoses without contacting any node. FILE is a report from `corotui report`, a CIB, or one or more
+archives from `sos report` or `crm report`. A CIB needs Pacemaker's tools on this machine.""",
     examples={
         "corotui doctor root@db1": "Diagnose the cluster that db1 belongs to",
         "corotui doctor": "On a node, diagnose the local cluster",
         "corotui doctor db --fix host-firewall": "Fix the findings with the code host-firewall",
         "corotui doctor db --at 03:12": "Find out what happened at 03:12",
         "corotui doctor --from report.html": "Diagnose from a saved report",
+        "corotui doctor --from cib.xml": "Find out why resources are down in a saved CIB",
     },
 )
 def doctor(parser: Parser) -> None:
@@ -52,9 +56,10 @@ def doctor(parser: Parser) -> None:
         dest="files",
         nargs="+",
         metavar="FILE",
-        help="diagnose from a corotui report, or from `sos report` or `crm report` archives",
+        help="diagnose from a corotui report, a CIB, or `sos report` or `crm report` archives",
     )
     add_flag(parser, "--prove", help="first test UDP connectivity between all pairs of nodes")
+    add_flag(parser, "--run-agents", help="run the monitor action of resources that Pacemaker does not monitor")
     parser.add_argument("--at", metavar="TIME", help="diagnose the incident at TIME, such as 03:12")
     parser.add_argument("--fix", metavar="CODE", help="apply the first suggested fix for each finding with this code")
     parser.add_argument("--node", metavar="NODE", help="with --fix, change only this node")
@@ -108,14 +113,26 @@ the lost node with which device, which services move or stay down, and after abo
 fencing, the timeouts of corosync, SBD and the quorum device, and the links. Nothing is changed.
 
 The exit code is 1 if one failure keeps a service down, if a node cannot be fenced, or if another finding is an error.
-To accept a finding, list its code in cluster.toml under [review], as in acknowledge = ["single-link"].""",
+To accept a finding, list its code in cluster.toml under [review], as in acknowledge = ["single-link"].
+
+--from FILE reviews a CIB with Pacemaker's tools on this machine. It contacts no node and runs no agent. FILE is the
+output of `cibadmin --query`, a support archive or a directory. A CIB shows neither corosync's votes nor its links, so
+only node failures are reviewed, and the output lists what was assumed.""",
     examples={
         "corotui review root@db1": "Review the cluster of db1",
         "corotui review db --json": "Print the review for a program",
+        "corotui review --from cib.xml": "Review a CIB before you push it",
     },
 )
 def review(parser: Parser) -> None:
     add_cluster_or_host(parser)
+    parser.add_argument(
+        "--from",
+        dest="files",
+        nargs="+",
+        metavar="FILE",
+        help="review a CIB, alone or in a support archive; - is standard input",
+    )
 
 
 @GROUP.command(

@@ -57,7 +57,7 @@ def _render_problems(pacemaker: Pacemaker) -> list[StyledLine]:
     if texts:
         return [StyledLine(mark("failed"), (text, "broken")) for text in texts]
     unmanaged = [resource.name for resource in pacemaker.service_resources if resource.nodes and not resource.managed]
-    conditions = pacemaker.unsettled or ({"unmanaged": unmanaged} if unmanaged else {})
+    conditions = pacemaker.impaired or pacemaker.unsettled or ({"unmanaged": unmanaged} if unmanaged else {})
     return [StyledLine(mark("needs"), text) for text in _describe(conditions)] if conditions else []
 
 
@@ -93,7 +93,7 @@ def _render_membership(state: WorkflowState, context: RenderContext) -> StyledLi
 def _render_quorum(ring: Ring) -> StyledLine:
     members = f"{ring.member_count} members"
     if ring.quorate:
-        is_healthy = ring.is_operational and ring.pacemaker_severity is Severity.OK
+        is_healthy = ring.is_known_healthy and ring.pacemaker_severity is Severity.OK
         return StyledLine(mark("up" if is_healthy else "needs"), f"quorate, {members}")
     if not ring.any_reachable:
         return StyledLine(mark("old"), "no node is responding")

@@ -28,7 +28,9 @@ from corotui.console.render.layout import (
     spread,
 )
 from corotui.console.render.table import Column, render_table
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus, Resource
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.services import ServiceState
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.event_kinds import EventKind, Wording
 from corotui.ring.model import LinkView, NodeView, Ring, RingEvent
 from corotui.ring.pmxcfs import pmxcfs_summary
@@ -318,18 +320,34 @@ def _render_need(ring: Ring) -> list[Row]:
 
 
 def render_pacemaker(state: Pacemaker, context: RenderContext) -> list[Row]:
-    """Return tables of Pacemaker's resources and nodes."""
+    """Return tables of Pacemaker's services, resources and nodes. Services with problems come first."""
+    order = list(ServiceState)
+    ranked = sorted(state.services, key=lambda service: order.index(service.state))
+    services = [(service.name, service.state.value, _place_of(service.main)) for service in ranked]
+    # The containers and connections of a bundle are listed only if they need attention.
+    listed = [item for service in ranked for item in (*service.resources, *service.implicit) if _is_listed(item)]
     resources = [
         (resource.name, _state_of(resource), joined(resource.nodes) or "none", resource.agent)
-        for resource in state.resources
+        for resource in (*listed, *state.fence_devices)
     ]
     nodes = [(node.name, node.state, "remote" if node.is_remote else "") for node in state.nodes]
     source = f"Reported by {state.asked} {context.ago(state.taken_at)}."
     return sections(
+        context.table(["service", "state", "nodes"], services) if services else [],
         context.table(["resource", "state", "nodes", "agent"], resources) if resources else [],
         context.table(["node", "state", ""], nodes) if nodes else [],
         context.note(source if state.standing is PacemakerStatus.KNOWN else state.summary),
     )
+
+
+def _is_listed(resource: Resource) -> bool:
+    return not (resource.is_implicit and resource.is_serving)
+
+
+def _place_of(resource: Resource) -> str:
+    if resource.promoted:
+        return f"promoted on {joined(resource.promoted)}"
+    return joined(resource.working) or "none"
 
 
 def _state_of(resource: Resource) -> str:

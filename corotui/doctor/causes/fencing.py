@@ -9,39 +9,32 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.doctor.pacemaker.failures import agent_messages, failure_reason
 from corotui.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence
-from corotui.doctor.pacemaker.obstacles import ObstacleKind, failure_obstacle, start_obstacles
+from corotui.doctor.pacemaker.obstacles import failure_obstacle
 from corotui.doctor.pacemaker.view import PacemakerView
 from corotui.pacemaker.cib import FenceDevice
 from corotui.pacemaker.commands import cleanup_remedy
-from corotui.pacemaker.status import Resource
+from corotui.pacemaker.fencing import Coverage, CoverageGap, CoverageKind, fence_coverage
+from corotui.pacemaker.resource import Resource
 
-_BANS = (ObstacleKind.CONSTRAINT, ObstacleKind.LEFTOVER_BAN, ObstacleKind.ATTRIBUTE_RULE, ObstacleKind.NOT_ALLOWED)
 _MAX_REASON = 200  # characters
+_GAPS = {
+    CoverageGap.NO_DEVICE: "no fence device is configured",
+    CoverageGap.NOT_LISTED: "no fence device covers it ({lists})",
+    CoverageGap.DEVICE_DISABLED: "the fence device {devices} is disabled (target-role=Stopped)",
+    CoverageGap.KDUMP_ONLY: "its only fence device is fence_kdump, which cannot power off a node",
+    CoverageGap.BANNED: "constraints ban the fence device {devices} from all other nodes",
+    CoverageGap.NOT_REPORTED: "no fence device reports that it can fence it (`stonith_admin --list` omits {devices})",
+    CoverageGap.DEVICE_FAILED: "the fence device {devices} has failed",
+    CoverageGap.LEVELS: "every fencing level needs a device that is missing or unusable ({devices})",
+}
 
 
-def configuration_gap(view: PacemakerView, node: str) -> str:
-    """Return a clause that says why the configuration cannot fence a node; empty if it can."""
-    cib = view.cib.fencing
-    if cib.relies_on_watchdog or not view.state.fences:
+def describe_gap(view: PacemakerView, coverage: Coverage) -> str:
+    """Return a clause that says why a node cannot be fenced; empty if it can."""
+    if coverage.gap is None:
         return ""
-    if not cib.devices:
-        return "no fence device is configured"
-    devices = [device for device in cib.devices_for(node) if not device.is_kdump]
-    usable = {device.name for device in devices if _has_executor(view, device, node)}
-    levels = cib.levels_for(node, view.cib.attributes.get(node, {}))
-    if levels and not any(usable.issuperset(level.devices) for level in levels):
-        unusable = dict.fromkeys(name for level in levels for name in level.devices if name not in usable)
-        return f"its fencing levels need {format_list(list(unusable), most=3)}, which is missing or cannot fence it"
-    if usable:
-        return ""
-    if devices:
-        return f"constraints ban the fence device {devices[0].name} from all other nodes"
-    if cib.devices_for(node):
-        return "its only fence device is fence_kdump, which cannot power off a node"
-    if disabled := [device.name for device in cib.devices if replace(device, is_disabled=False).covers(node)]:
-        return f"the fence device {format_list(disabled, most=3)} is disabled (target-role=Stopped)"
-    lists = [_host_list(device) for device in cib.devices if device.hosts is not None]
-    return f"no fence device covers it ({'; '.join(lists[:2])})"
+    lists = [_host_list(device) for device in view.cib.devices if device.name in coverage.gap_devices]
+    return _GAPS[coverage.gap].format(devices=format_list(coverage.gap_devices, most=3), lists="; ".join(lists[:2]))
 
 
 def _host_list(device: FenceDevice) -> str:
@@ -49,38 +42,27 @@ def _host_list(device: FenceDevice) -> str:
     return f"{option} of {device.name} has {format_list(device.hosts or ('no node',), most=4)}"
 
 
-def _has_executor(view: PacemakerView, device: FenceDevice, target: str) -> bool:
-    """True if a node other than the target may use the device. The fencer ignores a device that is banned locally."""
-    others = [node for node in view.state.members if node.name != target]
-    return any(
-        not any(obstacle.kind in _BANS for obstacle in start_obstacles(view, resource, node))
-        for resource in view.members(device.name)
-        for node in others
-    ) or not view.members(device.name)
-
-
 def fencing_obstacle(view: PacemakerView, node: str) -> str:
     """Return a clause that says why an unclean node cannot be fenced; empty if fencing may still succeed."""
     state = view.state
-    is_guest = any(member.name == node and member.host_resource for member in state.nodes)
-    if is_guest or (not state.quorate and state.no_quorum_policy != "ignore"):
+    coverage = view.coverage(node)
+    if coverage.kind is CoverageKind.CONTAINER or (not state.quorate and state.no_quorum_policy != "ignore"):
         return ""
-    if gap := configuration_gap(view, node):
-        return gap
+    if coverage.gap not in (None, CoverageGap.NOT_REPORTED):
+        return describe_gap(view, coverage)
     attempts = [failure for failure in state.fence_failures if failure.resource == node]
-    if not attempts or view.cib.fencing.relies_on_watchdog:
-        return ""
-    devices = [device.name for device in view.cib.fencing.devices_for(node)]
-    names = format_list(devices, most=3)
+    if not attempts or view.cib.relies_on_watchdog:
+        return describe_gap(view, coverage)
+    devices = coverage.device_names or coverage.gap_devices
     reasons = [text for host in view.hosts.values() for text in agent_messages(host.fencer_log)]
     for resource in (member for name in devices for member in view.members(name)):
         reasons += [failure_reason(view, resource, failure) for failure in view.failures(resource)]
     reasons += [attempt.reason for attempt in attempts]
     reason = excerpt(next(filter(None, reasons), "").rstrip("."), _MAX_REASON)
     details = f" ({reason})" if reason else ""
-    if view.scheduler.fence_devices.get(node) == ():
-        return f"no fence device reports that it can fence it, and {names} has no pcmk_host_list{details}"
-    return f"the fence device {names} failed{details}"
+    if coverage.gap is not None:
+        return f"{describe_gap(view, coverage)}{details}"
+    return f"the fence device {format_list(devices, most=3)} failed{details}"
 
 
 def unclean_finding(view: PacemakerView, finding: Finding) -> Finding:
@@ -114,11 +96,13 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
     for device in state.fence_devices:
         if view.failures(device) and not device.is_off:
             yield _failed_device(view, device)
-    if len(state.members) < 2 or not state.service_resources:
+    if len(state.nodes) < 2 or not state.service_resources:
         return
     gaps: dict[str, list[str]] = {}
-    for node in state.members:
-        if node.online and not node.unclean and (gap := configuration_gap(view, node.name)):
+    for node in state.nodes:
+        if not node.is_remote and len(state.members) == 1:
+            continue  # no peer could fence the node, or take over
+        if node.online and not node.unclean and (gap := describe_gap(view, view.coverage(node.name))):
             gaps.setdefault(gap, []).append(node.name)
     all_disabled = bool(state.fence_devices) and all(device.is_off for device in state.fence_devices)
     for gap, nodes in gaps.items():
@@ -134,11 +118,12 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
 
 def _fencing_off(view: PacemakerView) -> Finding:
     names = format_list([device.name for device in view.state.fence_devices], most=3)
-    manual = "Test the fence device, then run `crm_attribute --name stonith-enabled --update true` on a node."
+    option = view.cib.option_name("enabled")
+    manual = f"Test the fence device, then run `crm_attribute --name {option} --update true` on a node."
     return Finding(
         Severity.WARNING,
         "fencing-off",
-        f"Fencing is disabled (stonith-enabled=false), although {names} is configured for it.",
+        f"Fencing is disabled ({option}=false), although {names} is configured for it.",
         why="A lost node is assumed to be off, so a resource can run twice. A failed stop blocks its resource.",
         remedies=(Remedy("enable fencing", manual=manual),),
     )
@@ -157,14 +142,12 @@ def _failed_device(view: PacemakerView, device: Resource) -> Finding:
             evidence=evidence,
             remedies=(cleanup_remedy(view.state, device, may_fail_again=not is_stale),),
         )
-    cib = view.cib.fencing
-    working = {other.name for other in view.state.fence_devices if other.state == "running"}
-    exposed = [
-        node.name
-        for node in view.state.members
-        if not cib.relies_on_watchdog
-        if device.name in (covering := {item.name for item in cib.devices_for(node.name)}) and not covering & working
-    ]
+    failed = {other.name for other in view.state.fence_devices if other.state != "running"}
+    exposed = []
+    for node in view.state.nodes:
+        is_lost = fence_coverage(view.cib, node.name, view.state, failed=failed).kind is CoverageKind.NONE
+        if is_lost and device.name in fence_coverage(view.cib, node.name, view.state).device_names:
+            exposed.append(node.name)
     why = "Another way to fence the nodes remains."
     if exposed:
         why = f"No working fence device covers {format_list(exposed, most=4)}. If one fails, its resources stay down."

@@ -48,10 +48,13 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
     ]
     view = pacemaker_view(context)
     if view is not None and state.standing is PacemakerStatus.KNOWN:
-        general = [finding for finding in others if not finding.code.startswith(_RESOURCE_CODES)]
-        yield from _explained(context, view, [*daemons, *general])
+        yield from explained(view, [*daemons, *others], is_quorate=context.ring.quorate)
+        yield from services.unchecked_findings(view)
         return
     yield from daemons
+    if state.standing is PacemakerStatus.STARTING and not daemons:
+        what = "Pacemaker has not elected a designated controller (DC) yet, so the resource states are unknown."
+        yield Finding(Severity.INFO, "pacemaker-unknown", what, why="The election usually takes 20 s.")
     yield from _invalid_configuration(context)
     for finding in others:
         if finding.code == "pacemaker-unknown" and daemons:
@@ -77,8 +80,9 @@ def _invalid_configuration(context: DiagnosisContext) -> Iterator[Finding]:
             )
 
 
-def _explained(context: DiagnosisContext, view: PacemakerView, general: Sequence[Finding]) -> list[Finding]:
-    """Return the findings about the cluster and its nodes, together with those about resources and fencing."""
+def explained(view: PacemakerView, from_status: Sequence[Finding], *, is_quorate: bool) -> list[Finding]:
+    """Return the findings that the status gives, with those about resources and fencing replaced by their causes."""
+    general = [finding for finding in from_status if not finding.code.startswith(_RESOURCE_CODES)]
     findings = [_with_reason(view, finding) for finding in general]
     outages: list[Finding] = []
     for outage in services.find_outages(view):
@@ -86,6 +90,8 @@ def _explained(context: DiagnosisContext, view: PacemakerView, general: Sequence
         nodes = {obstacle.node for obstacle in obstacles if obstacle.kind is outage.kind}
         if outage.kind in (ObstacleKind.NO_QUORUM, ObstacleKind.UNCLEAN_NODE):
             continue
+        if any(item.code == _UNCLEAN and item.node == outage.explanation.root.name for item in findings):
+            continue  # the failed connection to a remote node is the loss of that node
         finding = services.outage_finding(view, outage)
         if outage.kind is ObstacleKind.OFFLINE and any(_is_daemon_fault(item, nodes) for item in findings):
             findings = [_with_outage(item, outage) if _is_daemon_fault(item, nodes) else item for item in findings]
@@ -102,7 +108,7 @@ def _explained(context: DiagnosisContext, view: PacemakerView, general: Sequence
     protection = [*fencing.fencing_findings(view), *services.running_findings(view)]
     if outages and lacks_fence_device(view):
         protection = [finding for finding in protection if finding.code != "node-unfenceable"]
-    if any(finding.code == _UNCLEAN for finding in findings) or not context.ring.quorate:
+    if any(finding.code == _UNCLEAN for finding in findings) or not is_quorate:
         protection = [finding for finding in protection if finding.severity is Severity.ERROR]
     return [*findings, *outages[:MAX_LISTED], *protection[:MAX_LISTED]]
 

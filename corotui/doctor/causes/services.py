@@ -6,39 +6,28 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
-from corotui.cluster.phrasing import format_age, format_list
-from corotui.cluster.text import parse_int
-from corotui.doctor.pacemaker.model import PROBE, DependencyKind
+from corotui.cluster.phrasing import format_datetime, format_list
+from corotui.doctor.pacemaker.failover import alternatives, lost_nodes
 from corotui.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence, obstacle_remedies
 from corotui.doctor.pacemaker.obstacles import (
-    DELIBERATE,
     Obstacle,
     ObstacleKind,
-    attribute_source,
     failure_obstacle,
     health_obstacles,
-    promotion_obstacles,
-    start_obstacles,
 )
-from corotui.doctor.pacemaker.reasons import Explanation, explain, is_down, unmanaged_obstacle
+from corotui.doctor.pacemaker.reasons import Explanation, explain, unmanaged_obstacle
+from corotui.doctor.pacemaker.unwatched import is_unwatched
 from corotui.doctor.pacemaker.view import PacemakerView
 from corotui.pacemaker.commands import cleanup_remedy
-from corotui.pacemaker.status import PendingAction, Resource
-from corotui.pacemaker.values import INFINITY
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.services import is_container
+from corotui.pacemaker.values import INFINITY, PROBE
 
 DISABLED = "resource-disabled"
 """Finding code for a resource that an operator has disabled."""
 _MANY_FAILURES = 3
 _RECENT = 1800.0  # seconds for which repeated failures are a warning
 _HEADLINE_CLAUSES = 3
-_UNINTENDED = (
-    ObstacleKind.FAILURE,
-    ObstacleKind.LEFTOVER_BAN,
-    ObstacleKind.ATTRIBUTE_RULE,
-    ObstacleKind.CAPACITY,
-    ObstacleKind.NO_PROMOTION_SCORE,
-)
-"""The obstacles that take a node away from a running resource without a lasting decision by an operator."""
 _NEEDS_PROBE = (ObstacleKind.MAINTENANCE, ObstacleKind.UNMANAGED, ObstacleKind.ABOUT_TO_START, ObstacleKind.UNKNOWN)
 """The obstacles with which a resource may be running, if Pacemaker has not probed it yet."""
 _CODES = {
@@ -73,7 +62,7 @@ class ServiceOutage:
 def find_outages(view: PacemakerView) -> list[ServiceOutage]:
     """Return the resources that are down, grouped by their cause. The outage of the most resources comes first."""
     outages: dict[tuple[object, ...], ServiceOutage] = {}
-    for resource in view.state.service_resources:
+    for resource in view.state.needed_resources:
         if not _should_be_explained(view, resource):
             continue
         explanation = explain(view, resource)
@@ -93,7 +82,7 @@ def _should_be_explained(view: PacemakerView, resource: Resource) -> bool:
     if resource.is_off and resource.nodes:
         return resource.blocked
     is_demoted = view.config(resource).meta_value("target-role") in ("unpromoted", "slave") and not resource.promoted
-    return is_down(resource) or is_demoted
+    return not resource.is_serving or is_demoted
 
 
 def outage_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
@@ -109,12 +98,16 @@ def outage_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
     why += _consequences(view, root, obstacles)
     if root.blocked:
         condition = "is blocked"
-    elif root.nodes and root.failed_on and is_down(root) and not root.lacks_promotion:
+    elif root.nodes and root.failed_on and not root.is_serving and not root.lacks_promotion:
         condition = "has failed"
     elif root.transitions or root.is_unknown:
         condition = "is not available"
+    elif not root.nodes:
+        condition = "is stopped"
+    elif len(root.working) < root.min_instances:
+        condition = f"has {len(root.working)} of the {root.min_instances} instances that clone-min requires,"
     else:
-        condition = "has no promoted instance" if root.nodes else "is stopped"
+        condition = "has no promoted instance"
     code = _CODES.get(outage.kind, "resource-stopped")
     paths = (Evidence(text, source="CIB") for text in list(dict.fromkeys(outage.paths))[:3])
     return Finding(
@@ -143,6 +136,9 @@ def _consequences(view: PacemakerView, root: Resource, obstacles: Sequence[Obsta
         yield f"The resource may still be active{fencing}, so Pacemaker does not start it on another node."
     elif tasks and not root.nodes:
         yield "Pacemaker does not try again until the failure is cleaned up."
+    for node in view.state.nodes:
+        if node.host_resource == root.name and not root.is_implicit and not node.online:
+            yield f"The guest node {node.name} is therefore offline."
     if obstacles[0].kind is ObstacleKind.TICKET:
         yield "This is normal at a standby site."
 
@@ -172,26 +168,54 @@ def running_findings(view: PacemakerView) -> Iterator[Finding]:
     for resource in view.state.service_resources:
         if _is_active_twice(view, resource):
             yield _active_twice(view, resource)
+        elif resource.is_implicit and not resource.is_serving:
+            continue
         elif resource.orphaned and resource.nodes and (resource.blocked or not resource.transitions):
             yield _orphan(view, resource)
-        elif is_down(resource) or resource.is_stranded:
+        elif not resource.is_serving or resource.is_stranded:
             continue
-        elif obstacles := _lost_nodes(view, resource):
+        elif obstacles := lost_nodes(view, resource):
             unprotected.setdefault(obstacles, _unprotected(view, resource, obstacles))
         elif failed := _recovered(view, resource):
             yield failed
     yield from unprotected.values()
+    yield from _missing_parts(view)
     yield from _unwatched(view)
     yield from _unhealthy_nodes(view)
 
 
+def _missing_parts(view: PacemakerView) -> Iterator[Finding]:
+    """Yield a finding for each working service that lacks a container or the connection to its guest node."""
+    for service in view.state.services:
+        missing = [part for part in service.implicit if part.is_wanted and not (part.is_serving or part.is_unknown)]
+        if not service.is_working or not missing:
+            continue
+        explanation = explain(view, max(missing, key=is_container))
+        obstacles = explanation.obstacles
+        if obstacles[0].kind in (ObstacleKind.ABOUT_TO_START, ObstacleKind.NO_QUORUM, ObstacleKind.UNCLEAN_NODE):
+            continue
+        root = explanation.root
+        reasons = _joined(clauses(obstacles)[:_HEADLINE_CLAUSES])
+        containers = list(filter(is_container, service.implicit))
+        running = sum(container.is_serving for container in containers)
+        what = f"{service.name} is degraded: {root.name} is not running because {reasons}."
+        if is_container(root):
+            what = f"{service.name} has {running} of its {len(containers)} replicas because {reasons}."
+        yield Finding(
+            Severity.WARNING,
+            _CODES.get(obstacles[0].kind, "resource-stopped"),
+            what,
+            place=service.name,
+            why=f"The service is running on {format_list(service.main.working, most=4)}.",
+            evidence=obstacle_evidence(view, root, obstacles),
+            remedies=obstacle_remedies(view, root, obstacles),
+            certain=obstacles[0].kind is not ObstacleKind.UNKNOWN,
+        )
+
+
 def _is_active_twice(view: PacemakerView, resource: Resource) -> bool:
-    if resource.is_clone:
-        config = view.config(resource)
-        limit = parse_int(config.meta_value("promoted-max") or config.meta_value("master-max")) or 1
-        is_known = resource.name in view.cib.resources and not view.cib.fencing.remote_nodes
-        return is_known and len(resource.promoted) > limit
-    return len(resource.nodes) > 1 and PendingAction.MIGRATING not in resource.transitions.values()
+    is_promoted_twice = len(resource.promoted) > max(view.config(resource).promoted_max, 1)
+    return resource.is_active_twice or (resource.name in view.cib.resources and is_promoted_twice)
 
 
 def _active_twice(view: PacemakerView, resource: Resource) -> Finding:
@@ -216,50 +240,10 @@ def _orphan(view: PacemakerView, resource: Resource) -> Finding:
     )
 
 
-def _alternatives(view: PacemakerView, resource: Resource) -> dict[str, list[Obstacle]]:
-    """Return the obstacles on each node that does not have the resource, or its promoted role, now."""
-    partners = [
-        member
-        for dependency in view.dependencies(resource)
-        if dependency.kind in (DependencyKind.COLOCATION, DependencyKind.GROUP) and not dependency.for_promotion
-        for member in view.members(dependency.needed)[:1]
-    ]
-    found = {}
-    for node in view.candidates:
-        if node.name not in resource.nodes:
-            inherited = (item for partner in partners for item in start_obstacles(view, partner, node))
-            obstacles = [item for item in inherited if item.kind in DELIBERATE] or start_obstacles(view, resource, node)
-        elif resource.promoted and node.name not in resource.promoted:
-            obstacles = promotion_obstacles(view, resource, node.name)
-        else:
-            continue
-        found[node.name] = [item for item in obstacles if item.kind is not ObstacleKind.COLOCATION]
-    return found
-
-
-def _lost_nodes(view: PacemakerView, resource: Resource) -> tuple[Obstacle, ...]:
-    """Return the obstacles on the other nodes, if one of them is unintended and worth reporting."""
-    if resource.name not in view.cib.resources or not resource.is_probed or view.state.in_transition:
-        return ()
-    by_node = _alternatives(view, resource)
-    obstacles = sorted((found[0] for found in by_node.values() if found), key=lambda obstacle: obstacle.kind)
-    unintended = [obstacle for obstacle in obstacles if _is_unintended(view, obstacle)]
-    if all(by_node.values()) and unintended:
-        return tuple(obstacles)
-    reported = (ObstacleKind.FAILURE, ObstacleKind.LEFTOVER_BAN, ObstacleKind.ATTRIBUTE_RULE)
-    return tuple(obstacle for obstacle in unintended if obstacle.kind in reported)
-
-
-def _is_unintended(view: PacemakerView, obstacle: Obstacle) -> bool:
-    """A rule is a lasting decision, such as the choice of a site, unless it tests connectivity."""
-    if obstacle.kind is ObstacleKind.ATTRIBUTE_RULE and obstacle.constraint is not None:
-        return any(attribute_source(view, name) for name in obstacle.constraint.attributes)
-    return obstacle.kind in _UNINTENDED
-
-
 def _unprotected(view: PacemakerView, resource: Resource, obstacles: tuple[Obstacle, ...]) -> Finding:
     reasons = _joined(clauses(obstacles)[:_HEADLINE_CLAUSES])
-    has_failover = not all(_alternatives(view, resource).values())
+    recovers = view.scheduler.recovers.get(resource.name)
+    has_failover = recovers or not all(alternatives(view, resource).values())
     is_replicated = resource.is_clone and not resource.promoted
     where = format_list(resource.promoted or resource.nodes, most=3)
     failures = [obstacle.failure for obstacle in obstacles if obstacle.failure]
@@ -281,6 +265,7 @@ def _unprotected(view: PacemakerView, resource: Resource, obstacles: tuple[Obsta
         why=why,
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=obstacle_remedies(view, resource, obstacles),
+        certain=has_failover or is_replicated or recovers is not None,
     )
 
 
@@ -310,7 +295,7 @@ def _recovered(view: PacemakerView, resource: Resource) -> Finding | None:
         "resource-failed" if is_current else "resource-failed-once",
         what,
         place=resource.name,
-        why=f"The last failure was {format_age(age)} ago.",
+        why=f"The last failure was at {format_datetime(failures[0].at)}.",
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=(cleanup_remedy(view.state, resource, may_fail_again=is_current or failures[0].task != "monitor"),),
     )
@@ -322,7 +307,7 @@ def _unwatched(view: PacemakerView) -> Iterator[Finding]:
     in_maintenance = {node.name for node in view.state.nodes if node.maintenance}
     unmanaged: dict[Obstacle, list[Resource]] = {}
     for resource in view.state.service_resources:
-        if resource.nodes and not is_down(resource) and (obstacle := unmanaged_obstacle(view, resource)):
+        if resource.nodes and resource.is_serving and (obstacle := unmanaged_obstacle(view, resource)):
             unmanaged.setdefault(obstacle, []).append(resource)
         elif resource.name in dead and not view.state.maintenance and dead[resource.name] not in in_maintenance:
             manual = "Add a monitor action with an interval, or enable it. Pacemaker then restarts the resource."
@@ -354,8 +339,25 @@ def _unwatched(view: PacemakerView) -> Iterator[Finding]:
         )
 
 
+def unchecked_findings(view: PacemakerView) -> Iterator[Finding]:
+    """Yield a note about the resources that neither Pacemaker nor the doctor has checked."""
+    checked = {name for host in view.hosts.values() for name in host.checked}
+    resources = view.state.service_resources
+    names = [item.name for item in resources if item.name not in checked and is_unwatched(item, view.cib)]
+    if names:
+        yield Finding(
+            Severity.INFO,
+            "resource-not-checked",
+            f"Pacemaker does not monitor {format_list(names, most=4)}, and the doctor has not checked whether "
+            f"{'it is' if len(names) == 1 else 'they are'} still running.",
+            why="The check runs the monitor action of the resource agent. Some agents, such as SAPInstance, change the "
+            "node in that action.",
+            remedies=(Remedy("check the resources", manual="Run `corotui doctor --run-agents`."),),
+        )
+
+
 def _unhealthy_nodes(view: PacemakerView) -> Iterator[Finding]:
-    obstacles = [item for node in view.candidates if node.online for item in health_obstacles(view, node.name)]
+    obstacles = [item for node in view.ordinary_nodes if node.online for item in health_obstacles(view, node.name)]
     if obstacles and view.state.running:
         yield Finding(
             Severity.WARNING,

@@ -3,14 +3,9 @@
 
 journal() { limit 8 journalctl -q --no-pager -o short-iso "$@"; }
 
-scheduler() {
-    [ -n "$pacemaker_pids" ] || return
-    limit 15 crm_simulate --live-check --show-scores | grep -E '^ *\* [A-Z][a-z]+ |Transition Summary|(primitive|native)_.* score on '
-}
-
 verify() { [ -z "$pacemaker_pids" ] || limit 15 crm_verify --live-check -V 2>&1 | head -n 100; }
 
-fence_devices() { [ -n "$pacemaker_pids" ] && limit 10 stonith_admin --list "$1"; }
+fence_devices() { [ -n "$pacemaker_pids" ] && [ -z "$silent" ] && limit 10 stonith_admin --list "$1"; }
 
 fencer_log() {
     journal --since=-30min -p notice -n 300 _SYSTEMD_UNIT=pacemaker.service | grep -E 'fenced|stonith-ng' | tail -n 40
@@ -26,8 +21,8 @@ agent_log() {
         grep -F -e "($1)" -e "($1:" -e " $1_" -e " $1 " -e "${4:-($1)}" | grep -v ' sudo\[' | tail -n 40
 }
 
-# is_running RESOURCE [UNIT]: return 7 if the resource is not running. This runs the agent's monitor action, as a probe
-# does. Pacemaker does not learn the result.
+# is_running RESOURCE [UNIT]: return 7 if the resource is not running. Without a unit, this runs the agent's monitor
+# action, as a probe does. Pacemaker does not learn the result.
 is_running() {
     if [ -n "$2" ]; then
         case $(limit 5 systemctl is-active -- "$2") in inactive | failed) return 7 ;; esac

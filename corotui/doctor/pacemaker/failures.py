@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Evidence
 from corotui.cluster.phrasing import excerpt, format_duration
-from corotui.doctor.pacemaker.model import AgentAction, ExitCode
 from corotui.doctor.pacemaker.view import PacemakerView
-from corotui.pacemaker.status import Resource
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.resource_config import AgentAction, ExitCode
 
 _MAX_REASON = 200  # characters
 _JOURNAL_LINE = re.compile(r"\S+ \S+ (?P<program>\S+?)(?:\[(?P<pid>\d+)\])?: +(?P<text>.*)")

@@ -1,4 +1,4 @@
-"""Queries Pacemaker for the doctor. A healthy cluster costs one query of the status and, meanwhile, one of the CIB.
+"""Queries Pacemaker for the doctor. A healthy cluster costs one query of the status and the CIB.
 
 Logs and the scheduler's scores are read only if something is wrong. The parsers never raise an exception.
 """
@@ -6,7 +6,6 @@ Logs and the scheduler's scores are read only if something is wrong. The parsers
 from __future__ import annotations
 
 import asyncio
-import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -14,16 +13,18 @@ from dataclasses import replace
 from corotui.cluster.text import lines_of, one_line, parse_int
 from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.evidence import NodeEvidence
-from corotui.doctor.pacemaker.cib import read_scheduler_input
-from corotui.doctor.pacemaker.model import PacemakerHost, PlannedAction, SchedulerInput, SchedulerOutput
+from corotui.doctor.pacemaker.analysis import analyze
+from corotui.doctor.pacemaker.model import PacemakerHost
+from corotui.doctor.pacemaker.unwatched import is_unwatched, systemd_unit
 from corotui.doctor.pacemaker.view import pacemaker_name
 from corotui.errors import CorotuiError
-from corotui.pacemaker.query import fetch_pacemaker
-from corotui.pacemaker.simulation import fetch_cib
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem, Resource
-from corotui.pacemaker.status_resources import resource_id
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.query import fetch_cib, fetch_state_and_cib
+from corotui.pacemaker.scheduler import SchedulerOutput, parse_scheduler
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem
 from corotui.pacemaker.values import listed_devices
-from corotui.ring.query import query_pacemaker
+from corotui.ring.query import query_pacemaker_and_cib
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, text_of
 from corotui.ssh.shell import Shell
@@ -37,12 +38,6 @@ _ATTRIBUTE_DELAY = 6.0  # seconds from the start of an agent until its attribute
 _MAX_RESOURCES = 12  # per node, for logs and for checks
 _MAX_LINE = 400  # characters
 _NOT_RUNNING = 7  # the OCF exit code
-_ACTION = re.compile(
-    r"(Start|Promote|Recover|Restart|Move|Stop|Demote) +(\S+) +\(.*?\)(?: +due to (.*?))?( \(blocked\))?"
-)
-_SCORE = re.compile(r"(?:pcmk__primitive_assign|pcmk__native_\w+|native_color): (\S+) \w+ score on (\S+): (\S+)")
-_VERIFY_ERROR = re.compile(r"(?:\((\w+)[^)]*\)\s+)?\s*(?:error|crit): (?:(\w+): )?(.+)|(.*Relax-NG validity error.*)")
-_REPORTED_ELSEWHERE = re.compile(r"STONITH|fencing resources|Preventing \S+ from|is active on|No further recovery")
 
 
 async def with_pacemaker_evidence(
@@ -50,19 +45,40 @@ async def with_pacemaker_evidence(
     context: DiagnosisContext,
     nodes: tuple[NodeEvidence, ...],
     sleep: Callable[[float], Awaitable[object]],
+    *,
+    runs_agents: bool = False,
 ) -> tuple[NodeEvidence, ...]:
-    """Return the evidence with Pacemaker's added. If no node has Pacemaker, return `nodes` itself."""
-    state, cib = await _query(shells, context)
+    """Return the evidence with Pacemaker's added. If no node has Pacemaker, return `nodes` itself.
+
+    `runs_agents` allows the monitor actions of resources that Pacemaker does not monitor. Some of them change the node.
+    """
+    state, copy = await _query(shells, context)
     for _ in range(_MAX_QUERIES):
-        if state is None or cib is None or not _is_busy(state):
+        if state is None or copy is None or not _is_busy(state):
             break
         await sleep(_SETTLING_INTERVAL)
-        state, cib = await _query(shells, context)
+        state, copy = await _query(shells, context)
     if state is None:
         return nodes
-    requests = {node.name: list(_requests(node, state, cib)) for node in nodes if node.reachable and node.facts.root}
+    cib = None if copy is None else copy.config
+    requests = {
+        node.name: list(_requests(node, state, cib, runs_agents=runs_agents))
+        for node in nodes
+        if node.reachable and node.facts.root
+    }
     wanted = shells.for_nodes(name for name, words in requests.items() if words)
-    answers = (await on_nodes(wanted, lambda shell: SCRIPT.run(shell, *_words(requests[shell.node])))).ok
+    details, scheduler = await asyncio.gather(
+        on_nodes(wanted, lambda shell: SCRIPT.run(shell, *_words(requests[shell.node]))), _analyze(shells, state, copy)
+    )
+    answers = details.ok
+    reports = {
+        pacemaker_name(node, state): _device_report(answers[node.name], requests[node.name])
+        for node in nodes
+        if node.name in answers
+    }
+    scheduler = replace(scheduler, device_reports={name: report for name, report in reports.items() if report})
+    if verification := _answers(answers.get(state.asked, {}), requests.get(state.asked, ()), "verify"):
+        scheduler = replace(scheduler, errors=parse_scheduler("", text_of(verification, "")).errors)
 
     def completed(node: NodeEvidence) -> NodeEvidence:
         sections = answers.get(node.name)
@@ -71,37 +87,36 @@ async def with_pacemaker_evidence(
             node,
             pacemaker=state if is_queried else None,
             scheduler_input=cib if is_queried else None,
-            scheduler_output=parse_scheduler(sections, requests[node.name]) if sections and is_queried else None,
+            scheduler_output=scheduler if is_queried else None,
             pacemaker_host=parse_host(sections, requests[node.name]) if sections else None,
         )
 
     return tuple(map(completed, nodes))
 
 
-async def _query(shells: Shells, context: DiagnosisContext) -> tuple[Pacemaker | None, SchedulerInput | None]:
+async def _analyze(shells: Shells, state: Pacemaker, copy: CibCopy | None) -> SchedulerOutput:
+    if copy is None or state.standing is not PacemakerStatus.KNOWN:
+        return SchedulerOutput()
+    return await analyze(shells.shell(state.asked), state, copy)
+
+
+async def _query(shells: Shells, context: DiagnosisContext) -> tuple[Pacemaker | None, CibCopy | None]:
     """Return the status and the CIB of one node. A node that knows the DC is preferred."""
 
     async def shell(name: str) -> Shell:
         return shells.shell(name)
 
+    state, cib = await query_pacemaker_and_cib(context.ring, shell)
+    if state is None or state.standing is not PacemakerStatus.STARTING:
+        return state, cib
     running = [node.name for node in context.nodes if node.facts.pacemaker_running and node.view.is_responding]
-    running.sort(key=context.is_outside_ring)
-    first = running[0] if running else ""
-    state, cib = await asyncio.gather(query_pacemaker(context.ring, shell), _fetch_input(shells, first))
-    if state is not None and state.standing is PacemakerStatus.STARTING:
-        others = shells.for_nodes(name for name in running if name != state.asked and not context.is_outside_ring(name))
-        answers = (await on_nodes(others, fetch_pacemaker)).ok.values()
-        state = next((other for other in answers if other and other.standing is PacemakerStatus.KNOWN), state)
-    if state is not None and state.standing is PacemakerStatus.KNOWN and state.asked != first:
-        cib = await _fetch_input(shells, state.asked)
+    others = shells.for_nodes(name for name in running if name != state.asked and not context.is_outside_ring(name))
+    for other, other_cib in (await on_nodes(others, fetch_state_and_cib)).ok.values():
+        if other is not None and other.standing is PacemakerStatus.KNOWN:
+            return other, other_cib
+    with suppress(CorotuiError):
+        cib = await fetch_cib(shells.shell(state.asked), live_only=True)  # dc-deadtime explains a long election
     return state, cib
-
-
-async def _fetch_input(shells: Shells, name: str) -> SchedulerInput | None:
-    if name:
-        with suppress(CorotuiError):
-            return await asyncio.to_thread(read_scheduler_input, await fetch_cib(shells.shell(name), live_only=True))
-    return None
 
 
 def _is_busy(state: Pacemaker) -> bool:
@@ -121,15 +136,14 @@ def _words(requests: Sequence[Request]) -> list[str]:
     return [word for request in requests for word in (*request, "", "", "", "")[:5]]
 
 
-def _requests(node: NodeEvidence, state: Pacemaker, cib: SchedulerInput | None) -> Iterator[Request]:
+def _requests(node: NodeEvidence, state: Pacemaker, cib: Cib | None, *, runs_agents: bool) -> Iterator[Request]:
     """Yield the queries that can explain the current problems on one node."""
     if state.standing is PacemakerStatus.UNUSED or state.query_problem is QueryProblem.NO_ACCESS:
         return
     name = pacemaker_name(node, state)
     is_online = any(member.name == name and member.online for member in state.members)
     unclean = [member.name for member in state.nodes if member.unclean][:_MAX_RESOURCES]
-    if node.name == state.asked and (state.problems or state.query_problem is QueryProblem.NO_RESPONSE):
-        yield ("scheduler",)
+    if node.name == state.asked and state.query_problem is QueryProblem.NO_RESPONSE:
         yield ("verify",)
     if node.is_running and not is_online:
         yield ("daemons",)
@@ -137,16 +151,18 @@ def _requests(node: NodeEvidence, state: Pacemaker, cib: SchedulerInput | None) 
         return
     if unclean:
         yield ("fencer_log",)
-    if node.name == state.asked:
-        yield from (("fence_devices", target) for target in unclean)
     yield from list(_log_requests(node, name, state, cib))[:_MAX_RESOURCES]
-    unwatched = [
-        resource for resource in state.service_resources if name in resource.nodes and _is_unwatched(resource, cib)
-    ]
-    yield from (("is_running", resource.name, _unit(resource)) for resource in unwatched[:_MAX_RESOURCES])
+    unwatched = [item for item in state.service_resources if name in item.nodes and is_unwatched(item, cib)]
+    checked = [resource for resource in unwatched if runs_agents or systemd_unit(resource)]
+    yield from (("is_running", resource.name, systemd_unit(resource)) for resource in checked[:_MAX_RESOURCES])
+    targets = unclean
+    # Only the fencer knows which nodes a device without a host list can fence.
+    if any(device.is_queried and not device.is_disabled for device in cib.devices) and state.fences:
+        targets = [target.name for target in state.nodes if not target.host_resource]
+    yield from (("fence_devices", target) for target in targets if target != name)
 
 
-def _log_requests(node: NodeEvidence, name: str, state: Pacemaker, cib: SchedulerInput) -> Iterator[Request]:
+def _log_requests(node: NodeEvidence, name: str, state: Pacemaker, cib: Cib) -> Iterator[Request]:
     failures = {failure.resource: failure for failure in cib.failures if failure.node == name}
     pending = {action.resource: action for action in cib.pending if action.node == name}
     now = round(node.now)
@@ -164,27 +180,10 @@ def _log_requests(node: NodeEvidence, name: str, state: Pacemaker, cib: Schedule
         else:
             continue
         period = (resource.name, f"@{max(since, 0):.0f}", f"@{until:.0f}")
-        if unit := _unit(resource):
+        if unit := systemd_unit(resource):
             yield ("unit_log", *period, unit)
         else:
             yield ("agent_log", *period, resource.agent.partition(":")[2] if resource.is_fence_device else "")
-
-
-def _unit(resource: Resource) -> str:
-    kind, _, name = resource.agent.partition(":")
-    return name.lstrip(":") if kind == "systemd" else ""
-
-
-def _is_unwatched(resource: Resource, cib: SchedulerInput) -> bool:
-    """True if Pacemaker would not notice that the resource has died, and a check from outside is safe.
-
-    The monitor action of a clone's agent often sets node attributes, such as promotion scores, so it is not run.
-    """
-    config = cib.resources.get(resource.name)
-    if config is None or resource.state != "running" or resource.agent.endswith(":remote"):
-        return False
-    is_safe = bool(_unit(resource)) or (resource.agent.startswith(("ocf:", "lsb:")) and not resource.is_clone)
-    return is_safe and not (config.is_monitored and resource.managed)
 
 
 def _answers(
@@ -221,29 +220,14 @@ def parse_host(sections: Mapping[str, OutputSection], requests: Sequence[Request
         resource_logs={name: _lines(section.text) for name, section in logs.items()},
         fencer_log=_lines(text_of(_answers(sections, requests, "fencer_log"), "")),
         dead=tuple(name for name, section in checks.items() if section.exit_code == _NOT_RUNNING),
+        checked=tuple(checks),
     )
 
 
-def parse_scheduler(sections: Mapping[str, OutputSection], requests: Sequence[Request]) -> SchedulerOutput:
-    """Parse the answers of `crm_simulate`, `crm_verify` and `stonith_admin`."""
-    simulation = _answers(sections, requests, "scheduler").get("", OutputSection(""))
-    actions = []
-    allowed: dict[str, list[str]] = {}
-    for line in (text.strip(" *") for text in _lines(simulation.text)):
-        if match := _ACTION.fullmatch(line):
-            actions.append(PlannedAction(match[1].lower(), resource_id(match[2]), match[3] or "", bool(match[4])))
-        elif (match := _SCORE.fullmatch(line)) and not match[3].startswith("-"):
-            allowed.setdefault(resource_id(match[1]), []).append(match[2])
-    has_scores = simulation.is_complete and "Transition Summary" in simulation.text
-    matches = map(_VERIFY_ERROR.fullmatch, _lines(text_of(_answers(sections, requests, "verify"), "")))
-    errors = [match[3] or match[4] for match in matches if match]
-    return SchedulerOutput(
-        tuple(actions),
-        {name: tuple(dict.fromkeys(nodes)) for name, nodes in allowed.items()} if has_scores else None,
-        tuple(dict.fromkeys(error for error in errors if not _REPORTED_ELSEWHERE.search(error))),
-        {
-            target: listed_devices(_lines(section.text))
-            for target, section in _answers(sections, requests, "fence_devices").items()
-            if section.is_complete and section.exit_code == 0
-        },
-    )
+def _device_report(sections: Mapping[str, OutputSection], requests: Sequence[Request]) -> dict[str, tuple[str, ...]]:
+    """Return the devices that a node's fencer lists for each target. A query that failed has no entry."""
+    return {
+        target: listed_devices(_lines(section.text))
+        for target, section in _answers(sections, requests, "fence_devices").items()
+        if section.is_complete and section.exit_code == 0
+    }

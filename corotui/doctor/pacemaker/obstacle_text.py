@@ -11,7 +11,7 @@ from corotui.doctor.pacemaker.failures import failure_evidence
 from corotui.doctor.pacemaker.obstacles import Obstacle, ObstacleKind
 from corotui.doctor.pacemaker.view import PacemakerView
 from corotui.pacemaker.commands import cleanup_remedy, command_remedy
-from corotui.pacemaker.status import Resource
+from corotui.pacemaker.resource import Resource
 
 _CLAUSES = {
     ObstacleKind.NO_QUORUM: "the cluster has no quorum",
@@ -19,9 +19,12 @@ _CLAUSES = {
     ObstacleKind.STOP_ALL: "the cluster option stop-all-resources is set",
     ObstacleKind.MAINTENANCE: "the whole cluster is in maintenance mode",
     ObstacleKind.NO_FENCE_DEVICE: "fencing is enabled (stonith-enabled), but no fence device is configured",
-    ObstacleKind.UNMANAGED: "it is unmanaged ({owner} has {setting})",
+    ObstacleKind.UNMANAGED: "it is unmanaged ({setting})",
     ObstacleKind.DISABLED: "{owner} has target-role={detail}",
     ObstacleKind.TICKET: "the ticket {subject} is not granted to this site, or is in standby",
+    ObstacleKind.ACTIVE_TWICE: "{subject} is active on {detail}, and multiple-active is block",
+    ObstacleKind.REPLICA: "another replica already runs on {nodes}",
+    ObstacleKind.BLOCKED: "Pacemaker cannot run its {subject}, due to {detail}",
     ObstacleKind.FAILURE: "{subject} on {nodes}{details}",
     ObstacleKind.ATTRIBUTE_RULE: "the rule of {subject} excludes {nodes}, where {detail}",
     ObstacleKind.LEFTOVER_BAN: "a move or ban command left {subject} banned from {nodes} ({constraints})",
@@ -43,6 +46,10 @@ _CLAUSES = {
     ObstacleKind.UNKNOWN: "of a reason that corotui could not determine{details}",
 }
 _ADVICE = {
+    ObstacleKind.UNMANAGED: "Check the meta attributes that have a rule, also in rsc_defaults.",
+    ObstacleKind.ACTIVE_TWICE: "Stop one instance by hand, then clean up the resource.",
+    ObstacleKind.REPLICA: "Add a node, or lower the number of replicas.",
+    ObstacleKind.BLOCKED: "Run `crm_simulate --live-check --run` on a node.",
     ObstacleKind.NO_FENCE_DEVICE: "Configure a fence device. Set `stonith-enabled=false` only in a test cluster.",
     ObstacleKind.TICKET: "If no other site holds the ticket, grant it with booth or `crm_ticket`.",
     ObstacleKind.ATTRIBUTE_RULE: "Fix what sets the attribute, or correct the rule. `crm_mon -1A` shows its values.",
@@ -84,9 +91,15 @@ def _clause(group: Sequence[Obstacle]) -> str:
         owner=first.subject or "rsc_defaults",
         detail=first.detail,
         details=f" ({first.detail})" if first.detail else "",
-        setting=_UNMANAGING.get(first.detail, ""),
+        setting=_unmanaging_setting(first),
         constraints=format_list(sorted(constraints), most=3),
     )
+
+
+def _unmanaging_setting(obstacle: Obstacle) -> str:
+    if obstacle.detail not in _UNMANAGING:
+        return "according to crm_mon"
+    return f"{obstacle.subject or 'rsc_defaults'} has {_UNMANAGING[obstacle.detail]}"
 
 
 def obstacle_evidence(view: PacemakerView, resource: Resource, obstacles: Sequence[Obstacle]) -> tuple[Evidence, ...]:
@@ -129,7 +142,7 @@ def _remedies(
         case ObstacleKind.NODE_MAINTENANCE:
             title = f"end maintenance mode on {obstacle.node}"
             yield command_remedy(title, PacemakerChange.END_NODE_MAINTENANCE, state, obstacle.node)
-        case ObstacleKind.UNMANAGED:
+        case ObstacleKind.UNMANAGED if obstacle.detail:
             manual = (
                 f"When the maintenance is finished, run `{_delete_meta(subject, obstacle.detail)}` on {state.asked}."
             )

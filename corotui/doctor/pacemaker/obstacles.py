@@ -8,15 +8,15 @@ from enum import IntEnum, auto
 
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.pacemaker.failures import failure_reason, failure_verb, logged_messages
-from corotui.doctor.pacemaker.model import PROBE, AgentAction, DependencyKind, ExitCode, Location
 from corotui.doctor.pacemaker.view import PacemakerView
-from corotui.pacemaker.scenario import PROMOTION_SCORE
-from corotui.pacemaker.status import Ban, PacemakerNode, Resource
-from corotui.pacemaker.values import INFINITY, is_true, parse_score
+from corotui.pacemaker.agents import PING_AGENTS, connectivity_attribute, traits_of
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.resource_config import AgentAction, DependencyKind, ExitCode, Location
+from corotui.pacemaker.status import Ban, PacemakerNode
+from corotui.pacemaker.values import INFINITY, PROBE, format_score, is_true, parse_score
 
 _HARD_ERRORS = (ExitCode.INVALID_PARAMETER, ExitCode.UNIMPLEMENTED, ExitCode.NO_PERMISSION, ExitCode.NOT_INSTALLED)
 """The exit codes after which Pacemaker does not try a node again, whatever the fail count."""
-_PING_AGENTS = ("ocf:pacemaker:ping", "ocf:heartbeat:pingd")
 
 
 class ObstacleKind(IntEnum):
@@ -30,6 +30,7 @@ class ObstacleKind(IntEnum):
     UNMANAGED = auto()
     DISABLED = auto()
     TICKET = auto()
+    ACTIVE_TWICE = auto()
     FAILURE = auto()
     ATTRIBUTE_RULE = auto()
     LEFTOVER_BAN = auto()
@@ -44,10 +45,12 @@ class ObstacleKind(IntEnum):
     SHUTDOWN_LOCK = auto()
     NOT_ALLOWED = auto()
     COLOCATION = auto()
+    REPLICA = auto()
     LOOP = auto()
     INVALID_CONFIGURATION = auto()
     ACTION_IN_PROGRESS = auto()
     ABOUT_TO_START = auto()
+    BLOCKED = auto()
     UNKNOWN = auto()
 
 
@@ -84,6 +87,7 @@ def start_obstacles(view: PacemakerView, resource: Resource, node: PacemakerNode
         *_node_state(view, resource, node),
         *_capacity(view, resource, node.name),
         *_colocations(view, resource, node.name, promoted=False),
+        *_replicas(view, resource, node.name),
     ]
     return sorted(found, key=lambda obstacle: obstacle.kind)
 
@@ -93,16 +97,38 @@ def promotion_obstacles(view: PacemakerView, resource: Resource, node: str) -> l
     found = [*_bans(view, resource, node, promoted=True), *_colocations(view, resource, node, promoted=True)]
     failures = (failure for failure in view.failures(resource) if failure.node == node and failure.task == "promote")
     found += [failure_obstacle(view, resource, failure) for failure in failures]
-    score = view.attribute(node, f"{PROMOTION_SCORE}{resource.name}")
-    is_preferred = any(item.score > 0 and item.node == node for item in _locations(view, resource))
-    # In a bundle, the score may be an attribute of the container's host.
-    is_in_bundle = all(candidate.name != node for candidate in view.candidates)
-    if (score is None and not is_preferred and not is_in_bundle) or parse_score(score or "") < 0:
-        detail = "no promotion score" if score is None else f"the promotion score {score}"
+    if detail := _promotion_score_problem(view, resource, node, has_other_reason=bool(found)):
         if messages := logged_messages(view, resource, node):
             detail = f"{detail} ({messages[0].rstrip('.')})"
         found.append(Obstacle(ObstacleKind.NO_PROMOTION_SCORE, node, resource.name, detail))
     return sorted(found, key=lambda obstacle: obstacle.kind)
+
+
+def _promotion_score_problem(view: PacemakerView, resource: Resource, node: str, *, has_other_reason: bool) -> str:
+    """Describe the score that keeps an instance from being promoted, or return "" if the score allows it."""
+    hosts = [item.host_resource for item in view.state.nodes if item.name == node]
+    # In a bundle, the score may be an attribute of the container's host.
+    places = [node, *(place for host in hosts for container in view.members(host) for place in container.nodes)]
+    scores = (view.cib.promotion_score(resource.name, place) for place in places)
+    score = next((found for found in scores if found is not None), None)
+    traits = traits_of(resource.agent)
+    parameters = view.config(resource).parameters
+    if resource.promoted and traits.is_electable(resource.name, parameters, view.cib.attributes.get(node, {})):
+        return ""
+    if resource.promoted and score is not None and score >= 0 and not traits.is_safe_score(score, parameters):
+        return f"the promotion score {score}, which means that the node has no current data of its own"
+    for name in (resource.name, *resource.parents):
+        if view.scheduler.promotion_scores.get(name, {}).get(node, -1) >= 0:
+            return ""  # constraints or other members of the group make up for the score
+    if score is not None:
+        return f"the promotion score {format_score(score)}" if score < 0 else ""
+    is_preferred = any(item.score > 0 and item.node == node for item in view.locations(resource))
+    return "" if is_preferred or has_other_reason else "no promotion score"
+
+
+def _replicas(view: PacemakerView, resource: Resource, node: str) -> Iterator[Obstacle]:
+    if resource.is_implicit and any(node in container.nodes for container in view.containers(resource)):
+        yield Obstacle(ObstacleKind.REPLICA, node)
 
 
 def failure_obstacle(view: PacemakerView, resource: Resource, failure: AgentAction) -> Obstacle:
@@ -114,20 +140,15 @@ def failure_obstacle(view: PacemakerView, resource: Resource, failure: AgentActi
     if failure.task == PROBE and failure.exit_code == ExitCode.NOT_INSTALLED:
         subject = "required software is missing"
     reason = failure_reason(view, resource, failure)
-    limit = migration_threshold(view, resource)
+    limit = view.config(resource).migration_threshold
     if limit <= count < INFINITY:
         reason = "; ".join(filter(None, (reason, f"the fail count has reached migration-threshold={limit}")))
     return Obstacle(ObstacleKind.FAILURE, failure.node, subject, reason, failure=failure)
 
 
-def migration_threshold(view: PacemakerView, resource: Resource) -> int:
-    """Return the fail count at which a resource must leave a node."""
-    return max(0, parse_score(view.config(resource).meta_value("migration-threshold"))) or INFINITY
-
-
 def _failures(view: PacemakerView, resource: Resource, node: str) -> Iterator[Obstacle]:
     count = view.cib.fail_counts.get(resource.name, {}).get(node, 0)
-    limit = migration_threshold(view, resource)
+    limit = view.config(resource).migration_threshold
     failure = next((failure for failure in view.failures(resource) if failure.node == node), None)
     if failure is not None and (count >= limit or failure.exit_code in _HARD_ERRORS):
         yield failure_obstacle(view, resource, failure)
@@ -135,19 +156,10 @@ def _failures(view: PacemakerView, resource: Resource, node: str) -> Iterator[Ob
         yield Obstacle(ObstacleKind.FAILURE, node, f"its fail count is {count}", f"migration-threshold is {limit}")
 
 
-def _locations(view: PacemakerView, resource: Resource) -> list[Location]:
-    return [item for item in view.cib.locations if item.resource in (resource.name, *resource.parents)]
-
-
 def _bans(view: PacemakerView, resource: Resource, node: str, *, promoted: bool) -> Iterator[Obstacle]:
     """Pacemaker has evaluated the rules. A finite negative score excludes a node unless preferences outweigh it."""
-    names = (resource.name, *resource.parents)
-    bans = [
-        ban
-        for ban in view.state.ban_constraints
-        if ban.node == node and ban.resource in names and ban.promoted_only == promoted
-    ]
-    preference = sum(item.score for item in _locations(view, resource) if item.node == node and item.score > 0)
+    bans = [ban for ban in view.bans(resource) if ban.node == node and ban.promoted_only == promoted]
+    preference = sum(item.score for item in view.locations(resource) if item.node == node and item.score > 0)
     is_allowed = node in (view.scheduler.allowed_nodes or {}).get(resource.name, ()) and not promoted
     is_outweighed = is_allowed or preference + sum(ban.score for ban in bans) >= 0
     for ban in bans:
@@ -175,7 +187,7 @@ def attribute_values(view: PacemakerView, names: Sequence[str], node: str) -> st
         source = attribute_source(view, name)
         if source is not None and node not in source.nodes:
             phrase += f" because {source.name} is not running"
-        elif source is not None and value == "0" and source.agent in _PING_AGENTS:
+        elif source is not None and value == "0" and source.agent in PING_AGENTS:
             targets = view.config(source).parameters.get("host_list", "").split()
             phrase += f" because {format_list(targets, most=3) or 'the ping target'} cannot be pinged"
         elif source is not None and value == "0":
@@ -194,19 +206,16 @@ def attribute_source(view: PacemakerView, name: str) -> Resource | None:
 def _connectivity_attributes(view: PacemakerView) -> dict[str, Resource]:
     sources = {}
     for resource in view.state.resources:
-        parameters = view.config(resource).parameters
-        if resource.agent in _PING_AGENTS:
-            sources[parameters.get("name", "pingd")] = resource
-        elif resource.agent == "ocf:heartbeat:ethmonitor":
-            sources[parameters.get("name", f"ethmonitor-{parameters.get('interface', '')}")] = resource
+        if name := connectivity_attribute(resource.agent, view.config(resource).parameters):
+            sources[name] = resource
     return sources
 
 
 def _not_allowed(view: PacemakerView, resource: Resource, node: str) -> Iterator[Obstacle]:
     """In an opt-in cluster, a resource runs only on the nodes that a constraint allows."""
-    if is_true(view.cib.options.get("symmetric-cluster", "true")):
+    if view.is_in_container(resource) or is_true(view.cib.options.get("symmetric-cluster", "true")):
         return
-    locations = _locations(view, resource)
+    locations = view.locations(resource)
     if any(item.node == node for item in locations):
         return
     needs_scores = any(item.rule for item in locations) or any(not item.resource for item in view.cib.locations)
@@ -276,7 +285,9 @@ def _colocations(view: PacemakerView, resource: Resource, node: str, *, promoted
         members = view.members(dependency.needed)
         if dependency.kind is DependencyKind.ORDER or dependency.for_promotion != promoted or not members:
             continue
-        nodes = members[0].promoted if dependency.needs_promoted else members[0].nodes
+        if view.is_in_container(resource):
+            continue  # the colocation places the containers
+        nodes = view.hosts_of(members[0].promoted if dependency.needs_promoted else members[0].nodes, members[0])
         other = f"the promoted instance of {members[0].name}" if dependency.needs_promoted else dependency.needed
         if dependency.kind is DependencyKind.APART and node in nodes:
             yield Obstacle(ObstacleKind.APART, node, other, dependency.name)

@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 
 from corotui.cluster.phrasing import format_age, format_list
 from corotui.doctor.pacemaker.failures import logged_messages
-from corotui.doctor.pacemaker.model import PROBE, AgentAction, DependencyKind, ExitCode
 from corotui.doctor.pacemaker.obstacles import (
     Obstacle,
     ObstacleKind,
@@ -18,10 +17,14 @@ from corotui.doctor.pacemaker.obstacles import (
     start_obstacles,
 )
 from corotui.doctor.pacemaker.view import PacemakerView
-from corotui.pacemaker.status import Resource
-from corotui.pacemaker.values import is_true
+from corotui.pacemaker.agents import traits_of
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.resource_config import AgentAction, DependencyKind, ExitCode
+from corotui.pacemaker.services import is_connection, is_container
+from corotui.pacemaker.values import PROBE, UNPROMOTED_ROLES, is_true
 
 _UNRUNNABLE = re.compile(r"unrunnable (\S+?)(?::\d+)? \w+|colocation with (\S+?)(?::\d+)?")
+_ID = re.compile(r"\w[\w.-]*\w|\w")
 _MAX_DEPTH = 100
 _SLOW_ACTION = 10.0  # seconds after which an unfinished action is reported
 
@@ -38,34 +41,59 @@ class Explanation:
     """The dependencies that lead to the root, such as "web needs db (constraint db-then-web)"."""
 
 
-def is_down(resource: Resource) -> bool:
-    """True if a resource does not provide its service: it is stopped, has failed everywhere, or is not promoted."""
-    working = set(resource.nodes) - set(resource.failed_on) - resource.transitions.keys()
-    return not working or resource.blocked or (resource.needs_promotion and not resource.promoted)
-
-
 def explain(view: PacemakerView, resource: Resource, visited: tuple[str, ...] = ()) -> Explanation:
     """Return why a resource is down. `visited` lists the resources that were followed to reach it."""
     if resource.name in visited or len(visited) > _MAX_DEPTH:
         loop = sorted(visited[visited.index(resource.name) :] if resource.name in visited else visited)
         return Explanation(resource, (Obstacle(ObstacleKind.LOOP, detail=format_list(loop, most=5)),))
+    if resource.name not in view.cib.resources and (parts := view.members(resource.name))[1:]:
+        # A bundle without a primitive provides its service with its containers.
+        return explain(view, max(parts, key=is_container), (*visited, resource.name))
     if general := list(_general_obstacles(view, resource)):
         return Explanation(resource, tuple(general))
-    if resource.nodes:
-        by_node = [promotion_obstacles(view, resource, node) for node in resource.nodes]
-    else:
-        by_node = [start_obstacles(view, resource, node) for node in view.candidates]
+
+    def follow(links: Iterator[tuple[Resource, str]]) -> Explanation | None:
+        for other, source in links:
+            if other.name != resource.name:
+                found = explain(view, other, (*visited, resource.name))
+                return replace(found, path=(f"{resource.name} needs {other.name} ({source})", *found.path))
+        return None
+
+    if host := follow(_hosts(view, resource)):
+        return host
+    by_node = _obstacles_by_node(view, resource)
     obstacles = tuple(sorted((found[0] for found in by_node if found), key=lambda obstacle: obstacle.kind))
-    is_excluded = all(by_node)
-    has_own_cause = is_excluded and any(obstacle.kind is ObstacleKind.FAILURE for obstacle in obstacles)
-    needed = _needed_by_obstacles(view, obstacles) if is_excluded else _needed(view, resource)
-    if not has_own_cause and (link := next((item for item in needed if item[0].name != resource.name), None)):
-        found = explain(view, link[0], (*visited, resource.name))
-        if not is_excluded or found.obstacles[0].kind is not ObstacleKind.LOOP:
-            return replace(found, path=(f"{resource.name} needs {link[0].name} ({link[1]})", *found.path))
-    if is_excluded and obstacles:
-        return Explanation(resource, obstacles)
-    return _without_obstacle(view, resource)
+    if not obstacles or not all(by_node):
+        return follow(_needed(view, resource)) or _without_obstacle(view, resource)
+    if not any(obstacle.kind is ObstacleKind.FAILURE for obstacle in obstacles):
+        cause = follow(_needed_by_obstacles(view, obstacles))
+        if cause is not None and cause.obstacles[0].kind is not ObstacleKind.LOOP:
+            return cause
+    return Explanation(resource, obstacles)
+
+
+def _obstacles_by_node(view: PacemakerView, resource: Resource) -> list[list[Obstacle]]:
+    """Return the obstacles on each node that could provide what the resource lacks: an instance or a promotion."""
+    working = resource.working
+    if len(working) >= resource.min_instances:
+        return [promotion_obstacles(view, resource, node) for node in working]
+    if resource.nodes and not resource.is_clone:
+        return []  # the resource is placed, but is blocked or has not finished its start
+    return [start_obstacles(view, resource, node) for node in view.candidates(resource) if node.name not in working]
+
+
+def _hosts(view: PacemakerView, resource: Resource) -> Iterator[tuple[Resource, str]]:
+    """Yield the containers, virtual machines and connections that are down, and without which a resource cannot run."""
+    if is_connection(resource):
+        hosts = [node.host_resource for node in view.state.nodes if node.name == resource.name]
+        yield from ((host, "its host") for name in hosts for host in view.members(name) if not host.is_serving)
+    elif view.is_in_container(resource):
+        nodes = view.candidates(resource)
+        if sum(node.online for node in nodes) < resource.min_instances:
+            connections = [member for node in nodes for member in view.members(node.name)]
+            for part in (*connections, *view.containers(resource)):
+                if not part.is_serving:
+                    yield part, f"bundle {resource.parents[-1]}"
 
 
 def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obstacle]:
@@ -81,10 +109,12 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
         for item in failures
         if item.exit_code == ExitCode.NOT_CONFIGURED or config.on_fail.get(item.task) in ("stop", "block")
     ]
-    if resource.is_off or (role is not None and resource.nodes and role.value.lower() in ("unpromoted", "slave")):
-        yield Obstacle(
-            ObstacleKind.DISABLED, "", role.owner if role else resource.name, role.value if role else "Stopped"
-        )
+    twice = [other for other in view.members(resource.parents[0]) if other.is_active_twice] if resource.parents else []
+    if resource.is_off or (role is not None and resource.nodes and role.value.lower() in UNPROMOTED_ROLES):
+        owner = resource.parents[-1] if resource.is_implicit and resource.parents else resource.name
+        yield Obstacle(ObstacleKind.DISABLED, "", role.owner if role else owner, role.value if role else "Stopped")
+    elif resource.blocked and twice and not active_failures:
+        yield Obstacle(ObstacleKind.ACTIVE_TWICE, subject=twice[0].name, detail=format_list(twice[0].nodes, most=4))
     elif not state.quorate and state.no_quorum_policy != "ignore":
         yield Obstacle(ObstacleKind.NO_QUORUM)
     elif state.stops_all:
@@ -114,23 +144,30 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
 
 def lacks_fence_device(view: PacemakerView) -> bool:
     """True if fencing is enabled, but there is neither a fence device nor watchdog fencing."""
-    return view.state.fences and not view.cib.fencing.devices and not view.cib.fencing.has_watchdog
+    return view.state.fences and not view.cib.devices and not view.cib.has_watchdog
 
 
 def unmanaged_obstacle(view: PacemakerView, resource: Resource) -> Obstacle | None:
-    """Return the meta attribute that makes a resource unmanaged, or None if it has none."""
+    """Return the setting that makes a resource unmanaged, or None if the resource has no such setting."""
     meta = view.config(resource).meta
     for name, unmanaging in (("maintenance", True), ("is-managed", False)):
         if not resource.managed and name in meta and is_true(meta[name].value) == unmanaging:
             return Obstacle(ObstacleKind.UNMANAGED, subject=meta[name].owner, detail=name)
-    return None
+    # crm_mon also shows a resource as unmanaged if it is blocked, or if a mode of the cluster or its node says so.
+    has_mode = view.state.maintenance or any(node.maintenance for node in view.state.nodes)
+    if resource.managed or resource.blocked or resource.orphaned or resource.is_implicit or has_mode:
+        return None
+    return Obstacle(ObstacleKind.UNMANAGED)
 
 
 def _missing_ticket(view: PacemakerView, resource: Resource) -> str:
     active = {ticket.name for ticket in view.state.tickets if ticket.is_active}
     names = {resource.name, *resource.parents}
-    rules = (rule for rule in view.cib.fencing.tickets if rule.ticket not in active and names & set(rule.resources))
-    return next((rule.ticket for rule in rules), "")
+    for rule in view.cib.tickets:
+        applies = names.intersection(rule.resources) and (resource.nodes or not rule.for_promotion)
+        if applies and rule.ticket not in active:
+            return rule.ticket
+    return ""
 
 
 def action_obstacle(view: PacemakerView, action: AgentAction) -> Obstacle:
@@ -149,20 +186,23 @@ def _needed(view: PacemakerView, resource: Resource) -> Iterator[tuple[Resource,
         if dependency.kind is DependencyKind.APART or (dependency.for_promotion and not resource.nodes):
             continue
         source = f"{'group' if dependency.kind is DependencyKind.GROUP else 'constraint'} {dependency.name}"
-        for other in view.members(dependency.needed):
-            is_unpromoted = dependency.needs_promoted and other.is_clone and not other.promoted
-            if is_unpromoted or (is_down(other) and not (other.nodes and other.lacks_promotion)):
+        for other in _providers(view, dependency.needed):
+            if not replace(other, needs_promotion=dependency.needs_promoted and other.is_clone).is_serving:
                 yield other, source
-    if resource.name not in view.cib.resources or resource.agent.endswith(":remote") or resource.is_clone:
-        # The container, the address and the connection of a bundle depend on each other implicitly.
-        siblings = view.members(resource.parents[-1]) if resource.parents else []
-        implicit = (other for other in siblings if other.name not in view.cib.resources and not other.nodes)
-        yield from ((other, f"bundle {resource.parents[-1]}") for other in implicit if view.failures(other))
     for action in view.scheduler.actions:
         if action.resource == resource.name and action.is_blocked and (match := _UNRUNNABLE.fullmatch(action.reason)):
-            yield from (
-                (other, "according to crm_simulate") for other in view.members(match[1] or match[2]) if is_down(other)
-            )
+            others = _providers(view, match[1] or match[2])
+            yield from ((other, "according to crm_simulate") for other in others if not other.is_serving)
+    if is_container(resource):  # a container needs its address
+        siblings = view.members(resource.parents[-1])
+        addresses = (other for other in siblings if other.is_implicit and traits_of(other.agent).is_address)
+        yield from ((other, f"bundle {resource.parents[-1]}") for other in addresses if view.failures(other))
+
+
+def _providers(view: PacemakerView, name: str) -> list[Resource]:
+    """Return the resources that must work for a constraint on this ID. A bundle does not need all of its replicas."""
+    own = [member for member in view.members(name) if not member.is_implicit or member.name == name]
+    return own or [resource for resource in view.state.needed_resources if resource.name == name]
 
 
 def _needed_by_obstacles(view: PacemakerView, obstacles: tuple[Obstacle, ...]) -> Iterator[tuple[Resource, str]]:
@@ -173,13 +213,8 @@ def _needed_by_obstacles(view: PacemakerView, obstacles: tuple[Obstacle, ...]) -
                 if (source := attribute_source(view, name)) is not None and not source.nodes:
                     yield source, f"constraint {obstacle.subject} reads {name}"
         elif obstacle.kind is ObstacleKind.OFFLINE:
-            hosts = [
-                node.host_resource or node.name
-                for node in view.candidates
-                if node.name == obstacle.node and node.is_remote
-            ]
-            members = (member for name in hosts for member in view.members(name))
-            yield from ((member, f"remote node {obstacle.node}") for member in members if is_down(member))
+            connections = (member for member in view.members(obstacle.node) if is_connection(member))
+            yield from ((member, f"remote node {obstacle.node}") for member in connections if not member.is_serving)
 
 
 def _without_obstacle(view: PacemakerView, resource: Resource) -> Explanation:
@@ -188,18 +223,19 @@ def _without_obstacle(view: PacemakerView, resource: Resource) -> Explanation:
         oldest = min(view.cib.pending, key=lambda action: action.at)
         root = next(iter(view.members(oldest.resource)), resource)
         return Explanation(root, (action_obstacle(view, oldest),))
-    planned = [action for action in view.scheduler.actions if action.resource == resource.name]
-    delay = view.cib.options.get("transition-delay", "0")
-    if any(not action.is_blocked and action.task != "stop" for action in planned):
+    scheduler = view.scheduler
+    if scheduler.will_run(resource.name):
+        delay = view.cib.options.get("transition-delay", "0")
         if delay.strip("0s"):
-            return Explanation(
-                resource, (Obstacle(ObstacleKind.INVALID_CONFIGURATION, detail=f"transition-delay is {delay}"),)
-            )
+            obstacle = Obstacle(ObstacleKind.INVALID_CONFIGURATION, detail=f"transition-delay is {delay}")
+            return Explanation(resource, (obstacle,))
         return Explanation(resource, (Obstacle(ObstacleKind.ABOUT_TO_START),))
-    if view.scheduler.errors:
-        return Explanation(resource, (Obstacle(ObstacleKind.INVALID_CONFIGURATION, detail=view.scheduler.errors[0]),))
-    if failures := view.failures(resource):
-        return Explanation(resource, tuple(failure_obstacle(view, resource, failure) for failure in failures))
-    if resource.name in (view.scheduler.allowed_nodes or {}) and not planned and not resource.nodes:
-        return Explanation(resource, (Obstacle(ObstacleKind.ABOUT_TO_START),))  # it started between the two queries
-    return Explanation(resource, (Obstacle(ObstacleKind.UNKNOWN, detail=planned[0].reason if planned else ""),))
+    names = {resource.name, *resource.parents, *(dependency.name for dependency in view.dependencies(resource))}
+    for error in scheduler.errors:
+        if names.intersection(_ID.findall(error)):
+            return Explanation(resource, (Obstacle(ObstacleKind.INVALID_CONFIGURATION, detail=error),))
+    for action in scheduler.actions:
+        if action.resource == resource.name and action.is_blocked and action.reason:
+            return Explanation(resource, (Obstacle(ObstacleKind.BLOCKED, subject=action.task, detail=action.reason),))
+    detail = "`crm_simulate` failed" if scheduler.allowed_nodes is None else ""
+    return Explanation(resource, (Obstacle(ObstacleKind.UNKNOWN, detail=detail),))

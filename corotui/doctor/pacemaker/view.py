@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
 from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.evidence import NodeEvidence
-from corotui.doctor.pacemaker.model import (
-    AgentAction,
-    Dependency,
-    PacemakerHost,
-    ResourceConfig,
-    SchedulerInput,
-    SchedulerOutput,
-)
-from corotui.pacemaker.status import Pacemaker, PacemakerNode, Resource
+from corotui.doctor.pacemaker.model import PacemakerHost
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.fencing import Coverage, fence_coverage
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.resource_config import AgentAction, Dependency, Location, ResourceConfig
+from corotui.pacemaker.scheduler import SchedulerOutput
+from corotui.pacemaker.services import is_connection, is_container
+from corotui.pacemaker.status import Ban, Pacemaker, PacemakerNode
 
 
 def pacemaker_name(node: NodeEvidence, state: Pacemaker) -> str:
@@ -30,17 +29,47 @@ class PacemakerView:
     """Pacemaker's status, configuration and logs. Nodes have their Pacemaker names."""
 
     state: Pacemaker
-    cib: SchedulerInput
+    cib: Cib
     scheduler: SchedulerOutput
     hosts: Mapping[str, PacemakerHost]
     now: float
     """The time of the query, by the clock of the queried node."""
 
     @cached_property
-    def candidates(self) -> tuple[PacemakerNode, ...]:
+    def ordinary_nodes(self) -> tuple[PacemakerNode, ...]:
         """The nodes that can host ordinary resources, which excludes the containers of bundles."""
-        return tuple(
-            node for node in self.state.nodes if not node.host_resource or node.host_resource in self.cib.resources
+        containers = {resource.name for resource in self.state.resources if is_container(resource)}
+        return tuple(node for node in self.state.nodes if node.host_resource not in containers)
+
+    def containers(self, resource: Resource) -> list[Resource]:
+        """Return the containers of the bundle that a resource is in; empty if it is in none."""
+        return list(filter(is_container, self.members(resource.parents[-1]))) if resource.parents else []
+
+    def candidates(self, resource: Resource) -> tuple[PacemakerNode, ...]:
+        """Return the nodes on which a resource of this kind can run at all."""
+        containers = {container.name for container in self.containers(resource)}
+        if containers and not resource.is_implicit:
+            return tuple(node for node in self.state.nodes if node.host_resource in containers)
+        hosts_guest = "remote-node" in self.config(resource).meta
+        if resource.is_fence_device or is_connection(resource):
+            return self.state.members
+        return tuple(node for node in self.ordinary_nodes if not (node.host_resource and (hosts_guest or containers)))
+
+    def is_in_container(self, resource: Resource) -> bool:
+        """True for the primitive of a bundle."""
+        return not resource.is_implicit and bool(self.containers(resource))
+
+    def hosts_of(self, nodes: Sequence[str], resource: Resource) -> list[str]:
+        """Return the nodes of a resource, with each container replaced by the node that runs it."""
+        hosts = {container.name: container.nodes for container in self.containers(resource)}
+        containers = {node.name: hosts[node.host_resource] for node in self.state.nodes if node.host_resource in hosts}
+        return [host for node in nodes for host in containers.get(node, (node,))]
+
+    def coverage(self, node: str) -> Coverage:
+        """Return how a node would be fenced by the other online members."""
+        peers = [member.name for member in self.state.members if member.online and member.name != node]
+        return fence_coverage(
+            self.cib, node, self.state, executors=peers or None, reports=self.scheduler.device_reports
         )
 
     @cached_property
@@ -59,6 +88,35 @@ class PacemakerView:
                 by_resource.setdefault(resource.name, []).append(dependency)
         return by_resource
 
+    @cached_property
+    def _failures(self) -> dict[str, list[AgentAction]]:
+        by_resource: dict[str, list[AgentAction]] = {}
+        for failure in self.cib.failures:
+            by_resource.setdefault(failure.resource, []).append(failure)
+        return by_resource
+
+    @cached_property
+    def _locations(self) -> dict[str, list[Location]]:
+        by_resource: dict[str, list[Location]] = {}
+        for location in self.cib.locations:
+            by_resource.setdefault(location.resource, []).append(location)
+        return by_resource
+
+    @cached_property
+    def _bans(self) -> dict[str, list[Ban]]:
+        by_resource: dict[str, list[Ban]] = {}
+        for ban in self.state.ban_constraints:
+            by_resource.setdefault(ban.resource, []).append(ban)
+        return by_resource
+
+    def locations(self, resource: Resource) -> list[Location]:
+        """Return the location constraints that name a resource or its group, clone or bundle."""
+        return [item for name in (resource.name, *resource.parents) for item in self._locations.get(name, ())]
+
+    def bans(self, resource: Resource) -> list[Ban]:
+        """Return the negative scores of a resource and of its group, clone or bundle."""
+        return [item for name in (resource.name, *resource.parents) for item in self._bans.get(name, ())]
+
     def members(self, name: str) -> list[Resource]:
         """Return the resources that the ID of a resource, group, clone or bundle stands for."""
         return self._members.get(name, [])
@@ -69,11 +127,11 @@ class PacemakerView:
 
     def config(self, resource: Resource) -> ResourceConfig:
         """Return a resource's configuration. The resources that a bundle creates have none, and get the defaults."""
-        return self.cib.resources.get(resource.name) or ResourceConfig()
+        return self.cib.config(resource.name)
 
     def failures(self, resource: Resource) -> list[AgentAction]:
         """Return the last failure of a resource on each node."""
-        return [failure for failure in self.cib.failures if failure.resource == resource.name]
+        return self._failures.get(resource.name, [])
 
     def attribute(self, node: str, name: str) -> str | None:
         """Return a node attribute, or None if it is not set."""

@@ -8,6 +8,7 @@ from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_latency, format_list
 from corotui.cluster.text import parse_int
 from corotui.network.shared_interfaces import shared_interface_findings
+from corotui.pacemaker.services import ServiceState
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import detection_seconds
 
@@ -15,6 +16,7 @@ _LAN_LATENCY_MS = 5.0
 """The highest latency that Proxmox VE's guide recommends (pve-docs, 2026). Other vendors give no general limit."""
 _DLM_LATENCY_MS = 2.0
 """The highest latency at which Red Hat supports DLM and GFS2 (Red Hat article 3163171)."""
+_NOT_WORKING = (ServiceState.DOWN, ServiceState.UNKNOWN)
 _MAX_TOKEN_MS = 300_000
 
 
@@ -39,19 +41,26 @@ def _current_state(evidence: ReviewEvidence) -> Iterator[Finding]:
     if not evidence.ring.healthy:
         what = "The cluster is already degraded. The review assumes one more failure."
         yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor)
-    if status is not None and status.missing:
-        names = format_list([resource.name for resource in status.missing], most=6)
-        what = f"The review omits these resources, because they are already stopped: {names}."
+    omitted = [] if status is None else [item.name for item in status.services if item.state in _NOT_WORKING]
+    if omitted:
+        names = format_list(omitted, most=6)
+        what = f"The review omits what is already down or unknown in these services: {names}."
         yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor)
     cib = evidence.stack.cib
     if status is None and cib is not None and cib.agents:
         what = "Pacemaker is stopped or has no coordinator yet, so the effects on its resources are unknown."
         yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor)
     for name in evidence.ring.members:
-        if name not in evidence.stack.nodes or evidence.stack.of(name).unreadable:
+        failed = [f"`{query}`" for query in evidence.stack.of(name).unreadable]
+        if failed or name not in evidence.stack.nodes:
             what = f"The fencing settings of {name} could not be read."
-            why = "The review needs root on each node."
+            why = f"{format_list(failed)} failed or timed out." if failed else "The review needs root on each node."
             yield Finding(Severity.ERROR, "review-incomplete", what, name, why=why, remedies=doctor)
+    if cib is not None and cib.undecided_options:
+        what = f"{format_list(cib.undecided_options)} depends on a rule that corotui cannot evaluate."
+        yield Finding(
+            Severity.WARNING, "review-incomplete", what, why="The review assumes that the rule does not apply."
+        )
 
 
 def _forced_quorum(evidence: ReviewEvidence) -> Iterator[Finding]:

@@ -2,37 +2,39 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from math import ceil
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.fencing import failing_devices
 from corotui.review.evidence import ReviewEvidence
-from corotui.review.fencing import agent_delay, failing_devices, fencing_timeout, is_all_unmanaged
+from corotui.review.fencing import agent_delay, fencing_timeout, is_all_unmanaged, timeout_option
+from corotui.review.model import Component, FailureOutcome, FencingMethod
 
 _DEFAULT_FENCING_TIMEOUT = 60
 """Pacemaker's default stonith-timeout in seconds, which crmsh also uses as the minimum (sbd.py)."""
 
 
-def pacemaker_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
+def pacemaker_findings(evidence: ReviewEvidence, outcomes: Sequence[FailureOutcome]) -> Iterator[Finding]:
     """Yield the findings about Pacemaker. A Pacemaker without resources has none."""
-    cib = evidence.stack.cib
+    cib = evidence.cib
     if cib is None or not cib.agents:
         return
     if cib.is_fencing_enabled:
-        yield from _devices(evidence, cib)
+        yield from _devices(evidence)
+        yield from _race(evidence, outcomes)
         yield from {finding.what: finding for finding in _timeouts(evidence, cib)}.values()
     else:
+        option = cib.option_name("enabled")
         yield Finding(
             Severity.ERROR,
             "fencing-off",
-            "Fencing is disabled (stonith-enabled=false).",
+            f"Fencing is disabled ({option}=false).",
             why="Pacemaker starts a lost node's resources elsewhere while that node may still be running them.",
-            remedies=(
-                Remedy("enable fencing", manual="Configure a fence device or SBD, then set stonith-enabled=true."),
-            ),
+            remedies=(Remedy("enable fencing", manual=f"Configure a fence device or SBD, then set {option}=true."),),
         )
     if is_all_unmanaged(evidence):
         yield Finding(
@@ -45,25 +47,36 @@ def pacemaker_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
     if cib.no_quorum_policy == "ignore" and len(evidence.settings.node_ids) > 2:
         what = "no-quorum-policy is ignore, so a partition without quorum can fence the majority."
         yield Finding(Severity.WARNING, "quorum-policy", what)
-    yield from _leftovers(evidence)
+    yield from _leftovers(cib)
 
 
-def _devices(evidence: ReviewEvidence, cib: Cib) -> Iterator[Finding]:
-    for name in sorted(failing_devices(evidence)):
+def _devices(evidence: ReviewEvidence) -> Iterator[Finding]:
+    for name in sorted(failing_devices(evidence.stack.status)):
         advice = (
             f"Read the agent's error in the journal, correct it, and run `{command('crm_resource', '-C', '-r', name)}`."
         )
         what = f"The fence device {name} has failed and is not running on any node."
         yield Finding(Severity.ERROR, "fence-device-down", what, remedies=(Remedy("fix the device", manual=advice),))
-    has_delay = cib.priority_fencing_delay > 0 or any(device.has_delay for device in cib.devices)
-    if evidence.settings.two_node and cib.devices and not has_delay:
-        yield Finding(
-            Severity.WARNING,
-            "fence-race",
-            "No fence device has a delay, so the two nodes can fence each other at the same time.",
-            why="With two_node, both nodes keep quorum when the network splits.",
-            remedies=(Remedy("add a delay", manual="Set priority-fencing-delay, or pcmk_delay_max on the device."),),
-        )
+
+
+def _race(evidence: ReviewEvidence, outcomes: Sequence[FailureOutcome]) -> Iterator[Finding]:
+    """A delay decides the race only if it is random, or if it differs between the two nodes."""
+    times = []
+    for outcome in outcomes:
+        if outcome.failure.component is Component.NODE and outcome.failure.subject in evidence.ring.members:
+            times += [(item.earliest, item.latest) for item in outcome.fencing if item.method is FencingMethod.DEVICE]
+    if not evidence.settings.two_node or len(times) != 2 or len({*times[0], *times[1]}) > 1:
+        return
+    why = "With two_node, both nodes keep quorum when the network splits."
+    cib = evidence.cib
+    if cib is not None and cib.priority_fencing_delay:
+        why += " priority-fencing-delay has no effect while the resources on both nodes have the same total priority."
+    advice = (
+        "Set pcmk_delay_max on the devices, or different values of pcmk_delay_base. priority-fencing-delay works only "
+        "if a resource has a priority."
+    )
+    what = "No delay favors one node, so the two nodes can fence each other at the same time."
+    yield Finding(Severity.WARNING, "fence-race", what, why=why, remedies=(Remedy("add a delay", manual=advice),))
 
 
 def _timeouts(evidence: ReviewEvidence, cib: Cib) -> Iterator[Finding]:
@@ -86,13 +99,14 @@ def _timeouts(evidence: ReviewEvidence, cib: Cib) -> Iterator[Finding]:
             why = f"Fencing fails if the device needs longer. Pacemaker's default is {wanted} s."
         if timeout >= wanted:
             continue
-        if "pcmk_reboot_timeout" in device.options:
-            what = f"pcmk_reboot_timeout of {device.name} is only {timeout:g} s."
-            line = command("crm_resource", "-r", device.name, "-p", "pcmk_reboot_timeout", "-v", f"{wanted}s")
+        option = timeout_option(cib)
+        if option in device.options:
+            what = f"{option} of {device.name} is only {timeout:g} s."
+            line = command("crm_resource", "-r", device.name, "-p", option, "-v", f"{wanted}s")
             remedy = Remedy(f"set the timeout to {wanted} s", manual=f"Run `{line}` on one node.")
         else:
-            what = f"stonith-timeout is only {timeout:g} s."
-            remedy = set_property("stonith-timeout", wanted)
+            what = f"{cib.option_name('timeout')} is only {timeout:g} s."
+            remedy = set_property(cib.option_name("timeout"), wanted)
         yield Finding(severity, "fencing-timeout-short", what, why=why, remedies=(remedy,))
 
 
@@ -101,10 +115,11 @@ def set_property(name: str, seconds: int) -> Remedy:
     return Remedy(f"set {name} to {seconds} s", manual=f"Run `crm_attribute -n {name} -v {seconds}s` on one node.")
 
 
-def _leftovers(evidence: ReviewEvidence) -> Iterator[Finding]:
+def _leftovers(cib: Cib) -> Iterator[Finding]:
     constraints: dict[str, list[str]] = {}
-    for constraint, resource in evidence.leftovers.constraints.items():
-        constraints.setdefault(resource, []).append(constraint)
+    for location in cib.locations:
+        if location.is_from_command:
+            constraints.setdefault(location.resource, []).append(location.name)
     for resource, names in constraints.items():
         clear = command("crm_resource", "--clear", "--resource", resource)
         yield Finding(
@@ -114,12 +129,12 @@ def _leftovers(evidence: ReviewEvidence) -> Iterator[Finding]:
             why="These constraints stay until they are cleared, and a ban also applies in a failover.",
             remedies=(Remedy("clear the constraints", manual=f"Run `{clear}`. The resource may then move."),),
         )
-    for resource, nodes in evidence.leftovers.failed_on.items():
+    for resource, nodes in cib.fail_counts.items():
         cleanup = command("crm_resource", "--cleanup", "--resource", resource)
         yield Finding(
             Severity.WARNING,
             "fail-count-left-over",
-            f"{resource} has a fail count on {format_list(nodes, most=6)}.",
+            f"{resource} has a fail count on {format_list(list(nodes), most=6)}.",
             why="A failed start, or reaching migration-threshold, keeps the resource off that node.",
             remedies=(
                 Remedy("clear the failures", manual=f"Fix the cause, then run `{cleanup}`. The resource may move."),

@@ -97,24 +97,26 @@ def _own_settings(evidence: ReviewEvidence, sbd: Sbd) -> Iterator[Finding]:
 
 
 def _pacemaker_timeouts(evidence: ReviewEvidence, sbd: Sbd, cib: Cib) -> Iterator[Finding]:
+    timeout_option = cib.option_name("timeout")
+    watchdog_option = cib.option_name("watchdog-timeout")
     reset_time = 2 * sbd.watchdog_timeout
     if 0 < cib.watchdog_timeout < reset_time:
         yield Finding(
             Severity.ERROR,
             "sbd-watchdog-wait-short",
-            f"stonith-watchdog-timeout ({cib.watchdog_timeout:g} s) is less than twice SBD's watchdog timeout "
+            f"{watchdog_option} ({cib.watchdog_timeout:g} s) is less than twice SBD's watchdog timeout "
             f"({sbd.watchdog_timeout} s).",
             why="Pacemaker can start a lost node's resources elsewhere before that node has been reset.",
-            remedies=(set_property("stonith-watchdog-timeout", reset_time),),
+            remedies=(set_property(watchdog_option, reset_time),),
         )
     wait = max(cib.watchdog_timeout, reset_time) if sbd.is_diskless else sbd.msgwait or reset_time
     detection = detection_seconds(evidence)
-    remedies = (set_property("stonith-timeout", ceil(max(60, _MARGIN * wait)) + detection),)
+    remedies = (set_property(timeout_option, ceil(max(60, _MARGIN * wait)) + detection),)
     if cib.fencing_timeout < _MARGIN * wait:
         yield Finding(
             Severity.ERROR,
             "sbd-fencing-timeout-short",
-            f"stonith-timeout ({cib.fencing_timeout:g} s) is less than 1.2 times the {wait:g} s that SBD needs.",
+            f"{timeout_option} ({cib.fencing_timeout:g} s) is less than 1.2 times the {wait:g} s that SBD needs.",
             why="Fencing can time out before SBD has completed it.",
             remedies=remedies,
         )
@@ -122,7 +124,7 @@ def _pacemaker_timeouts(evidence: ReviewEvidence, sbd: Sbd, cib: Cib) -> Iterato
         yield Finding(
             Severity.WARNING,
             "sbd-fencing-timeout-short",
-            f"stonith-timeout ({cib.fencing_timeout:g} s) leaves no room for token + consensus ({detection} s).",
+            f"{timeout_option} ({cib.fencing_timeout:g} s) leaves no room for token + consensus ({detection} s).",
             why=f"crmsh (2026) adds that time to 1.2 times the {wait:g} s that SBD needs.",
             remedies=remedies,
         )

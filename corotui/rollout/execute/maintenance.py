@@ -63,8 +63,17 @@ async def start_maintenance(run: RolloutRun) -> NodeResults[str]:
     shell = run.shells.shell(state.asked)
     run.report_step(RESOURCES, ProgressState.RUNNING, detail="unmanaged (maintenance mode)")
     (await shell.run(MAINTENANCE_ON, privileged=True, timeout=60)).expect()
-    await _poll_until(run, lambda now: not any(resource.managed for resource in now.service_resources))
+    state = await _poll_until(run, _is_unmanaged)
+    if state is None or not _is_unmanaged(state):
+        what = f"Maintenance mode did not take effect within {_SETTLE_LIMIT:g} s, so resources could move or stop"
+        next_step = "Check for a second `maintenance-mode` option or a rule with `cibadmin --query -o crm_config`."
+        return NodeResults({shell.node: WorkError(what, changed="No daemon was restarted.", next_step=next_step)})
     return NodeResults()
+
+
+def _is_unmanaged(state: Pacemaker) -> bool:
+    is_known = state.standing is PacemakerStatus.KNOWN
+    return is_known and not any(resource.managed for resource in state.service_resources)
 
 
 async def end_maintenance(run: RolloutRun) -> Hold | None:

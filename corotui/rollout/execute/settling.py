@@ -8,8 +8,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from corotui.errors import CorotuiError, RefusedError
-from corotui.pacemaker.scenario import CibCopy, NodeAttribute, Scenario
-from corotui.pacemaker.simulation import Simulation, fetch_cib, simulate
+from corotui.pacemaker.cib_history import NodeAttribute
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.query import fetch_cib
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.expectation import Expectation, unannounced_interruptions
 from corotui.rollout.impact_text import describe_actions
@@ -37,7 +40,7 @@ class Observation:
     @property
     def is_busy(self) -> bool:
         """True while probes or other operations are scheduled or running."""
-        return bool(self.simulation.probed) or self.cib.has_pending_operations
+        return bool(self.simulation.probed) or self.cib.history.has_pending_operations
 
 
 def pacemaker_nodes(run: RolloutRun) -> list[str]:
@@ -65,7 +68,7 @@ async def observations(run: RolloutRun, scenario: Scenario) -> AsyncIterator[Obs
     async for _ in attempts(service.STOP_LIMIT, PAUSE):
         observation = await observe(run, scenario)
         yield observation
-        if observation is not None and observation.cib.has_pending_operations:
+        if observation is not None and observation.cib.history.has_pending_operations:
             deadline = time.monotonic() + IDLE_LIMIT
         if time.monotonic() >= deadline:
             return

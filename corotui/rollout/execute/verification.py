@@ -11,10 +11,10 @@ from corotui.cluster.text import parse_int
 from corotui.errors import CorotuiError
 from corotui.logs.fence_history import missing_from, parse_fence_history
 from corotui.logs.model import LogEvent
+from corotui.pacemaker.cib_history import RecordedOperation
 from corotui.pacemaker.graph import ActionKind
-from corotui.pacemaker.query import STATUS
-from corotui.pacemaker.scenario import RecordedOperation, Scenario
-from corotui.pacemaker.simulation import fetch_cib
+from corotui.pacemaker.query import OUTPUT_LIMIT, STATUS, fetch_cib
+from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Failure
 from corotui.pacemaker.status_xml import parse_status
 from corotui.rollout.execute.run import RolloutRun
@@ -23,7 +23,9 @@ from corotui.rollout.expectation import Difference, DifferenceKind, interruption
 from corotui.ssh.remote_script import RemoteScript
 
 _STATUS = RemoteScript(
-    STATUS + '[ -n "$(daemon_pids pacemakerd)" ] && date +%s && pacemaker_status\n', limit=8 << 20, name="fence-history"
+    STATUS + '[ -n "$(daemon_pids pacemakerd)" ] && date +%s && pacemaker_status\n',
+    limit=OUTPUT_LIMIT,
+    name="fence-history",
 )
 _CLOCK_SKEW = 60.0
 """How far the clock of the node that recorded a fencing may lag behind the queried node's clock, in seconds."""
@@ -59,10 +61,11 @@ async def read_history(run: RolloutRun) -> History:
             shell = run.shells.shell(name)
             cib = await fetch_cib(shell, live_only=True)
             status = await _STATUS.run(shell, purpose=Purpose.POLL)
-            clock, _, xml = status.text.partition("\n")
+            clock, _, xml = status.stdout.decode(errors="replace").partition("\n")
             state = parse_status(xml, time.time())
-            fencings = tuple(fencing for fencing in parse_fence_history(name, xml) if fencing.ok)
-            return History(cib.operations, fencings, frozenset(state.failures if state else ()), parse_int(clock) or 0)
+            if state is not None:
+                fencings = tuple(fencing for fencing in parse_fence_history(name, xml) if fencing.ok)
+                return History(cib.history.operations, fencings, frozenset(state.failures), parse_int(clock) or 0)
     return History()
 
 
@@ -95,6 +98,8 @@ async def find_differences(run: RolloutRun, before: History) -> tuple[Difference
     run.note("Waiting for Pacemaker to finish, then comparing its resources with the plan.")
     differences = await wait_for_planned_placement(run)
     after = await read_history(run)
+    if after == History() and not differences:
+        return (Difference(DifferenceKind.UNVERIFIED),)
     if before.operations:
         misplaced = {difference.resource for difference in differences}
         interrupted = interruptions(expectation, impact, after.operations - before.operations)

@@ -9,7 +9,6 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from xml.etree import ElementTree as ET
 
 from corotui.cluster.text import lines_of
 from corotui.errors import WorkError
@@ -62,15 +61,11 @@ files() {{
 }}
 missing() {{ for path in {" ".join(_DIRECTORIES)}; do [ -d $path ] || echo $path; done; }}
 options() {{ cat /etc/sysconfig/pacemaker /etc/default/pacemaker | grep '^PCMK_' | sort; }}
-levels() {{ sed -n 's/^ *<fencing-level .*target="\\([^"]*\\)".*/\\1/p' {CIB_DIRECTORY}/cib.xml; }}
-nodes() {{ sed -n '/^ *<nodes>/,/^ *<.nodes>/p' {CIB_DIRECTORY}/cib.xml | sed 's/ value="[^"]*"//'; }}
 section units units
 section programs programs
 section files files
 section missing missing
 section options options
-section levels levels
-section nodes nodes
 """,
     name="inventory",
     seconds=45.0,
@@ -145,10 +140,6 @@ class Inventory:
     missing_directories: tuple[str, ...] = ()
     pacemaker_options: frozenset[str] = frozenset()
     """The PCMK_ assignments in Pacemaker's environment file."""
-    level_targets: frozenset[str] = frozenset()
-    """The nodes that the fencing topology in the CIB lists by name."""
-    node_attributes: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    """The names of each node's permanent attributes in the CIB."""
 
     def uses(self, unit: str) -> bool:
         """True if a systemd unit is running or starts at boot."""
@@ -172,7 +163,7 @@ class Equipment:
 async def query_inventory(shell: Shell) -> Inventory:
     """Return the inventory of a node. Raises the errors of `Shell.run`, and WorkError if the output is incomplete."""
     sections = await _INVENTORY.run(shell)
-    _require_complete(shell.node, sections, "nodes")
+    _require_complete(shell.node, sections, "options")
     return parse_inventory(sections)
 
 
@@ -211,22 +202,7 @@ def parse_inventory(sections: Mapping[str, OutputSection]) -> Inventory:
         },
         missing_directories=tuple(path for path in _DIRECTORIES if path in text("missing").split()),
         pacemaker_options=frozenset(filter(None, lines_of(text("options")))),
-        level_targets=frozenset(text("levels").split()),
-        node_attributes=_parse_node_attributes(text("nodes")),
     )
-
-
-def _parse_node_attributes(text: str) -> dict[str, frozenset[str]]:
-    if "<!DOCTYPE" in text:  # entities could expand without limit
-        return {}
-    try:
-        root = ET.fromstring(text)  # noqa: S314 - bounded, and without a document type
-    except ET.ParseError:
-        return {}
-    return {
-        node.get("uname", ""): frozenset(pair.get("name", "") for pair in node.findall("instance_attributes/nvpair"))
-        for node in root.findall("node")
-    }
 
 
 def parse_equipment(sections: Mapping[str, OutputSection]) -> Equipment:

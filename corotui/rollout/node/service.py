@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass
-from functools import partial
 
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.phrasing import excerpt, format_list
@@ -14,13 +12,13 @@ from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_DIR, CONF_PATH
 from corotui.errors import CorotuiError, WorkError
 from corotui.facts import daemons
-from corotui.pacemaker.status_xml import parse_status
 from corotui.ring import tools
 from corotui.rollout.model import STARTS, STOPS, NodePlan, ServiceAction
 from corotui.ssh.fanout import attempts
 from corotui.ssh.remote_script import RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript, text_of
 from corotui.ssh.shell import Shell
 from corotui.stack import query as stack_query
+from corotui.stack.model import NodeStack
 
 STOP_LIMIT = 1800.0
 """The timeout for stopping Pacemaker, in seconds. pacemaker.service waits 30 minutes for resources to stop."""
@@ -106,27 +104,24 @@ class PacemakerState:
     """True if Pacemaker has run on the node before, so it has to be started together with corosync."""
     resources: tuple[str, ...] = ()
     """The resources that Pacemaker runs on this node, excluding fence devices."""
-    manages: bool = True
-    """True if Pacemaker manages the node's resources. False in maintenance mode."""
+    unmanaged: tuple[str, ...] = ()
+    """Those of `resources` that Pacemaker does not manage. In maintenance mode, these are all."""
     seconds: float = 0.0
     """The duration of the slowest resource's last stop and start, or 0 if unknown."""
     can_detach: bool = False
     """True if the resources can keep running in maintenance mode while corosync restarts."""
 
 
-def parse_pacemaker(sections: Mapping[str, OutputSection]) -> PacemakerState:
-    """Parse the Pacemaker sections of a script. Never raises: invalid output is treated as missing."""
-    text = partial(text_of, sections)
-    own = text("pacemaker-name").strip()
-    status = parse_status(text("pacemaker-status"), time.time())
-    local = [resource for resource in status.service_resources if own in resource.nodes] if status else []
+def parse_pacemaker(sections: Mapping[str, OutputSection], stack: NodeStack) -> PacemakerState:
+    """Return the state of Pacemaker, given the sections of a script and the stack that was parsed from them."""
+    local = stack.resources
     return PacemakerState(
-        running=bool(daemons.processes(text("processes"), "pacemakerd")),
-        follows=daemons.pacemaker_follows(text("service")) or "pacemaker-disabled" in sections,
+        running=stack.runs_pacemaker,
+        follows=daemons.pacemaker_follows(text_of(sections, "service")) or "pacemaker-disabled" in sections,
         resources=tuple(resource.name for resource in local),
         seconds=max((resource.seconds for resource in local), default=0.0),
-        manages=not local or any(resource.managed for resource in local),
-        can_detach=status is not None and status.can_detach,
+        unmanaged=tuple(resource.name for resource in local if not resource.managed),
+        can_detach=stack.status is not None and stack.status.can_detach,
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -23,8 +24,8 @@ from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.file_scripts import FileOwner
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, describe_limits, text_of
 from corotui.ssh.shell import Shell
+from corotui.stack import query as stack_query
 from corotui.stack.model import NO_NODE_STACK, NodeStack
-from corotui.stack.query import parse_stack
 
 SCRIPT = FramedScript(
     file_scripts.PREAMBLE
@@ -75,7 +76,9 @@ section quorum quorum
 """
     + PACEMAKER_SECTIONS,
     name="snapshot",
-    limit=4 << 20,  # 1 MiB of corosync.conf, and the cmap
+    seconds=stack_query.SECONDS,
+    limit=stack_query.LIMIT,
+    section_limit=stack_query.LIMIT,
     reuse_shell=True,
 )
 
@@ -142,7 +145,7 @@ async def take_snapshot(shell: Shell, *, key_path: str, directories: tuple[str, 
     sections = await SCRIPT.run(shell, "", CONF_PATH, key_path, *directories)
     seconds = time.monotonic() - began
     _require_complete(shell.node, sections)
-    snapshot = parse_snapshot(shell.node, sections)
+    snapshot = await asyncio.to_thread(parse_snapshot, shell.node, sections)
     _, excess = bounded_conf(snapshot.conf or b"")
     if excess:
         raise WorkError(
@@ -191,6 +194,7 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
     owner, _, mtime = text("conf-stat").rpartition(" ")
     quorum = tools.parse_quorum(text("quorum"))
     running = daemons.processes(text("processes"))
+    stack = stack_query.parse_stack(sections)
     return NodeSnapshot(
         node=node,
         sums=file_scripts.parse_sums(text("sums")),
@@ -203,8 +207,8 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
         service=daemons.service(text("service")),
         running=len(running),
         started=max((process.started or 0 for process in running), default=0) or None,
-        pacemaker=parse_pacemaker(sections),
-        stack=parse_stack(sections),
+        pacemaker=parse_pacemaker(sections, stack),
+        stack=stack,
         cmap=tools.parse_map(text("cmap")) or tools.parse_objects(text("objects")),
         device_votes=(quorum.device_votes or 0) if quorum is not None else 0,
         missing_directories=tuple(dict.fromkeys(line for line in lines_of(text("missing")) if line)),

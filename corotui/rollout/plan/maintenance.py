@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from corotui.cluster.phrasing import format_list
+from corotui.pacemaker.agents import traits_of
 from corotui.rollout.model import STOPS, NodePlan, ServiceAction, StartOrder
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.resets import stack_of
@@ -22,9 +23,8 @@ def maintenance_obstacle(inputs: PlanInputs, nodes: Sequence[NodePlan], order: S
     """Return a sentence that says why the resources rule out maintenance mode for these restarts, or ""."""
     stopping = {node.name for node in nodes if node.pacemaker and node.service_action is ServiceAction.RESTART}
     stack = stack_of(inputs.snapshots)
-    # These agents keep the state of system replication in transient attributes, and may restart the database when they
-    # find them missing. SAPHanaSR_maintenance_examples(7) has a procedure of its own.
-    hana = [resource.name for name in stopping for resource in stack.of(name).resources if "SAPHana" in resource.agent]
+    resources = [resource for name in stopping for resource in stack.of(name).resources]
+    hana = [resource.name for resource in resources if traits_of(resource.agent).restarts_after_maintenance]
     if hana:
         return (
             f"corotui does not use maintenance mode, because {format_list(sorted(set(hana)))} may restart SAP HANA "

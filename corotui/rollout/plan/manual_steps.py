@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.cib import FenceDevice
+from corotui.pacemaker.fencing import CoverageKind, fence_coverage, levels_for
 from corotui.prerequisites.packages import install_command_to_type
 from corotui.rollout.new_nodes import ManualCommand, ManualStep, ManualStepKind
 from corotui.rollout.node.inventory import CSYNC2_KEY, OTHER_UNITS, PCS_HOSTS, PCS_TOKENS
@@ -39,23 +40,32 @@ def _step(kind: ManualStepKind, node: Newcomer, what: str, *commands: tuple[str,
     return ManualStep(kind, node.name, what, tuple(ManualCommand(*pair) for pair in commands))
 
 
+def _pacemaker_names(node: Newcomer) -> list[str]:
+    return [node.peers.stack.of(name).pacemaker_name or name for name in node.peers.names]
+
+
 def _fence_devices(node: Newcomer) -> Iterator[ManualStep]:
     cib = node.peers.stack.cib
     if cib is None or not cib.is_fencing_enabled or not node.peers.with_pacemaker:
         return
     inputs = node.peers.inputs
-    peers = [node.peers.stack.of(name).pacemaker_name or name for name in node.peers.names]
+    peers = _pacemaker_names(node)
     listing = [device for device in cib.devices if device.hosts is not None and not device.is_disabled]
-    shared = [device for device in listing if len(device.hosts or ()) > 1 and all(map(device.covers, peers))]
-    lacking = [device for device in shared if not device.covers(node.name)]
+    shared = [device for device in listing if len(device.hosts or ()) > 1 and all(map(device.lists, peers))]
+    lacking = [device for device in shared if not device.lists(node.name)]
     for device in lacking:
         what = f"The fence device {device.name} does not list {node.name}, so it cannot fence the node."
         if "pcmk_host_map" in device.options:
             what += " Replace PORT with the node's name or plug on the device."
+        if device.unfences:
+            what += (
+                " Do this in a maintenance window: after any change to this device, Pacemaker unfences the nodes "
+                "again and restarts their running resources."
+            )
         yield _step(ManualStepKind.FENCE_DEVICE, node, what, (node.peers.names[0], _add_host(device, node.name)))
 
     is_replacement = any(entry.name == node.name for entry in inputs.running_nodes) and not node.was_listed
-    own = [device.name for device in listing if device.covers(node.name) and device.agent != "fence_watchdog"]
+    own = [device.name for device in listing if device.lists(node.name) and device.agent != "fence_watchdog"]
     if is_replacement and own:
         what = (
             f"The fence device {format_list(own)} may still point to the previous machine named {node.name}. Check "
@@ -63,9 +73,9 @@ def _fence_devices(node: Newcomer) -> Iterator[ManualStep]:
         )
         yield _step(ManualStepKind.FENCE_DEVICE, node, what)
 
-    models = [device for device in listing if any(map(device.covers, peers))]
-    resets_itself = cib.relies_on_watchdog and not any(device.is_watchdog for device in cib.devices)
-    if models and not lacking and not resets_itself and not any(device.covers(node.name) for device in cib.devices):
+    models = [device for device in listing if any(map(device.lists, peers)) and not device.is_kdump]
+    coverage = fence_coverage(cib, node.name, node.peers.stack.status, executors=peers)
+    if models and not lacking and coverage.kind is CoverageKind.NONE:
         what = (
             f"No fence device covers {node.name}. If the node fails, Pacemaker cannot recover its resources. Create a "
             f"device like {models[0].name}, with the parameters of the new machine."
@@ -88,8 +98,10 @@ def _add_host(device: FenceDevice, name: str) -> str:
 
 def _fencing_levels(node: Newcomer) -> Iterator[ManualStep]:
     peer = node.peers.names[0]
-    targets = node.inventories[peer].level_targets
-    if targets >= set(node.peers.names) and node.name not in targets:
+    cib = node.peers.stack.cib
+    if cib is None or levels_for(cib, node.name):
+        return
+    if all(levels_for(cib, name) for name in _pacemaker_names(node)):
         what = f"The other nodes have fencing levels, but {node.name} has none. Add each level with its devices."
         line = command("stonith_admin", "--register-level", node.name, "--index", "1", "--device", "DEVICE")
         yield _step(ManualStepKind.FENCE_DEVICE, node, what, (peer, line))
@@ -144,9 +156,10 @@ def _agents(node: Newcomer) -> Iterator[ManualStep]:
 
 def _node_attributes(node: Newcomer) -> Iterator[ManualStep]:
     peer = node.peers.names[0]
-    attributes = node.inventories[peer].node_attributes
-    common = frozenset.intersection(*(attributes.get(name, frozenset()) for name in node.peers.names))
-    missing = sorted(common - attributes.get(node.name, frozenset()) - _STATE_ATTRIBUTES)[:_MAX_LISTED]
+    cib = node.peers.stack.cib
+    attributes = cib.permanent_attributes if cib else {}
+    common = set.intersection(*(set(attributes.get(name, ())) for name in _pacemaker_names(node)))
+    missing = sorted(common.difference(attributes.get(node.name, ()), _STATE_ATTRIBUTES))[:_MAX_LISTED]
     if missing:
         what = (
             f"All other nodes have node attributes that {node.name} lacks: {format_list(missing)}. Set those that no "

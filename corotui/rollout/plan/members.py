@@ -71,7 +71,9 @@ class MemberPlanner:
         now = self._votes
         pacemaker = {name: snapshot.pacemaker for name, snapshot in self.former.ok.items()}
         quorum = self._quorum_impact(plan.impact.quorum)
-        leaving_resources = resource_impacts(pacemaker, changes.leaving_names, StartOrder.ROLLING)
+        leaving_resources = resource_impacts(
+            pacemaker, changes.leaving_names, StartOrder.ROLLING, leaving=changes.leaving_names
+        )
         impact = replace(
             plan.impact,
             quorum=quorum,

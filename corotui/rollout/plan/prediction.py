@@ -14,9 +14,15 @@ from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import one_line
 from corotui.errors import WorkError
+from corotui.pacemaker.cib_history import NodeAttribute
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.fencing import CoverageKind, fence_coverage
 from corotui.pacemaker.graph import Action, ActionKind
-from corotui.pacemaker.scenario import PROMOTION_SCORE, CibCopy, NodeAttribute, Scenario
-from corotui.pacemaker.simulation import Simulation, fetch_cib, simulate
+from corotui.pacemaker.query import fetch_cib
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.services import ServiceState
+from corotui.pacemaker.simulation import Simulation, simulate
+from corotui.pacemaker.values import PROMOTION_SCORE
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import Impact, QuorumEffect
 from corotui.rollout.impact_text import describe_actions
@@ -24,9 +30,12 @@ from corotui.rollout.model import Plan
 from corotui.rollout.plan.maintenance import granted_tickets
 from corotui.rollout.plan.resets import ChangeContext, covers_all_nodes, stack_of
 from corotui.rollout.plan.stages import Stage, stages_of
+from corotui.rollout.plan.takeovers import agent_warnings, has_election, registration_risks
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
 from corotui.stack.resets import Reset, ResetReason
+from corotui.stack.risks import StackRisk
+from corotui.stack.unknowns import unknown_impact
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +46,8 @@ class Prediction:
     expectation: Expectation | None = None
     """The state to verify afterwards, or None if it cannot be predicted."""
     warnings: tuple[str, ...] = ()
+    risks: tuple[StackRisk, ...] = ()
+    down_services: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)  # no slots: cached properties
@@ -98,7 +109,7 @@ class Predictor:
         return tuple(self._pacemaker_names.get(name, name) for name in nodes)
 
     async def predict(self, shells: Shells) -> Prediction:
-        """Return the prediction. If the simulation fails, the prediction has only a warning."""
+        """Return the prediction. If the simulation fails, the prediction has only the risk of an unknown impact."""
         if not self.stages or self.source is None:
             return Prediction()
         shell = shells.shell(self.source)
@@ -111,7 +122,7 @@ class Predictor:
                 return Prediction(warnings=await self._warn_of_lost_state(shell, cib, (), _CHECK_FIRST))
             return await self._managed_stages(shell, cib)
         except WorkError as error:
-            return Prediction(warnings=(f"{error.what.rstrip('.')}. Resources may move or stop without notice.",))
+            return Prediction(risks=(_failed_simulation(self.source, error),))
 
     async def predict_held_maintenance(self, shells: Shells) -> Prediction:
         """Predict the end of the maintenance mode that an unfinished change has left on.
@@ -126,7 +137,7 @@ class Predictor:
         with suppress(WorkError):
             cib = await fetch_cib(shell, live_only=True)
             simulation = await simulate(shell, cib, Scenario(ends_maintenance=True))
-            if not simulation.probed and not cib.has_pending_operations:
+            if not simulation.probed and not cib.history.has_pending_operations:
                 return Prediction(simulation.actions, Expectation(placements_of(simulation.after)))
         return Prediction()
 
@@ -140,7 +151,7 @@ class Predictor:
         scenario = Scenario(
             starting=self._named([name for name in self.context.pacemaker_starts if name not in self._running]),
             ends_maintenance=True,
-            loses_attributes=tuple(lost for lost in self._erased(cib.attributes) if not lost.is_from_agent),
+            loses_attributes=tuple(lost for lost in self._erased(cib.history.attributes) if not lost.is_from_agent),
         )
         simulation = await simulate(shell, cib, scenario)
         awaited = tuple(lost for lost in self._erased(cib.decisive_attributes) if lost.is_from_agent)
@@ -171,7 +182,7 @@ class Predictor:
 
     async def _managed_stages(self, shell: Shell, original: CibCopy) -> Prediction:
         """Simulate each stage on the result of the previous one."""
-        attributes = [attribute for attribute in self._erased(original.attributes) if attribute.is_from_agent]
+        attributes = [attribute for attribute in self._erased(original.history.attributes) if attribute.is_from_agent]
         simulations: list[Simulation] = []
         cib = original
         for stage in self.stages:
@@ -195,20 +206,25 @@ class Predictor:
             cib = simulations[-1].cib
         awaited = [lost for lost in self._erased(original.decisive_attributes) if lost.is_from_agent]
         joining = self._named([name for name in self.context.pacemaker_starts if name not in self._running])
-        awaited += [NodeAttribute(node, name) for node in joining for name in sorted(original.rule_attributes)]
+        awaited += [NodeAttribute(node, name) for node in joining for name in original.config.rule_attributes]
         prediction = evaluate_stages(self.stages, simulations, awaited)
-        return replace(prediction, warnings=outdated_parameters(original, self._named(self.impact.removed)))
+        warnings = (
+            *outdated_parameters(original, self._named(self.impact.removed)),
+            *agent_warnings(simulations),
+        )
+        risks = tuple(registration_risks(original.config, simulations))
+        return replace(prediction, warnings=warnings, risks=risks)
 
     def _unseen(self, cib: CibCopy) -> tuple[str, ...]:
         """Return the nodes in Pacemaker's configuration that will not be corosync members."""
         impact = self.impact
         members = [name for name in self.context.members if name not in (*impact.stopped, *impact.removed)]
         present = self._named([*members, *impact.started])
-        return tuple(name for node_id, name in cib.node_names.items() if node_id.isdecimal() and name not in present)
+        return tuple(name for name in cib.config.node_names.values() if name not in present)
 
     def impact_with(self, prediction: Prediction) -> Impact:
         """Return the impact with Pacemaker's actions. Fenced nodes are added to its resets."""
-        actions = prediction.actions
+        actions = tuple(action for action in prediction.actions if not self._cannot_fence(action))
         own_names = {pacemaker: own for own, pacemaker in self._pacemaker_names.items()}
         known = {reset.node for reset in self.impact.resets}
         fenced = (own_names.get(action.node, action.node) for action in actions if action.kind is ActionKind.FENCE)
@@ -218,11 +234,25 @@ class Predictor:
         return replace(
             self.impact,
             actions=actions,
+            down_services=prediction.down_services,
+            risks=(*self.impact.risks, *prediction.risks),
             resets=resets,
             resets_all=self.impact.resets_all or covers_all_nodes(resets, involved),
             is_simulated=prediction.expectation is not None,
             has_exact_nodes=prediction.expectation is None or prediction.expectation.is_exact,
         )
+
+    def _cannot_fence(self, action: Action) -> bool:
+        """The scheduler requests a fencing even if no device can do it, which the plan reports as a risk."""
+        stack = stack_of(self.context.snapshots)
+        if action.kind is not ActionKind.FENCE or stack.cib is None:
+            return False
+        return fence_coverage(stack.cib, action.node, stack.status).kind is CoverageKind.NONE
+
+
+def _failed_simulation(node: str, error: WorkError) -> StackRisk:
+    advice = error.next_step or "Run `crm_simulate --live-check --run` on the node to see the reason."
+    return unknown_impact(f"Pacemaker's reaction could not be simulated on {node}", advice)
 
 
 _WILL_WAIT = "corotui will wait until it is safe, and will otherwise leave maintenance mode on."
@@ -237,7 +267,7 @@ def outdated_parameters(cib: CibCopy, removed: Sequence[str]) -> tuple[str, ...]
             "may fail, for example in the next promotion."
         )
         for node in removed
-        for resource, name in cib.parameters_naming(node)[:MAX_LISTED]
+        for resource, name in cib.config.node_parameters.get(node, ())[:MAX_LISTED]
     )
 
 
@@ -263,11 +293,16 @@ def evaluate_stages(
     is_fenced = any(action.kind is ActionKind.FENCE for action in actions)
     expectation = Expectation(
         placements_of(simulations[-1].after),
-        is_exact=not (is_promoted_early or is_fenced or any(stage.is_cold_start for stage in stages)),
+        is_exact=not (
+            is_promoted_early or has_election(simulations) or is_fenced or any(stage.is_cold_start for stage in stages)
+        ),
         outages=tuple(dict.fromkeys(name for simulation in simulations for name in simulation.outages)),
         attributes=tuple(attributes),
     )
-    return Prediction(actions, None if unclean else expectation)
+    working = {service.name for service in before.services if service.is_working}
+    down = [service.name for service in simulations[-1].after.services if service.state is ServiceState.DOWN]
+    down_services = tuple(name for name in down if name in working)
+    return Prediction(actions, None if unclean else expectation, down_services=down_services)
 
 
 async def with_prediction(plan: Plan, shells: Shells, context: ChangeContext) -> Plan:

@@ -18,6 +18,7 @@ from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
 from corotui.rollout.plan.forecast import quorum_during_stops, stop_groups
 from corotui.rollout.plan.resets import ChangeContext, with_resets
 from corotui.rollout.plan.resource_impacts import resource_impacts
+from corotui.stack.unknowns import IMPACT_UNKNOWN
 
 
 class RecoveryAction(StrEnum):
@@ -218,7 +219,9 @@ def _impact(
         restarted=restarted,
         stopped=stopped,
         removed=removed,
-        resources=resource_impacts(states, (*restarted, *stopped, *removed), order, is_unmanaged=is_unmanaged),
+        resources=resource_impacts(
+            states, (*restarted, *stopped, *removed), order, is_unmanaged=is_unmanaged, leaving=(*stopped, *removed)
+        ),
         rollback=rollback,
     )
     context = ChangeContext(
@@ -232,5 +235,8 @@ def _impact(
         ),
         uses_maintenance=is_unmanaged,
     )
-    # Risks were accepted with the change, and must not keep it from being finished or rolled back.
-    return RemainingWork(replace(with_resets(impact, context), risks=()), context)
+    # Risks were accepted with the change, and must not keep it from being finished or rolled back. What
+    # cannot be read now was not part of that.
+    impact = with_resets(impact, context)
+    unknowns = tuple(risk for risk in impact.risks if risk.code == IMPACT_UNKNOWN)
+    return RemainingWork(replace(impact, risks=unknowns), context)

@@ -14,6 +14,7 @@ from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect, Rollbac
 from corotui.rollout.model import STARTS, NodePlan, Plan, StartOrder
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.plan.unknowns import find_unknowns
 from corotui.rollout.plan.votes import is_quorate_now, is_quorate_with
 from corotui.stack.model import Stack
 from corotui.stack.resets import Reset, predict_resets
@@ -105,7 +106,10 @@ def with_resets(impact: Impact, context: ChangeContext) -> Impact:
         resets=resets,
         resets_all=covers_all_nodes(resets, involved),
         rollback_resets=tuple(reset for reset in rollback_resets if reset.node not in reset_nodes),
-        risks=transition_risks(stack, transition),
+        risks=(
+            *find_unknowns(impact, context.snapshots, stack, transition, context.killed),
+            *transition_risks(stack, transition),
+        ),
     )
 
 

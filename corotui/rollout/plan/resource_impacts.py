@@ -19,7 +19,7 @@ def resource_impacts(
 ) -> tuple[ResourceImpact, ...]:
     """Return the effect on the resources of each node in `stopping` when Pacemaker stops there.
 
-    `is_unmanaged` is True if Pacemaker is in maintenance mode.
+    `is_unmanaged` is True if Pacemaker is in maintenance mode. `leaving` are the nodes that do not rejoin.
     """
     running = {name: state for name, state in states.items() if state.running}
     stops_everywhere = order is StartOrder.TOGETHER and running.keys() <= set(stopping)
@@ -27,11 +27,18 @@ def resource_impacts(
     for name, state in running.items():
         if name not in stopping or not state.resources:
             continue
-        if is_unmanaged or not state.manages:
+        resources = state.resources
+        unmanaged = resources if is_unmanaged else state.unmanaged
+        if name in leaving and unmanaged:
+            impacts.append(ResourceImpact(name, unmanaged, ResourceEffect.LEFT_RUNNING))
+            resources = tuple(resource for resource in resources if resource not in unmanaged)
+            if not resources:
+                continue
+        if unmanaged == resources:
             effect = ResourceEffect.UNMANAGED
         elif stops_everywhere:
             effect = ResourceEffect.STOPPED
         else:
             effect = ResourceEffect.MOVED
-        impacts.append(ResourceImpact(name, state.resources, effect, state.seconds))
+        impacts.append(ResourceImpact(name, resources, effect, state.seconds))
     return tuple(impacts)

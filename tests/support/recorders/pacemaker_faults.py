@@ -16,8 +16,8 @@ from unittest.mock import patch
 
 from corotui.cli.main import main
 from corotui.doctor.pacemaker import gather
-from corotui.pacemaker.scenario import CibCopy
-from corotui.pacemaker.simulation import fetch_cib
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.query import fetch_cib
 from corotui.ssh.remote_script import FramedScript, OutputSection
 from corotui.ssh.shell import Shell
 

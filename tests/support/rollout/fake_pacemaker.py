@@ -8,10 +8,12 @@ from pathlib import Path
 import pytest
 
 from corotui.errors import WorkError
+from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.graph import Action
-from corotui.pacemaker.scenario import CibCopy, Scenario
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulation
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus, Resource
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.rollout.execute import maintenance, settling, verification
 from corotui.rollout.node import service
 from corotui.rollout.plan import prediction

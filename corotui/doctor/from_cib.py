@@ -1,0 +1,45 @@
+"""Diagnoses a cluster from its CIB, without access to the nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.phrasing import format_list
+from corotui.doctor.causes.pacemaker import explained
+from corotui.doctor.pacemaker.analysis import analyze
+from corotui.doctor.pacemaker.view import PacemakerView
+from corotui.pacemaker.offline import OfflineCluster
+from corotui.pacemaker.services import ServiceState
+from corotui.pacemaker.status import Pacemaker
+from corotui.ring.model import NodeView, Ring
+from corotui.ring.resources import pacemaker_findings
+from corotui.ssh.shell import Shell
+
+
+async def diagnose_cib(shell: Shell, cluster: OfflineCluster) -> tuple[Finding, ...]:
+    """Return the findings about Pacemaker, most severe first. `shell` runs Pacemaker's tools."""
+    state = cluster.state
+    scheduler = await analyze(shell, state, cluster.cib)
+    view = PacemakerView(state, cluster.cib.config, scheduler, {}, cluster.cib.history.last_change)
+    # The nodes exist, but nothing is known about corosync on them.
+    nodes = tuple(NodeView(node.name, False, state.taken_at, node_id=node.node_id) for node in state.members)
+    ring = Ring(False, state.quorate, len(nodes), (), nodes)
+    from_status = pacemaker_findings(state, ring)
+    findings = [*_membership(state), *explained(view, from_status, is_quorate=state.quorate)]
+    return tuple(sorted(findings, key=lambda finding: finding.severity.rank))
+
+
+def _membership(state: Pacemaker) -> Iterator[Finding]:
+    """Yield what the checks of corosync would report on a running cluster."""
+    why = "The CIB does not show the reason. Run `corotui why --from` on the logs."
+    if not state.quorate:
+        down = [service.name for service in state.services if service.state is ServiceState.DOWN]
+        is_ignored = state.no_quorum_policy == "ignore"
+        effect = f", so {format_list(down, most=4)} cannot start" if down and not is_ignored else ""
+        what = f"The partition that wrote this CIB has no quorum{effect}."
+        yield Finding(Severity.WARNING if is_ignored else Severity.ERROR, "majority-lost", what, why=why)
+    offline = [node.name for node in state.members if not node.online and not node.unclean]
+    if offline:
+        what = f"{format_list(offline, most=4)} {'is' if len(offline) == 1 else 'are'} offline in Pacemaker."
+        yield Finding(Severity.WARNING, "node-offline", what, why=why)

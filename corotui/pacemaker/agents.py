@@ -1,0 +1,124 @@
+"""What only a resource agent knows, for the agents whose source was read. Pure.
+
+A simulation assumes that promotion scores stay as they are. Some agents change them when the primary is lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from corotui.pacemaker.values import is_true, parse_score
+
+
+@dataclass(frozen=True, slots=True)
+class Election:
+    """An agent keeps its standbys at a negative promotion score, and elects one after the primary is lost."""
+
+    mode_parameter: str
+    candidates: Mapping[str, tuple[str, ...]]
+    """For each value of the mode parameter, the values of the node attribute with which a standby can be elected."""
+    attribute: str
+    """The name of the node attribute, in which {} stands for the resource ID."""
+
+
+@dataclass(frozen=True, slots=True)
+class ScoreLevels:
+    """An agent's low promotion scores mean that the instance needs the primary's data, so it cannot take over."""
+
+    parameter: str
+    default: str
+    first_safe: int
+    """The position of the lowest safe score in the parameter's list."""
+
+
+@dataclass(frozen=True, slots=True)
+class AgentTraits:
+    """The behavior of one resource agent."""
+
+    source: str = ""
+    """Where the behavior was read. Empty for an agent that corotui does not know."""
+    is_address: bool = False
+    """True if the resource only leads clients to another resource."""
+    registration: str = ""
+    """The parameter without which a former primary waits for an operator to register it as a standby."""
+    restarts_after_maintenance: bool = False
+    """True if the agent keeps its state in transient attributes, and may restart the service if they are missing."""
+    election: Election | None = None
+    score_levels: ScoreLevels | None = None
+
+    @property
+    def is_known(self) -> bool:
+        """True if corotui knows what the agent does in a failover."""
+        return bool(self.source)
+
+    def needs_registration(self, parameters: Mapping[str, str]) -> bool:
+        """True if a former primary stays out of the replication after a takeover."""
+        return bool(self.registration) and not is_true(parameters.get(self.registration, ""))
+
+    def is_electable(self, resource: str, parameters: Mapping[str, str], attributes: Mapping[str, str]) -> bool:
+        """True if the agent can elect the standby with these node attributes, whatever its score is now."""
+        if self.election is None:
+            return False
+        states = self.election.candidates.get(parameters.get(self.election.mode_parameter, ""), ())
+        return attributes.get(self.election.attribute.format(resource)) in states
+
+    def is_safe_score(self, score: int, parameters: Mapping[str, str]) -> bool:
+        """False if an instance with this score has no current data of its own."""
+        levels = self.score_levels
+        if levels is None:
+            return True
+        words = parameters.get(levels.parameter, levels.default).split()
+        if len(words) <= levels.first_safe:
+            return True
+        # A diskless DRBD node with access to current data gets the level minus one.
+        return score >= parse_score(words[levels.first_safe]) - 1
+
+
+_HANA = AgentTraits(
+    "SAPHanaSR, saphana-controller-lib and SAPHanaSR_maintenance_examples(7)",
+    registration="AUTOMATED_REGISTER",
+    restarts_after_maintenance=True,
+)
+_ADDRESS = AgentTraits("resource-agents 4.12", is_address=True)
+_AGENTS = {
+    "SAPHana": _HANA,
+    "SAPHanaController": _HANA,
+    "SAPHanaTopology": AgentTraits(_HANA.source, restarts_after_maintenance=True),
+    "pgsql": AgentTraits(
+        "resource-agents 4.12, pgsql, have_master_right",
+        election=Election(
+            "rep_mode",
+            {"sync": ("STREAMING|SYNC", "LATEST"), "async": ("STREAMING|SYNC", "STREAMING|ASYNC", "LATEST")},
+            "{}-data-status",
+        ),
+    ),
+    "drbd": AgentTraits(
+        "drbd-utils 9.22, the description of adjust_master_score",
+        score_levels=ScoreLevels("adjust_master_score", "0 10 1000 10000", first_safe=2),
+    ),
+    "pgsqlms": AgentTraits("PAF 2.3: the primary keeps the score of each standby current"),
+    "Stateful": AgentTraits("Pacemaker 2.1 and 3.0: the scores depend only on the role"),
+    **dict.fromkeys(("IPaddr", "IPaddr2", "IPv6addr", "IPsrcaddr", "SendArp"), _ADDRESS),
+    **dict.fromkeys(("aws-vpc-move-ip", "awseip", "awsvip", "azure-lb", "gcp-ilb", "gcp-vpc-move-vip"), _ADDRESS),
+}
+"""The traits by agent type. Distributions install the same agents under different providers."""
+_UNKNOWN = AgentTraits()
+
+PING_AGENTS = ("ocf:pacemaker:ping", "ocf:heartbeat:pingd")
+AGENT_PARAMETERS = frozenset({"AUTOMATED_REGISTER", "rep_mode", "adjust_master_score"})
+"""The parameters that the table refers to."""
+
+
+def traits_of(agent: str) -> AgentTraits:
+    """Return the traits of an agent such as "ocf:heartbeat:pgsql"."""
+    return _AGENTS.get(agent.rpartition(":")[2], _UNKNOWN) if agent.startswith("ocf:") else _UNKNOWN
+
+
+def connectivity_attribute(agent: str, parameters: Mapping[str, str]) -> str:
+    """Return the node attribute in which a resource reports connectivity, or "" if its agent reports none."""
+    if agent in PING_AGENTS:
+        return parameters.get("name", "pingd")
+    if agent == "ocf:heartbeat:ethmonitor":
+        return parameters.get("name", f"ethmonitor-{parameters.get('interface', '')}")
+    return ""

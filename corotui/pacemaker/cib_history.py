@@ -1,0 +1,151 @@
+"""Reads the status section of a CIB: transient attributes and the history of operations. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from xml.etree import ElementTree as ET
+
+from corotui.cluster.text import one_line, parse_int
+from corotui.pacemaker.resource_config import AgentAction
+from corotui.pacemaker.values import PROBE, attribute_of, resource_id
+
+FAIL_COUNT = "fail-count-"
+FAILURE_ATTRIBUTES = (FAIL_COUNT, "last-failure-")
+"""The prefixes of the node attributes that record failures."""
+
+_NODE_SPECIFIC = ("#", "shutdown", "terminate", "standby", "maintenance", *FAILURE_ATTRIBUTES)
+_PENDING = "-1"  # the values of op-status (enum pcmk_exec_status)
+_TIMED_OUT = "2"
+_PROBE_RESULTS = (0, 7, 8, 190, 191)  # running, stopped, promoted or degraded, none of which is a failure
+_MAX_REASON = 240
+
+
+@dataclass(frozen=True, slots=True)
+class NodeAttribute:
+    """A transient node attribute. Pacemaker erases it when it stops on the node."""
+
+    node: str
+    name: str
+    value: str = ""
+
+    @property
+    def is_from_agent(self) -> bool:
+        """False for the attributes that Pacemaker or an operator sets, which do not return after a restart."""
+        return not self.name.startswith(_NODE_SPECIFIC)
+
+
+@dataclass(frozen=True, slots=True)
+class RecordedOperation:
+    """A start, stop, promotion or demotion in a node's resource history."""
+
+    resource: str
+    node: str
+    task: str
+    call_id: str
+
+
+@dataclass(frozen=True, slots=True)
+class CibHistory:
+    """What the nodes have recorded since Pacemaker started on them."""
+
+    online: tuple[str, ...] = ()
+    """The nodes that have joined Pacemaker's membership. Remote nodes are not included."""
+    attributes: tuple[NodeAttribute, ...] = ()
+    """The transient attributes of the online nodes."""
+    operations: frozenset[RecordedOperation] = frozenset()
+    """The last operation that changed the state of each resource on each node."""
+    probed: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """The resources that have a completed operation, by node. Empty if the copy of the CIB has no status."""
+    failures: tuple[AgentAction, ...] = ()
+    pending: tuple[AgentAction, ...] = ()
+    """The operations that agents are running. Pacemaker records them by default since 2.0."""
+    locks: Mapping[str, str] = field(default_factory=dict)
+    last_change: int = 0
+    """The time of the newest operation, in Unix seconds by its node's clock."""
+
+    @property
+    def has_pending_operations(self) -> bool:
+        """True if a resource agent is running an operation on an online node."""
+        return any(action.node in self.online for action in self.pending)
+
+
+def read_history(root: ET.Element) -> CibHistory:
+    """Return the history in a CIB."""
+    online = []
+    attributes: list[NodeAttribute] = []
+    operations = set()
+    probed: dict[str, set[str]] = {}
+    failures = []
+    pending = []
+    locks = {}
+    last_change = parse_int(root.get("execution-date")) or 0  # the scheduler's saved inputs have this time
+    for state in sorted(root.iterfind("status/node_state"), key=lambda state: state.get("uname", "")):
+        node = attribute_of(state, "uname")
+        probed[node] = set()
+        if state.get("join") == "member":
+            online.append(node)
+            attributes += _transient_attributes(node, state)
+        for history in state.iter("lrm_resource"):
+            resource = resource_id(attribute_of(history, "id"))
+            if parse_int(history.get("shutdown-lock")):
+                locks[resource] = node
+            for entry in history:
+                last_change = max(last_change, parse_int(entry.get("last-rc-change")) or 0)
+                task = entry.get("operation", "")
+                if task in ("start", "stop", "promote", "demote"):
+                    operations.add(RecordedOperation(resource, node, task, entry.get("call-id", "")))
+                if entry.get("op-status") == _PENDING:
+                    pending.append(_action(resource, node, entry))
+                    continue
+                probed[node].add(resource)
+                if entry.get("id", "").endswith("_last_failure_0"):
+                    failures.append(_action(resource, node, entry))
+    return CibHistory(
+        tuple(online),
+        tuple(attributes),
+        frozenset(operations),
+        {node: frozenset(resources) for node, resources in probed.items()},
+        tuple(filter(_is_failure, failures)),
+        tuple(pending),
+        locks,
+        last_change,
+    )
+
+
+def _transient_attributes(node: str, state: ET.Element) -> Iterator[NodeAttribute]:
+    for pair in state.iterfind("transient_attributes/instance_attributes/nvpair"):
+        yield NodeAttribute(node, pair.get("name", ""), pair.get("value", ""))
+
+
+def _action(resource: str, node: str, element: ET.Element) -> AgentAction:
+    task = attribute_of(element, "operation")
+    interval = (parse_int(element.get("interval")) or 0) / 1000
+    if task == "asyncmon":  # a failure that was reported with `crm_resource --fail`
+        task = "monitor"
+    elif task == "monitor" and not interval:
+        task = PROBE
+    return AgentAction(
+        resource,
+        node,
+        task,
+        at=parse_int(element.get("last-rc-change")) or 0,
+        seconds=(parse_int(element.get("exec-time")) or 0) / 1000,
+        interval=interval,
+        exit_code=parse_int(element.get("rc-code")) or 0,
+        timed_out=element.get("op-status") == _TIMED_OUT,
+        reason=one_line(element.get("exit-reason", ""), limit=_MAX_REASON),
+    )
+
+
+def _is_failure(action: AgentAction) -> bool:
+    """Pacemaker also records a probe as a failure if it unexpectedly found the resource running."""
+    return action.task != PROBE or action.exit_code not in _PROBE_RESULTS or action.timed_out
+
+
+def failed_resource(attribute: str) -> str:
+    """Return the resource of a failure attribute, such as "fail-count-RESOURCE#ACTION_INTERVAL"; otherwise ""."""
+    for prefix in FAILURE_ATTRIBUTES:
+        if attribute.startswith(prefix):
+            return resource_id(attribute.removeprefix(prefix).partition("#")[0])
+    return ""

@@ -1,0 +1,130 @@
+"""Evaluates a CIB file with Pacemaker's tools on this machine. No host is contacted, and no agent is run."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from corotui.cluster.events import Purpose
+from corotui.cluster.model import Node
+from corotui.cluster.text import lines_of, one_line
+from corotui.errors import FileError, WorkError
+from corotui.pacemaker.agents import connectivity_attribute
+from corotui.pacemaker.cib_history import NodeAttribute
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.files import CibFile
+from corotui.pacemaker.query import OUTPUT_LIMIT, STATUS
+from corotui.pacemaker.scenario import Scenario, with_scenario, with_version
+from corotui.pacemaker.simulation import ON_COPY, simulate
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.pacemaker.status_xml import parse_status
+from corotui.pacemaker.values import PROMOTION_SCORE, is_true
+from corotui.ssh.local import LocalShell
+from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.shell import Shell
+
+_ASSUMED_VALUE = "1000"
+_ASSUMED_START = (
+    "The file has no status of running nodes. corotui assumed that all nodes start, that every resource starts, and "
+    "that all instances can be promoted."
+)
+_MAX_REASON = 300  # characters
+_VERSION = RemoteScript("command -v crm_simulate >/dev/null && limit 10 crm_mon --version\n")
+_STATUS = RemoteScript(
+    STATUS
+    + ON_COPY
+    + """
+cat >cib.xml
+pacemaker_status 2>/dev/null >status.xml && cat status.xml && exit
+limit 30 crm_verify -x cib.xml -V 2>&1 | head -n 5
+exit 1
+""",
+    timeout=90.0,
+    limit=OUTPUT_LIMIT,
+    name="read-cib",
+)
+"""Script that prints the status of the CIB on stdin. If that fails, it prints the errors of `crm_verify`."""
+
+
+@dataclass(frozen=True, slots=True)
+class OfflineCluster:
+    """A cluster as its CIB file describes it."""
+
+    file: CibFile
+    cib: CibCopy
+    """The CIB of the file, or the result of a simulated start if `is_assumed`."""
+    state: Pacemaker
+    is_assumed: bool
+    """True if the file has no online node, so that a start of all nodes was simulated."""
+
+    @property
+    def limits(self) -> tuple[str, ...]:
+        """The sentences about the state that was assumed."""
+        return (_ASSUMED_START,) if self.is_assumed else ()
+
+
+def local_shell() -> Shell:
+    """Return a shell on this machine that never uses sudo."""
+    return LocalShell(Node("this machine", "localhost"), uses_sudo=False)
+
+
+async def load_cluster(shell: Shell, file: CibFile) -> OfflineCluster:
+    """Return the state that a CIB file shows.
+
+    Raises WorkError if Pacemaker's tools are not installed, and FileError if they reject the file.
+    """
+    if not file.cib.config.node_names:
+        raise FileError(file.name, "the CIB lists no cluster node; save it from a cluster with `cibadmin --query`")
+    version = await _tools_version(shell)
+    cib = with_scenario(with_version(file.cib, version), Scenario(), time.time())
+    state = await _read_status(shell, file, cib, version)
+    is_assumed = not cib.history.online
+    if is_assumed:
+        names = tuple(cib.config.node_names.values())
+        start = Scenario(starting=names, quorum=True, gains_attributes=tuple(_assumed_attributes(cib, names)))
+        cib = (await simulate(shell, cib, start)).cib
+        cib = (await simulate(shell, cib, Scenario())).cib  # promotions can need a second transition
+        state = await _read_status(shell, file, cib, version)
+    asked = next((node.name for node in state.members if node.online), "a node")
+    return OfflineCluster(file, cib, replace(state, asked=asked), is_assumed)
+
+
+def _assumed_attributes(cib: CibCopy, nodes: tuple[str, ...]) -> Iterator[NodeAttribute]:
+    """Yield the attributes that working agents would set."""
+    for resource, agent in cib.config.agents.items():
+        config = cib.config.config(resource)
+        name = connectivity_attribute(agent, config.parameters)
+        if is_true(config.meta_value("promotable")):
+            name = f"{PROMOTION_SCORE}{resource}"
+        if name:
+            value = "1" if name.startswith("ethmonitor") else _ASSUMED_VALUE
+            yield from (NodeAttribute(node, name, value) for node in nodes)
+
+
+async def _tools_version(shell: Shell) -> str:
+    result = await _VERSION.run(shell)
+    version = re.search(r"\d+\.\d+\.\d+", result.text)
+    if version is None or not result.ok:
+        raise WorkError(
+            "Cannot evaluate a CIB, because `crm_simulate` and `crm_mon` are not installed on this machine.",
+            changed="",
+            next_step="Install the package pacemaker-cli-utils (Debian, Ubuntu) or pacemaker-cli (RHEL, SUSE).",
+        )
+    return version[0]
+
+
+async def _read_status(shell: Shell, file: CibFile, cib: CibCopy, version: str) -> Pacemaker:
+    result = await _STATUS.run(shell, data=cib.xml, purpose=Purpose.SECRET)
+    state = await asyncio.to_thread(parse_status, result.stdout, time.time(), cib) if result.ok else None
+    if state is not None and state.standing is PacemakerStatus.KNOWN:
+        return state
+    errors = [] if result.ok else lines_of(result.text)
+    reason = one_line(" ".join(error.strip() for error in errors), limit=_MAX_REASON) or "no reason was given"
+    raise FileError(
+        file.name,
+        f"Pacemaker {version} on this machine cannot read the CIB ({reason}); a CIB needs tools that are at "
+        "least as new as its cluster",
+    )

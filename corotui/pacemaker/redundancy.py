@@ -1,0 +1,117 @@
+"""Finds the running resources that lack an instance or a successor, from the status and the CIB alone. Pure.
+
+Only what is certain counts: offline nodes, standby, bans, fail counts and promotion scores. Capacity and colocations
+need a simulation, which the review and the doctor run.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from corotui.pacemaker.agents import traits_of
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.resource_config import COMMAND_CONSTRAINTS, Location
+from corotui.pacemaker.services import is_connection
+from corotui.pacemaker.status import Ban, Pacemaker, PacemakerNode
+from corotui.pacemaker.values import INFINITY, is_true
+
+
+def with_redundancy(state: Pacemaker, cib: Cib | None) -> Pacemaker:
+    """Return the state with `lacks_instance` and `lacks_successor` set."""
+    placement = _Placement(state, cib or Cib())
+    resources = []
+    for resource in state.resources:
+        marked = resource
+        if resource.is_serving and not resource.is_implicit and not resource.is_fence_device:
+            lacks_instance = placement.lacks_instance(resource)
+            if resource.needs_promotion:
+                lacks_successor = cib is not None and placement.lacks_standby(resource)
+            else:
+                lacks_successor = not resource.is_clone and placement.lacks_node(resource)
+            marked = replace(resource, lacks_instance=lacks_instance, lacks_successor=lacks_successor)
+        resources.append(marked)
+    return replace(state, resources=tuple(resources))
+
+
+class _Placement:
+    """The constraints of one cluster, indexed by resource."""
+
+    def __init__(self, state: Pacemaker, cib: Cib) -> None:
+        self._cib = cib
+        implicit = {resource.name for resource in state.resources if resource.is_implicit}
+        self._containers = {node.name for node in state.nodes if node.host_resource in implicit}
+        self._nodes = [node for node in state.nodes if node.name not in self._containers]
+        self._bans: dict[str, list[Ban]] = {}
+        for ban in state.ban_constraints:
+            if ban.score <= -INFINITY:
+                self._bans.setdefault(ban.resource, []).append(ban)
+        self._locations: dict[str, list[Location]] = {}
+        for location in cib.locations:
+            self._locations.setdefault(location.resource, []).append(location)
+
+    def lacks_instance(self, resource: Resource) -> bool:
+        """True if a clone has a stopped instance, and a node without one is meant to run it."""
+        if not resource.is_clone or not resource.stopped_instances:
+            return False
+        return self._is_in_container(resource) or bool(self._intended(resource))
+
+    def lacks_node(self, resource: Resource) -> bool:
+        """True if other nodes are meant to run the resource, and none of them can."""
+        intended = self._intended(resource)
+        return bool(intended) and not any(self._can_run(resource, node) for node in intended)
+
+    def lacks_standby(self, resource: Resource) -> bool:
+        """True if the resource has or should have unpromoted instances, and none of them could be promoted."""
+        standbys = [node for node in resource.working if node not in resource.promoted]
+        if not standbys:
+            return len(resource.promoted) == 1 and len(resource.nodes) + resource.stopped_instances > 1
+        return not any(self._can_promote(resource, node) for node in standbys)
+
+    def _is_in_container(self, resource: Resource) -> bool:
+        return not self._containers.isdisjoint(resource.nodes)
+
+    def _bans_of(self, resource: Resource) -> list[Ban]:
+        return [ban for name in (resource.name, *resource.parents) for ban in self._bans.get(name, ())]
+
+    def _locations_of(self, resource: Resource) -> list[Location]:
+        return [item for name in (resource.name, *resource.parents, "") for item in self._locations.get(name, ())]
+
+    def _intended(self, resource: Resource) -> list[PacemakerNode]:
+        """Return the other nodes that the configuration allows. A ban by a command is not meant to last."""
+        excluded = set(resource.nodes)
+        for ban in self._bans_of(resource):
+            if not ban.promoted_only and not ban.name.startswith(COMMAND_CONSTRAINTS):
+                excluded.add(ban.node)
+        nodes = [node for node in self._nodes if node.name not in excluded]
+        if is_connection(resource):
+            nodes = [node for node in nodes if not node.is_remote]
+        locations = self._locations_of(resource)
+        if is_true(self._cib.options.get("symmetric-cluster", "true")):
+            return nodes
+        if any(location.rule for location in locations):
+            return []  # only the scheduler knows which nodes the rules allow
+        allowed = {location.node for location in locations if location.score >= 0}
+        return [node for node in nodes if node.name in allowed]
+
+    def _can_run(self, resource: Resource, node: PacemakerNode) -> bool:
+        if node.state != "online":
+            return False
+        if any(ban.node == node.name and not ban.promoted_only for ban in self._bans_of(resource)):
+            return False
+        fail_count = self._cib.fail_counts.get(resource.name, {}).get(node.name, 0)
+        return fail_count < self._cib.config(resource.name).migration_threshold
+
+    def _can_promote(self, resource: Resource, node: str) -> bool:
+        if any(ban.node == node for ban in self._bans_of(resource)):
+            return False
+        traits = traits_of(resource.agent)
+        parameters = self._cib.config(resource.name).parameters
+        if traits.is_electable(resource.name, parameters, self._cib.attributes.get(node, {})):
+            return True
+        score = self._cib.promotion_score(resource.name, node)
+        if score is not None:
+            return score >= 0 and traits.is_safe_score(score, parameters)
+        # The score can also come from a constraint, another member of the group, or the host of a container.
+        has_location = any(location.for_promotion or location.score > 0 for location in self._locations_of(resource))
+        return has_location or len(resource.parents) > 1 or self._is_in_container(resource)

@@ -1,0 +1,136 @@
+"""The parts of the CIB that concern single resources: their settings, constraints and failed actions.
+
+Reports store these dataclasses by field name, so the fields must not be renamed. They hold no secret parameter.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import IntEnum, StrEnum
+
+from corotui.cluster.text import parse_int
+from corotui.pacemaker.values import INFINITY, parse_score
+
+COMMAND_CONSTRAINTS = ("cli-ban-", "cli-prefer-", "cli-standby-")
+"""The prefixes of the IDs that move and ban commands give their constraints."""
+
+
+class ExitCode(IntEnum):
+    """The exit codes of resource agents that decide how Pacemaker recovers (OCF resource agent API 1.1)."""
+
+    INVALID_PARAMETER = 2
+    UNIMPLEMENTED = 3
+    NO_PERMISSION = 4
+    NOT_INSTALLED = 5
+    NOT_CONFIGURED = 6
+    NOT_RUNNING = 7
+
+
+@dataclass(frozen=True, slots=True)
+class Location:
+    """A location constraint."""
+
+    name: str
+    resource: str
+    """The ID of a resource, group or clone. Empty if the constraint uses a pattern or a set."""
+    node: str = ""
+    """The node of a constraint that has no rule."""
+    score: int = 0
+    """The score of a constraint that has no rule."""
+    rule: str = ""
+    """The condition of a rule, such as "not_defined pingd or pingd lt 1"."""
+    rule_ids: tuple[str, ...] = ()
+    attributes: tuple[str, ...] = ()
+    """The node attributes that the rule reads, except those that are built in."""
+    for_promotion: bool = False
+    """True if the constraint or one of its rules applies only to the promoted role."""
+
+    @property
+    def is_from_command(self) -> bool:
+        """True if a move or ban command created the constraint."""
+        return self.name.startswith(COMMAND_CONSTRAINTS)
+
+
+class DependencyKind(StrEnum):
+    """How a resource depends on another."""
+
+    GROUP = "group"
+    ORDER = "order"
+    COLOCATION = "colocation"
+    APART = "apart"  # a colocation with the score -INFINITY
+
+
+@dataclass(frozen=True, slots=True)
+class Dependency:
+    """A relation between two resources, groups or clones."""
+
+    kind: DependencyKind
+    name: str
+    """The ID of the constraint or group."""
+    dependent: str
+    needed: str
+    needs_promoted: bool = False
+    """True if the relation is to the promoted instance of `needed`."""
+    for_promotion: bool = False
+    """True if the relation applies only to the promotion of `dependent`."""
+    is_mandatory: bool = True
+    """False for a colocation with a finite, positive score."""
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """The value of a meta attribute, and where it is set."""
+
+    value: str
+    owner: str = ""
+    """The ID of the resource, group or clone that has the attribute. Empty for a resource default."""
+
+
+@dataclass(frozen=True, slots=True)
+class ResourceConfig:
+    """The configuration of a primitive resource."""
+
+    meta: Mapping[str, Setting] = field(default_factory=dict)
+    """The meta attributes that affect placement, including inherited ones."""
+    parameters: Mapping[str, str] = field(default_factory=dict)
+    """The parameters that are known to hold no secret, such as an address or a device."""
+    utilization: Mapping[str, int] = field(default_factory=dict)
+    on_fail: Mapping[str, str] = field(default_factory=dict)
+    """The `on-fail` setting by action."""
+    is_monitored: bool = True
+    """True if the resource has an enabled, recurring monitor action."""
+    detection_seconds: float = 0.0
+    """The longest time that the monitor action needs to notice a failure: its interval and its timeout."""
+
+    @property
+    def migration_threshold(self) -> int:
+        """The fail count at which the resource must leave a node."""
+        return max(0, parse_score(self.meta_value("migration-threshold"))) or INFINITY
+
+    @property
+    def promoted_max(self) -> int:
+        """The number of instances that may be promoted at the same time."""
+        limit = parse_int(self.meta_value("promoted-max") or self.meta_value("master-max"))
+        return 1 if limit is None else limit
+
+    def meta_value(self, name: str) -> str:
+        """Return a meta attribute in lower case; empty if it is not set."""
+        return self.meta[name].value.lower() if name in self.meta else ""
+
+
+@dataclass(frozen=True, slots=True)
+class AgentAction:
+    """A failed or unfinished action of a resource agent."""
+
+    resource: str
+    node: str
+    task: str
+    at: int = 0
+    """When the action began, in Unix seconds by the node's clock."""
+    seconds: float = 0.0
+    interval: float = 0.0
+    exit_code: int = 0
+    timed_out: bool = False
+    reason: str = ""
+    """The exit reason that the agent or Pacemaker gave."""

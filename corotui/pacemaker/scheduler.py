@@ -1,0 +1,117 @@
+"""What Pacemaker's scheduler reports about a CIB: scores, blocked actions and configuration errors.
+
+The transition graph has neither the scores nor the actions that cannot run, so this reads the text of `crm_simulate`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from corotui.cluster.events import Purpose
+from corotui.cluster.text import bounded_text, lines_of, one_line
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.query import OUTPUT_LIMIT
+from corotui.pacemaker.simulation import ON_COPY
+from corotui.pacemaker.values import parse_score, resource_id
+from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.shell import Shell
+
+_COMPLETE = "Transition Summary"
+
+# With --show-scores, 2.1.0 to 2.1.7 print neither headings nor bullets. The last line shows that the tool succeeded.
+_SCRIPT = RemoteScript(
+    ON_COPY
+    + rf"""
+cat >cib.xml
+{{ limit 60 crm_simulate -x cib.xml --run --show-scores 2>/dev/null && echo '{_COMPLETE}'; }} |
+    grep -E -e '^[ *]*(Start|Promote|Recover|Restart|Move|Stop|Demote) ' -e '^{_COMPLETE}$' \
+        -e '(primitive|native)_.* score on ' -e ' promotion score '
+printf '\0'
+limit 30 crm_verify -x cib.xml -V 2>&1 | head -n 100
+""",
+    timeout=100.0,
+    limit=OUTPUT_LIMIT,
+    name="scheduler",
+)
+
+_MAX_LINE = 1000  # characters
+_ACTION = re.compile(
+    r"(Start|Promote|Recover|Restart|Move|Stop|Demote) +(\S+) +\(.*?\)(?: +due to (.*?))?( +\(blocked\))?"
+)
+_SCORE = re.compile(r"(?:pcmk__primitive_assign|pcmk__native_\w+|native_color): (\S+) \w+ score on (\S+): (\S+)")
+_PROMOTION_SCORE = re.compile(r"(\S+) promotion score(?: \(for \w+\))? on (\S+): (\S+)")
+_VERIFY_ERROR = re.compile(r"(?:\((\w+)[^)]*\)\s+)?\s*(?:error|crit): (?:(\w+): )?(.+)|(.*Relax-NG validity error.*)")
+_REPORTED_ELSEWHERE = re.compile(r"STONITH|fencing resources|Preventing \S+ from|is active on|No further recovery")
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedAction:
+    """An action in the scheduler's next transition."""
+
+    task: str
+    resource: str
+    reason: str = ""
+    is_blocked: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class SchedulerOutput:
+    """What Pacemaker's own tools report about the current CIB. Reports store it by field name."""
+
+    actions: tuple[PlannedAction, ...] = ()
+    allowed_nodes: Mapping[str, tuple[str, ...]] | None = None
+    """The nodes with a score of at least 0, by resource. None if the scheduler was not queried or has failed."""
+    errors: tuple[str, ...] = ()
+    """The configuration errors that `crm_verify` reports."""
+    promotion_scores: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    """The promotion scores after all constraints, by resource or group and by node."""
+    device_reports: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
+    """The devices that `stonith_admin --list` prints, by queried node and target."""
+    recovers: Mapping[str, bool] = field(default_factory=dict)
+    """Whether a resource recovers in a simulated failure of its node, for the resources that were simulated."""
+
+    def will_run(self, resource: str) -> bool:
+        """True if the next transition starts, recovers or promotes the resource."""
+        for action in self.actions:
+            if action.resource == resource and not action.is_blocked and action.task not in ("stop", "demote"):
+                return True
+        return False
+
+
+async def ask_scheduler(shell: Shell, cib: CibCopy) -> SchedulerOutput:
+    """Return what the scheduler reports about a copy of the CIB. Raises the errors of `Shell.run`."""
+    result = await _SCRIPT.run(shell, data=cib.xml, purpose=Purpose.SECRET)
+    report, _, verification = result.stdout.partition(b"\0")
+    return await asyncio.to_thread(
+        parse_scheduler, bounded_text(report, limit=OUTPUT_LIMIT), bounded_text(verification)
+    )
+
+
+def parse_scheduler(report: str, verification: str) -> SchedulerOutput:
+    """Parse the output of `crm_simulate --show-scores` and of `crm_verify`. Never raises."""
+    actions = []
+    allowed: dict[str, dict[str, None]] = {}
+    promotion: dict[str, dict[str, int]] = {}
+    for line in (text.strip(" *") for text in _lines(report)):
+        if match := _ACTION.fullmatch(line):
+            actions.append(PlannedAction(match[1].lower(), resource_id(match[2]), match[3] or "", bool(match[4])))
+        elif (match := _SCORE.fullmatch(line)) and not match[3].startswith("-"):
+            allowed.setdefault(resource_id(match[1]), {})[match[2]] = None
+        elif (match := _PROMOTION_SCORE.fullmatch(line)) and match[2] != "none":
+            promotion.setdefault(resource_id(match[1]), {})[match[2]] = parse_score(match[3])
+    has_scores = _COMPLETE in report
+    matches = map(_VERIFY_ERROR.fullmatch, _lines(verification))
+    errors = [match[3] or match[4] for match in matches if match]
+    return SchedulerOutput(
+        tuple(actions),
+        {name: tuple(nodes) for name, nodes in allowed.items()} if has_scores else None,
+        tuple(dict.fromkeys(error for error in errors if not _REPORTED_ELSEWHERE.search(error))),
+        promotion,
+    )
+
+
+def _lines(text: str) -> list[str]:
+    return [one_line(line, limit=_MAX_LINE) for line in lines_of(text) if line.strip()]

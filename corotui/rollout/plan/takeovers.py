@@ -1,0 +1,62 @@
+"""What a simulated change of the primary depends on, beyond what Pacemaker's scheduler knows. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from corotui.cluster.finding import Severity
+from corotui.cluster.phrasing import format_list
+from corotui.pacemaker.agents import traits_of
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.simulation import Simulation
+from corotui.stack.risks import StackRisk
+
+NEEDS_REGISTRATION = "needs-registration"
+"""The code of the risk that a former primary stays out of the replication."""
+
+
+def _takeovers(simulations: Sequence[Simulation]) -> dict[str, list[Resource]]:
+    """Return the successive states of each resource whose primary changes. Each state has a new primary."""
+    states = {resource.name: [resource] for resource in simulations[0].before.needed_resources if resource.promoted}
+    for simulation in simulations:
+        for resource in simulation.after.needed_resources:
+            earlier = states.get(resource.name)
+            if earlier and not set(resource.promoted) <= set(earlier[-1].promoted):
+                earlier.append(resource)
+    return {name: history for name, history in states.items() if len(history) > 1}
+
+
+def has_election(simulations: Sequence[Simulation]) -> bool:
+    """True if an agent, and not the scheduler, chooses a new primary."""
+    return any(traits_of(history[0].agent).election for history in _takeovers(simulations).values())
+
+
+def agent_warnings(simulations: Sequence[Simulation]) -> Iterator[str]:
+    """Yield a warning for each takeover by an agent that corotui does not know."""
+    for name, history in _takeovers(simulations).items():
+        agent = history[0].agent
+        if not traits_of(agent).is_known:
+            yield (
+                f"The takeover of {name} depends on its agent, {agent}. The plan assumes that the agent keeps its "
+                "promotion scores, and that the former primary can rejoin as a standby."
+            )
+
+
+def registration_risks(cib: Cib, simulations: Sequence[Simulation]) -> Iterator[StackRisk]:
+    """Yield a risk for each takeover that ends the replication. It is an error if the plan needs a second takeover."""
+    for name, history in _takeovers(simulations).items():
+        traits = traits_of(history[0].agent)
+        if not traits.needs_registration(cib.config(name).parameters):
+            continue
+        former = format_list(history[0].promoted)
+        message = (
+            f"After the takeover, {name} will have no replication until you register {former} as the secondary, "
+            f"because {traits.registration} is not true."
+        )
+        if len(history) == 2:
+            yield StackRisk(NEEDS_REGISTRATION, Severity.WARNING, message, "Register it, then clean up the resource.")
+        else:
+            message += " The second takeover of this plan is therefore impossible."
+            advice = "Change one node at a time, and register the former primary in between."
+            yield StackRisk(NEEDS_REGISTRATION, Severity.ERROR, message, advice)

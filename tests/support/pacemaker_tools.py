@@ -1,0 +1,38 @@
+"""Run Pacemaker's real tools on CIB files, with the releases of Debian 12 and 13. No daemon is started."""
+
+from __future__ import annotations
+
+import atexit
+import os
+import shutil
+import tempfile
+from functools import cache
+from pathlib import Path
+
+from corotui.practice.image import Image, ensure_image
+
+RELEASES = {"2.1": "bookworm", "3.0": "trixie"}
+_TOOLS = ("cibadmin", "crm_mon", "crm_simulate", "crm_verify")
+_WRAPPER = """\
+#!/bin/sh
+PCMK_schema_directory={root}/usr/share/pacemaker exec {loader} --library-path {libraries} {root}/usr/sbin/{tool} "$@"
+"""
+
+
+@cache
+def tools_folder(version: str) -> Path:
+    """Return a folder with the tools of a Pacemaker version. They run from the image of a practice node."""
+    root = ensure_image(Image.PACEMAKER, RELEASES[version])
+    loader = next(root.glob("usr/lib/*/ld-linux*.so.*"))
+    libraries = f"{loader.parent}:{root}/usr/lib"
+    folder = Path(tempfile.mkdtemp(prefix=f"corotui-tests-pacemaker-{version}-"))
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    for tool in _TOOLS:
+        (folder / tool).write_text(_WRAPPER.format(root=root, loader=loader, libraries=libraries, tool=tool))
+        (folder / tool).chmod(0o755)
+    return folder
+
+
+def path_with_tools(version: str) -> str:
+    """Return a value of PATH that selects the tools of a Pacemaker version."""
+    return f"{tools_folder(version)}:{os.environ['PATH']}"
