@@ -26,7 +26,7 @@ def with_pacemaker(nodes: Nodes, recording: str) -> None:
     ("answer", "codes"),
     [
         ("healthy", []),
-        ("no-dc", []),
+        ("no-dc", ["pacemaker-unknown"]),
         ("standby", ["node-standby"]),
         ("failed-resource", ["resource-failed-once"]),
     ],

@@ -10,12 +10,11 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from corotui.doctor.pacemaker.cib import read_scheduler_input
 
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.finding import Finding, PacemakerChange, Severity
 from corotui.doctor.pacemaker.failures import agent_messages, unit_messages
-from corotui.doctor.pacemaker.model import SchedulerInput
+from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.scenario import Scenario, with_scenario
 from corotui.workflow.fix_impact import scenario_of
@@ -36,11 +35,16 @@ def load(name: str, *edits: tuple[str, str]) -> dict[str, Any]:
 
 def replay(node: RecordedNode, recording: dict[str, Any]) -> None:
     node.ring["pacemaker"] = (0, "")
-    node.pacemaker = recording["status"].get(node.node) or next(iter(recording["status"].values()))
+    status = recording["status"].get(node.node) or next(iter(recording["status"].values()))
+    node.pacemaker = {**status, "cib": (0, recording["cib"])}
 
     def answer(request: Request) -> Reply:
         if request.command.startswith("sh -s fetch-cib"):
             return Reply(recording["cib"].encode())
+        if request.command.endswith(" scheduler"):
+            return Reply(recording["scheduler"].encode())
+        if " simulate " in request.command[-20:]:
+            return Reply(exit_code=1)  # the tests with Pacemaker's real tools cover the simulation
         words = shlex.split(request.command)[3:]
         mark = mark_of(request.stdin or b"")
         sections = []
@@ -52,12 +56,12 @@ def replay(node: RecordedNode, recording: dict[str, Any]) -> None:
     node.pacemaker_details = answer
 
 
-async def diagnose(name: str, *edits: tuple[str, str]) -> tuple[Finding, ...]:
+async def diagnose(name: str, *edits: tuple[str, str], runs_agents: bool = True) -> tuple[Finding, ...]:
     nodes = recorded_nodes()
     recording = load(name, *edits)
     for node in nodes.values():
         replay(node, recording)
-    return await findings(nodes)
+    return await findings(nodes, runs_agents=runs_agents)
 
 
 def about(found: Sequence[Finding], resource: str) -> Finding:
@@ -106,17 +110,17 @@ async def test_only_bans_have_an_automatic_fix_and_it_is_simulated() -> None:
     remedies = [remedy for finding in found for remedy in finding.chosen_remedies]
     assert {remedy.pacemaker_change for remedy in remedies} == {PacemakerChange.CLEAR_BANS}
     assert scenario_of(remedies) == Scenario(clears_bans=("banned", "pg-clone"))
-    cleared = with_scenario(CibCopy(load("many-faults")["cib"].encode()), Scenario(clears_bans=("banned",)))
+    cleared = with_scenario(CibCopy(load("many-faults")["cib"].encode()), Scenario(clears_bans=("banned",)), 0)
     assert b"cli-ban-banned" not in cleared.xml
     assert b"cli-ban-pg-clone" in cleared.xml
 
 
 def test_stored_configuration_has_no_password_and_can_be_read_again() -> None:
     cib = load("many-faults")["cib"]
-    stored = encode(read_scheduler_input(CibCopy(cib.encode())))
+    stored = encode(CibCopy(cib.encode()).config)
     assert "hunter2secret" in cib
     assert "hunter2secret" not in json.dumps(stored)
-    assert encode(decode(SchedulerInput, stored)) == stored
+    assert encode(decode(Cib, stored)) == stored
 
 
 async def test_healthy_cluster_has_only_a_note_about_its_disabled_group() -> None:
@@ -148,6 +152,12 @@ async def test_unprotected_services_are_reported_without_a_cleanup_that_could_st
     assert about(found, "shop").code == "resource-no-failover"
     assert "/srv/shop/config" in about(found, "shop").what
     assert not [remedy for finding in found for remedy in finding.chosen_remedies]
+
+
+async def test_no_agent_runs_unless_the_operator_asks_for_it() -> None:
+    found = await diagnose("unprotected", runs_agents=False)
+    assert about(found, "db").severity is Severity.WARNING  # only its agent would show that db has died
+    assert "resource-not-checked" in [finding.code for finding in found]
 
 
 async def test_blocked_resource_is_an_error_without_an_automatic_fix() -> None:

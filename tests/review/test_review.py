@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from corotui.review.leftovers import find_leftovers
 
 from corotui.cluster.cluster_toml import parse_cluster
 from corotui.console.render.layout import RenderContext
@@ -76,13 +75,15 @@ def test_topology_level_needs_all_of_its_devices():
     [
         ('target-pattern="^node[12]$"', {"node1", "node2"}),
         ('target-attribute="rack" target-value="b"', {"node3"}),
+        ('target-pattern="^node[[:digit:]]+$"', {"node1", "node2", "node3"}),
         ('target="NODE2"', {"node2"}),
         ('target-pattern="("', set()),
     ],
 )
 def test_topology_level_applies_to_the_nodes_that_it_selects(selector, unfenceable):
-    levels = parse_cib(f'<cib><fencing-level index="1" devices="removed" {selector}/></cib>').levels
-    evidence = replace(cluster(cib=replace(POWER, levels=levels)), node_attributes={"node3": {"rack": "b"}})
+    topology = f'<fencing-topology><fencing-level index="1" devices="removed" {selector}/></fencing-topology>'
+    levels = parse_cib(f"<cib><configuration>{topology}</configuration></cib>").config.levels
+    evidence = cluster(cib=replace(POWER, levels=levels, attributes={"node3": {"rack": "b"}}))
     assert codes(review(evidence)) == {("node-unfenceable", name) for name in unfenceable}
 
 
@@ -233,9 +234,10 @@ def test_leftovers_are_the_constraints_of_commands_and_nonzero_fail_counts():
       <instance_attributes><nvpair name="fail-count-db#start_0" value="INFINITY"/>
       <nvpair name="fail-count-vip" value="0"/>
     </instance_attributes></transient_attributes></node_state></status></cib>""")
-    leftovers = find_leftovers(cib)
-    assert (leftovers.constraints, leftovers.failed_on) == ({"cli-ban-db-on-node2": "db"}, {"db": ("node3",)})
-    assert codes(review(replace(cluster(), leftovers=leftovers))) == {"constraint-left-over", "fail-count-left-over"}
+    live = replace(POWER, locations=cib.config.locations, fail_counts=cib.config.fail_counts)
+    assert live.fail_counts == {"db": {"node3": 1_000_000}}
+    found = review(replace(cluster(), live_cib=live)).findings
+    assert [finding.code for finding in found] == ["constraint-left-over", "fail-count-left-over"]
 
 
 def test_acknowledged_findings_do_not_fail_the_review():

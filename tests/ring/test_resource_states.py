@@ -9,7 +9,9 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Severity
+from corotui.pacemaker.cib_xml import parse_cib
 from corotui.pacemaker.query import parse_pacemaker
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem, Ticket
 from corotui.pacemaker.status_xml import parse_status
@@ -31,8 +33,7 @@ Load = Callable[..., Pacemaker]
 @pytest.fixture(params=OUTPUTS)
 def load(request: pytest.FixtureRequest) -> Load:
     def parse(name: str, *, with_cib: bool = True) -> Pacemaker:
-        output = OUTPUTS[request.param][name]
-        state = parse_status(output["status"], NOW, output["cib"] if with_cib else "")
+        state = parse_status(OUTPUTS[request.param][name], NOW, parse_cib(CIBS[name]) if with_cib else None)
         assert state is not None
         return state
 
@@ -48,10 +49,11 @@ def events(*states: Pacemaker) -> list[RingEvent]:
     return [event for state in states for event in tracker.update(state, None)]
 
 
-def test_recordings_cover_every_cib_and_contain_no_resource_parameter() -> None:
-    for outputs in OUTPUTS.values():
-        assert outputs.keys() == CIBS.keys()
-        assert "s3cret" not in json.dumps(outputs)
+def test_recordings_cover_every_cib_and_no_state_holds_a_secret_parameter(load: Load) -> None:
+    assert all(outputs.keys() == CIBS.keys() for outputs in OUTPUTS.values())
+    for name, text in CIBS.items():
+        assert "s3cret" in text
+        assert "s3cret" not in json.dumps(encode((load(name), parse_cib(text).config)))
 
 
 @pytest.mark.parametrize("with_cib", [True, False])
@@ -74,7 +76,7 @@ def test_recordings_cover_every_cib_and_contain_no_resource_parameter() -> None:
         ("demoting", "running", ""),
         ("no-primary", "running", "resource-not-promoted"),
         ("no-primary-wanted", "running", ""),
-        ("replica-failed", "failed", "resource-failed"),
+        ("replica-failed", "running", "resource-failed"),
         ("replica-down", "running", "resource-failed"),
         ("disabled", "off", ""),
         ("group-disabled", "off off", ""),

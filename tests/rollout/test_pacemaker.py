@@ -12,6 +12,7 @@ from corotui.rollout.node import service
 from corotui.rollout.node.service import PacemakerState, parse_pacemaker, start_pacemaker
 from corotui.rollout.plan.resource_impacts import resource_impacts
 from corotui.ssh.remote_script import OutputSection
+from corotui.stack.query import parse_stack
 from tests.support.fake_shell import FakeShell, Handler, Reply, Request
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.plan_builder import NAMES
@@ -36,12 +37,16 @@ def sections(processes: str = "pacemakerd 9", name: str = "node1", status: str =
     return {name: OutputSection(text, 0) for name, text in texts.items()}
 
 
+def state_of(output: dict[str, OutputSection]) -> PacemakerState:
+    return parse_pacemaker(output, parse_stack(output))
+
+
 def test_local_resources_are_parsed_with_their_impact() -> None:
-    state = parse_pacemaker(sections())
+    state = state_of(sections())
     assert state == PacemakerState(running=True, resources=("db", "vip"), seconds=3.5)
     (impact,) = resource_impacts({"node1": state}, ["node1"], StartOrder.ROLLING)
     assert (impact.resources, impact.effect, impact.downtime) == (("db", "vip"), ResourceEffect.MOVED, 3.5)
-    kept = parse_pacemaker(sections(status=STATUS.replace('managed="true"', 'managed="false"')))
+    kept = state_of(sections(status=STATUS.replace('managed="true"', 'managed="false"')))
     (impact,) = resource_impacts({"node1": kept}, ["node1"], StartOrder.TOGETHER)
     assert impact.effect is ResourceEffect.UNMANAGED
 
@@ -64,7 +69,7 @@ def test_resources_stop_only_if_all_nodes_stop_together(
 
 
 def test_node_without_pacemaker_has_default_state() -> None:
-    assert parse_pacemaker({}) == parse_pacemaker(sections("", "", "")) == PacemakerState()
+    assert state_of({}) == state_of(sections("", "", "")) == PacemakerState()
 
 
 @pytest.mark.parametrize(

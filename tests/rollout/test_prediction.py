@@ -71,10 +71,16 @@ def test_cluster_without_pacemaker_has_no_stage_to_simulate() -> None:
     assert not stages_of(Impact(INTERRUPTED, restarted=NAMES), StartOrder.TOGETHER, (), (), is_quorate_after=True)
 
 
-@pytest.mark.parametrize("kind", [kind for kind in ActionKind if kind is not ActionKind.FENCE])
-def test_only_actions_that_interrupt_a_resource_need_the_flag(kind: ActionKind) -> None:
-    flags = [refusal.flag for refusal in impact_refusals(Impact(actions=(replace(MOVE, kind=kind),)))]
-    assert flags == ([] if kind in ("start", "promote", "migrate") else ["--allow-pacemaker"])
+@pytest.mark.parametrize(
+    ("kind", "flags"),
+    [
+        *((kind, ["--allow-pacemaker"]) for kind in ("demote", "stop", "restart", "move")),
+        *((kind, []) for kind in ("start", "promote", "migrate", "reload", "unfence")),
+    ],
+)
+def test_only_actions_that_interrupt_a_resource_need_the_flag(kind: str, flags: list[str]) -> None:
+    impact = Impact(actions=(replace(MOVE, kind=ActionKind(kind)),))
+    assert [refusal.flag for refusal in impact_refusals(impact)] == flags
 
 
 @pytest.mark.parametrize(
@@ -175,7 +181,7 @@ def test_simulated_fencing_of_every_node_cannot_be_overridden(fenced: tuple[str,
 
 @pytest.mark.parametrize(("node", "count"), [("node1", 1), ("node", 0), ("node3", 0)])
 def test_removal_warns_about_resource_parameters_that_list_the_node(node: str, count: int) -> None:
-    cib = CibCopy(b"""<cib><configuration><resources>
+    cib = CibCopy(b"""<cib><configuration><nodes><node uname="node1"/><node uname="node3"/></nodes><resources>
       <clone><primitive id="pgsql" class="ocf"><instance_attributes>
         <nvpair name="node_list" value="node1 node2"/>
       </instance_attributes></primitive></clone>

@@ -13,6 +13,7 @@ from corotui.pacemaker.resource import Resource
 from corotui.rollout.approval import required_flags
 from corotui.rollout.model import StartOrder
 from corotui.stack.dlm import Dlm
+from corotui.stack.model import StackQuery
 from corotui.stack.sbd import Sbd
 from corotui.workflow.fix_impact import remedy_impact
 from tests.support.rollout.plan_builder import (
@@ -224,5 +225,5 @@ def test_fix_that_kills_corosync_resets_the_node(layers, reason):
 
 
 def test_layer_that_could_not_be_read_blocks_a_stop():
-    plan = service(cluster(unreadable=("sbd",)), "stop", "node3")
+    plan = service(cluster(unreadable=(StackQuery.SBD,)), "stop", "node3")
     assert required_flags(plan) == ("--allow-finding fencing-unknown",)

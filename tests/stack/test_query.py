@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from corotui.pacemaker.cib import TicketRule
 from corotui.pacemaker.cib_xml import parse_cib
+from corotui.pacemaker.fencing import fence_coverage
 from corotui.pacemaker.values import parse_seconds
 from corotui.stack.dlm import parse_dlm
 from corotui.stack.query import SCRIPT, fetch_node_stack
@@ -17,7 +18,7 @@ from corotui.stack.sbd import parse_sbd
 from tests.support.rollout.machines import Machine
 
 CIB = """\
-<cib epoch="7" num_updates="2" admin_epoch="0">
+<cib crm_feature_set="3.20.5" epoch="7" num_updates="2" admin_epoch="0">
   <configuration>
     <crm_config><cluster_property_set id="o">
       <nvpair id="a" name="no-quorum-policy" value="suicide"/>
@@ -60,14 +61,14 @@ async def test_node_without_layers_prints_no_section_for_them(machine):
 
 
 @pytest.mark.parametrize("text", [CIB, CIB.replace("\n", "")])
-async def test_cib_is_reduced_on_the_node_and_keeps_all_fencing_settings(machine, text):
+async def test_stored_cib_gives_all_fencing_settings_and_no_password(machine, text):
     put(machine, "var/lib/pacemaker/cib/cib.xml", text)
-    reduced = (await SCRIPT.run(machine))["cib"].text
-    assert "hunter2" not in reduced
-    cib = parse_cib(reduced)
-    assert cib == parse_cib(CIB)
+    stack = await fetch_node_stack(machine)
+    assert "hunter2" not in repr(stack)
+    cib = stack.cib
+    assert cib == parse_cib(CIB).config
     assert (cib.no_quorum_policy, cib.fencing_timeout, cib.relies_on_watchdog) == ("fence", 120, True)
-    assert [[device.name for device in cib.devices_for(name)] for name in ("node1", "node2")] == [["power"], []]
+    assert [fence_coverage(cib, name).device_names for name in ("node1", "node2")] == [("power",), ()]
     assert cib.tickets == (TicketRule("site", ("dlm-clone",), "fence", is_granted=True),)
     assert (cib.node_names, cib.remote_nodes) == ({1: "node1", 2: "node2"}, ("far",))
 

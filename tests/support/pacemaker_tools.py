@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import os
 import shutil
+import subprocess
 import tempfile
 from functools import cache
 from pathlib import Path
@@ -36,3 +37,12 @@ def tools_folder(version: str) -> Path:
 def path_with_tools(version: str) -> str:
     """Return a value of PATH that selects the tools of a Pacemaker version."""
     return f"{tools_folder(version)}:{os.environ['PATH']}"
+
+
+def run_tool(version: str, cib: str, tool: str, *arguments: str) -> str:
+    """Return what a tool prints for a CIB."""
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "cib.xml").write_text(cib)
+        environment = {**os.environ, "CIB_file": "cib.xml", "CIB_shadow_dir": folder}
+        words = [tools_folder(version) / tool, *arguments]
+        return subprocess.run(words, cwd=folder, env=environment, stdout=subprocess.PIPE, text=True, check=True).stdout

@@ -63,7 +63,10 @@ class RecordedNode(FakeShell):
         assert request.stdin is not None
         if "full-size" in request.command:
             return Reply(self.full_size.encode())
-        if request.command.startswith(("sh -s fetch-cib", "sh -s pacemaker-details")):
+        if (
+            request.command.startswith(("sh -s fetch-cib", "sh -s pacemaker-details"))
+            or "crm_simulate" in request.command
+        ):
             return self.pacemaker_details(request)
         if request.command.startswith("sh -s logs"):
             return Reply(b"")
@@ -221,10 +224,12 @@ def conf_of(node: RecordedNode) -> bytes:
     return node.facts["conf"].encode("latin-1")
 
 
-async def findings(nodes: Mapping[str, RecordedNode], *, conf: bytes | None = None) -> tuple[Finding, ...]:
+async def findings(
+    nodes: Mapping[str, RecordedNode], *, conf: bytes | None = None, runs_agents: bool = False
+) -> tuple[Finding, ...]:
     """Return the doctor's findings for these nodes."""
     conf = conf_of(recorded_nodes()["node1"]) if conf is None else conf
-    found = (await examine(Shells(nodes), cluster=CLUSTER, conf=conf, sleep=no_sleep)).findings
+    found = (await examine(Shells(nodes), cluster=CLUSTER, conf=conf, runs_agents=runs_agents, sleep=no_sleep)).findings
     for remedy in (remedy for finding in found for remedy in finding.remedies if remedy.commands):
         restarts = any("restart corosync" in line or "start corosync" in line for line in remedy.commands)
         if restarts and remedy.risk is not Risk.NONE:

@@ -114,6 +114,8 @@ class NodeSnapshot:
 
     For corosync 1.4 this is the object database, in which sections with the same name overwrite each other.
     """
+    is_silent: bool = False
+    """True if corosync is running, but the query of its cmap failed or timed out."""
     device_votes: int = 0
     """The quorum device votes that the daemon currently counts."""
     missing_directories: tuple[str, ...] = ()
@@ -194,6 +196,7 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
     owner, _, mtime = text("conf-stat").rpartition(" ")
     quorum = tools.parse_quorum(text("quorum"))
     running = daemons.processes(text("processes"))
+    answer = sections.get("cmap") or sections.get("objects", MISSING_SECTION)
     stack = stack_query.parse_stack(sections)
     return NodeSnapshot(
         node=node,
@@ -210,6 +213,7 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
         pacemaker=parse_pacemaker(sections, stack),
         stack=stack,
         cmap=tools.parse_map(text("cmap")) or tools.parse_objects(text("objects")),
+        is_silent=bool(running) and not (answer.is_complete and answer.exit_code == 0),
         device_votes=(quorum.device_votes or 0) if quorum is not None else 0,
         missing_directories=tuple(dict.fromkeys(line for line in lines_of(text("missing")) if line)),
     )

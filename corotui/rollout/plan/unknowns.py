@@ -46,7 +46,7 @@ def find_unknowns(
 
     silent = []
     for name in transition.members:
-        if name not in snapshots or snapshots[name].cmap or name in killed:
+        if name not in snapshots or not snapshots[name].is_silent or name in killed:
             continue
         # A hung daemon that the other nodes have dropped from the membership no longer has a vote.
         if not joined or node_ids.get(name) in joined:

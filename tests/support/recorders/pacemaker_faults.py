@@ -16,8 +16,7 @@ from unittest.mock import patch
 
 from corotui.cli.main import main
 from corotui.doctor.pacemaker import gather
-from corotui.pacemaker.cib_xml import CibCopy
-from corotui.pacemaker.query import fetch_cib
+from corotui.pacemaker import scheduler
 from corotui.ssh.remote_script import FramedScript, OutputSection
 from corotui.ssh.shell import Shell
 
@@ -26,7 +25,7 @@ FOLDER = Path(__file__).parents[2] / "fixtures" / "doctor" / "pacemaker"
 
 def record(directory: str, name: str) -> None:
     """Print the doctor's findings, and write the recording."""
-    recording: dict[str, Any] = {"status": {}, "cib": "", "details": {}}
+    recording: dict[str, Any] = {"status": {}, "cib": "", "details": {}, "scheduler": ""}
     run = FramedScript.run
 
     async def run_and_record(
@@ -35,18 +34,22 @@ def record(directory: str, name: str) -> None:
         sections = await run(script, shell, *args, **more)
         replies = {key: (section.exit_code, section.text) for key, section in sections.items()}
         if script.name == "pacemaker":
+            recording["cib"] = replies.pop("cib", (0, ""))[1]
             recording["status"][shell.node] = replies
         elif script is gather.SCRIPT:
             requests = [" ".join(args[start : start + 2]) for start in range(0, len(args), 5)]
             recording["details"][shell.node] = {requests[int(key)]: reply for key, reply in replies.items()}
         return sections
 
-    async def fetch_and_record(shell: Shell, *, live_only: bool) -> CibCopy:
-        cib = await fetch_cib(shell, live_only=live_only)
-        recording["cib"] = cib.xml.decode()
-        return cib
+    def parse_and_record(report: str, verification: str) -> scheduler.SchedulerOutput:
+        recording["scheduler"] = f"{report}\0{verification}"
+        return parse(report, verification)
 
-    with patch.object(FramedScript, "run", run_and_record), patch.object(gather, "fetch_cib", fetch_and_record):
+    parse = scheduler.parse_scheduler
+    with (
+        patch.object(FramedScript, "run", run_and_record),
+        patch.object(scheduler, "parse_scheduler", parse_and_record),
+    ):
         main(["doctor", directory])
     FOLDER.mkdir(exist_ok=True)
     (FOLDER / f"{name}.json.gz").write_bytes(gzip.compress(json.dumps(recording).encode(), mtime=0))

@@ -1,20 +1,17 @@
-"""Records what the real crm_mon and cibadmin print for small CIBs, one for each state that corotui distinguishes.
+"""Records what the real crm_mon prints for small CIBs, one for each state that corotui distinguishes.
 
-Run `python -m tests.support.recorders.resource_states [COMMAND...]`. COMMAND is a prefix that runs a program on a
-machine with Pacemaker's tools, such as `corotui practice exec node1 --`. No daemon is needed.
+Run `python -m tests.support.recorders.resource_states` as root. No daemon is needed.
 """
 
 from __future__ import annotations
 
 import json
 import lzma
-import subprocess
-import sys
 from collections.abc import Mapping
 from itertools import count
 from pathlib import Path
 
-from corotui.pacemaker.values import XPATH
+from tests.support.pacemaker_tools import RELEASES, run_tool
 
 RECORDINGS = Path(__file__).parents[2] / "fixtures" / "pacemaker"
 NODES = ("node1", "node2", "node3")
@@ -190,31 +187,14 @@ CIBS = {
     "unfenceable": cib(DB, {"db node3": "start"}, properties=FENCING | {"have-watchdog": "true"}, lost="node3"),
 }
 
-_SCRIPT = """
-CIB_file=$(mktemp) && export CIB_file && printf '%s' "$1" >"$CIB_file" || exit
-shift
-"$@"
-set -- $?
-rm "$CIB_file"
-exit "$1"
-"""
 
-
-def main(prefix: list[str]) -> None:
-    def run(text: str, *command: str) -> str:
-        words = [*prefix, "sh", "-c", _SCRIPT, "sh", text, *command]
-        return subprocess.run(words, stdout=subprocess.PIPE, text=True, check=True).stdout
-
-    version = run("", "crm_mon", "--version").split()[1]
-    outputs = {
-        name: {
-            "status": run(text, "crm_mon", "--output-as=xml"),
-            "cib": run(text, "cibadmin", "--query", "--no-children", "--xpath", XPATH),
-        }
-        for name, text in CIBS.items()
-    }
-    (RECORDINGS / f"states-{version}.json.xz").write_bytes(lzma.compress(json.dumps(outputs).encode()))
+def main() -> None:
+    for release in RELEASES:
+        version = run_tool(release, "", "crm_mon", "--version").split()[1]
+        outputs = {name: run_tool(release, text, "crm_mon", "--output-as=xml", "-r") for name, text in CIBS.items()}
+        (RECORDINGS / f"states-{version}.json.xz").write_bytes(lzma.compress(json.dumps(outputs).encode()))
+    (RECORDINGS / "no-resources.xml").write_text(run_tool("2.1", cib("", {}), "crm_mon", "--output-as=xml", "-r"))
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    main()

@@ -22,6 +22,9 @@ from corotui.ssh.local import LocalShell
 from corotui.ssh.shell import LineSession
 from tests.support.fake_shell import FakeShell, Reply, Request, local_processes
 
+_NO_RESOURCES = Path(__file__).parents[2] / "fixtures" / "pacemaker" / "no-resources.xml"
+CRM_MON = f"[ \"$1\" != --output-as=xml ] || exec cat {_NO_RESOURCES}; echo '  * Node {{name}}: online:'"
+"""A stub of crm_mon for a cluster without resources, to be formatted with the node's name."""
 _PROGRAMS = {
     "corosync": """
 [ "$1" = -v ] && { echo "Corosync Cluster Engine, version '3.1.7'"; exit 0; }
@@ -70,8 +73,19 @@ esac
     '[ ! -e "$ROOT/refuses" ] || ! grep -qFf "$ROOT/refuses" "$ROOT/etc/corosync/corosync.conf"',
     "journalctl": "cat \"$ROOT/journal\" 2>/dev/null || echo '  [MAIN  ] from the daemon'",
     "sync": "",
+    "corosync-objctl": "",  # the daemon answers, but shows no settings
     "crm_node": "echo own",
-    "crm_mon": "[ \"$1\" = --output-as=xml ] || echo '  * Node own: online:'",
+    "crm_mon": CRM_MON.format(name="own"),
+    # Like the real tool, this prints the root element alone, or the configuration section.
+    "cibadmin": """
+stored=$ROOT/var/lib/pacemaker/cib/cib.xml
+case "$*" in
+*--no-children*) echo '<cib epoch="1" num_updates="0" admin_epoch="0"/>' ;;
+*"-o configuration"*) grep -qs '<configuration' "$stored" || exec echo '<configuration/>'
+  tr -d '\\n' <"$stored" | sed 's/.*<configuration/<configuration/; s/<.configuration>.*/<\\/configuration>/' ;;
+*) grep -qs '<configuration' "$stored" && cat "$stored" || echo '<cib><configuration/><status/></cib>' ;;
+esac
+""",
 }
 
 

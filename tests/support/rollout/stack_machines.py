@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from tests.support.fake_shell import Reply, Request
-from tests.support.rollout.machines import Machine
+from tests.support.rollout.machines import CRM_MON, Machine
 
 _PATHS = ("/etc/pacemaker", "/etc/systemd", "/etc/csync2", "/var/lib/pcsd", "/usr/lib/ocf")
 
@@ -49,8 +49,7 @@ class StackMachine(Machine):
         self.install("systemctl", _SYSTEMCTL)
         self.install("pacemakerd", "")
         self.install("crm_node", f"echo {node}")
-        self.install("crm_mon", f"[ \"$1\" = --output-as=xml ] || echo '  * Node {node}: online:'")
-        self.install("cibadmin", "exit 1")
+        self.install("crm_mon", CRM_MON.format(name=node))
         for folder in ("units", "etc/pacemaker", "etc/default", "etc/systemd/system", "var/lib/pacemaker/cib"):
             (root / folder).mkdir(parents=True, exist_ok=True)
 

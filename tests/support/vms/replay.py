@@ -14,12 +14,13 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import AsyncMock, patch
 
 from corotui.cli import gate
 from corotui.cli.main import main
 from corotui.cluster.events import Purpose
 from corotui.errors import RefusedError
+from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.ssh.commands import CommandShell
 from corotui.ssh.shell import CommandResult
 from tests.support.fake_dependencies import FakeConnections, restore_dependencies, use
@@ -147,7 +148,10 @@ class Replay:
 
 
 def plan_again(recording: Recording) -> Replay:
-    """Run the recorded command up to its prompt."""
+    """Run the recorded command up to its prompt.
+
+    A recording holds no secret query, and so no simulation. The plan has only the resets that corotui's rules predict.
+    """
     nodes = _RecordedNodes(recording.replies)
     output = io.StringIO()
     with (
@@ -155,6 +159,7 @@ def plan_again(recording: Recording) -> Replay:
         redirect_stdout(output),
         redirect_stderr(output),
         patch.object(gate, "confirm", side_effect=RefusedError("Declined.")) as prompt,
+        patch.object(Predictor, "predict", AsyncMock(return_value=Prediction())),
         patch.object(gate, "raise_refusals", wraps=gate.raise_refusals) as checks,
     ):
         for name, content in recording.files.items():
