@@ -185,7 +185,7 @@ def test_removal_warns_about_resource_parameters_that_list_the_node(node: str, c
       <clone><primitive id="pgsql" class="ocf"><instance_attributes>
         <nvpair name="node_list" value="node1 node2"/>
       </instance_attributes></primitive></clone>
-      <primitive id="power" class="stonith"><instance_attributes>
+      <primitive id="power" class="stonith" type="fence_ipmilan"><instance_attributes>
         <nvpair name="pcmk_host_list" value="node1,node3"/>
       </instance_attributes></primitive>
     </resources></configuration></cib>""")

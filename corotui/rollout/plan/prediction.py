@@ -16,7 +16,7 @@ from corotui.cluster.text import one_line
 from corotui.errors import WorkError
 from corotui.pacemaker.cib_history import NodeAttribute
 from corotui.pacemaker.cib_xml import CibCopy
-from corotui.pacemaker.fencing import CoverageKind, fence_coverage
+from corotui.pacemaker.fencing import CoverageGap, fence_coverage
 from corotui.pacemaker.graph import Action, ActionKind
 from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario
@@ -247,7 +247,8 @@ class Predictor:
         stack = stack_of(self.context.snapshots)
         if action.kind is not ActionKind.FENCE or stack.cib is None:
             return False
-        return fence_coverage(stack.cib, action.node, stack.status).kind is CoverageKind.NONE
+        # The scheduler requests none without any device, so that gap would only show that the CIB has changed since.
+        return fence_coverage(stack.cib, action.node, stack.status).gap not in (None, CoverageGap.NO_DEVICE)
 
 
 def _failed_simulation(node: str, error: WorkError) -> StackRisk:
