@@ -9,7 +9,7 @@ from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, Risk
 from corotui.conf.semantic_diff import SettingChange
 from corotui.doctor.context import DiagnosisContext, find_own_node_id, is_older
 from corotui.doctor.evidence import NodeEvidence
-from corotui.ring.membership import forecast_stop
+from corotui.ring.quorum import forecast_stop
 from corotui.rollout.node.service import HAS_REJOINED, RELOAD, START_DEVICE
 from corotui.rollout.plan.inputs import has_full_reload
 

@@ -1,19 +1,16 @@
-"""Derives the membership and quorum that follow from each single failure. Pure.
-
-The rules are those of votequorum(5) and corosync-qdevice(8).
-"""
+"""Derives the membership and quorum that follow from each single failure. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.text import parse_int
 from corotui.conf.host import parse_address
 from corotui.facts.interface_stack import stack_of
 from corotui.facts.model import NodeFacts
 from corotui.network.shared_interfaces import link_wires
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.model import Component, SingleFailure
+from corotui.ring.quorum import predict_quorum, preferred_node, running_rules
 
 Partition = tuple[str, ...]
 
@@ -41,18 +38,13 @@ def list_failures(evidence: ReviewEvidence) -> tuple[SingleFailure, ...]:
 def _failure(
     evidence: ReviewEvidence, component: Component, subject: str, partitions: Sequence[Partition], *, has_device: bool
 ) -> SingleFailure:
-    view = evidence.views[0]
-    device_votes = (view.device.votes or 0) if view.device and view.device.votes_here and has_device else 0
-    favored = max(partitions, key=lambda partition: (_votes(evidence, partition), _wins_tie(evidence, partition)))
-
-    def votes(partition: Partition) -> int:
-        return _votes(evidence, partition) + (
-            device_votes if partition == favored and _gets_device(evidence, partition) else 0
-        )
-
-    quorate = [
-        partition for partition in partitions if partition and _is_quorate(evidence, partition, votes(partition))
-    ]
+    rules = running_rules(evidence.views, len(evidence.settings.node_ids))
+    preferred = preferred_node(evidence.views)
+    favored = max(partitions, key=lambda partition: (rules.votes_of(partition), preferred in partition))
+    outcomes = {}
+    for partition in partitions:
+        outcomes[partition] = predict_quorum(rules, partition, reaches_device=has_device and partition == favored)
+    quorate = [partition for partition in partitions if outcomes[partition].is_quorate]
     cib = evidence.stack.cib
     active = partitions if cib is not None and cib.no_quorum_policy == "ignore" else quorate
     running = tuple(name for partition in partitions for name in partition)
@@ -63,39 +55,10 @@ def _failure(
         lost=tuple(name for name in evidence.ring.members if name not in survivors),
         survivors=survivors,
         keeps_quorum=bool(quorate),
-        votes=None if view.quorum is None else votes(favored),
-        total_votes=view.expected_votes,
+        votes=None if rules.needed is None else outcomes[favored].votes,
+        total_votes=rules.expected,
         is_race=len(active) > 1,
     )
-
-
-def _votes(evidence: ReviewEvidence, partition: Partition) -> int:
-    votes = {view.name: view.votes for view in evidence.views if view.votes is not None}
-    return sum(votes.get(name, 1) for name in partition)
-
-
-def _gets_device(evidence: ReviewEvidence, partition: Partition) -> bool:
-    """ffsplit votes only for a partition with at least half of the configured nodes. lms votes for any partition."""
-    device = evidence.views[0].device
-    return device is not None and (device.algorithm == "lms" or 2 * len(partition) >= len(evidence.settings.node_ids))
-
-
-def _is_quorate(evidence: ReviewEvidence, partition: Partition, votes: int) -> bool:
-    view = evidence.views[0]
-    if view.quorum is None or votes >= view.quorum:
-        return True
-    is_half = 2 * votes == view.expected_votes
-    return is_half and "AutoTieBreaker" in view.flags and _wins_tie(evidence, partition)
-
-
-def _wins_tie(evidence: ReviewEvidence, partition: Partition) -> bool:
-    """True if the partition has the node that the tie breaker or the quorum device prefers."""
-    settings = evidence.views[0].settings
-    rule = settings.get("quorum.device.net.tie_breaker") or settings.get("quorum.auto_tie_breaker_node") or "lowest"
-    ids = {view.node_id: view.name for view in evidence.views if view.node_id is not None}
-    listed = [number for word in rule.split() if (number := parse_int(word)) is not None and number in ids]
-    preferred = listed or sorted(ids, reverse=rule == "highest")
-    return bool(preferred) and ids[preferred[0]] in partition
 
 
 def _links(evidence: ReviewEvidence) -> list[int]:

@@ -183,69 +183,6 @@ def describe_membership_problem(
     return f"is not connected to {joined(sorted(lost))}" if lost else ""
 
 
-@dataclass(frozen=True, slots=True)
-class StopForecast:
-    """The predicted effect on quorum of stopping some nodes simultaneously."""
-
-    keeps_quorum: bool
-    """Whether the remaining nodes keep quorum."""
-    votes_left: int | None = None
-    """The votes left after the nodes stop, including those of a voting quorum device; None if they are unknown."""
-    votes: int = 0
-    """The cluster's current total votes."""
-    quorum: int | None = None
-    """The votes that the remaining nodes need for quorum; None if votes are not counted."""
-    reason: str = ""
-    """An explanation if the forecast does not depend on votes or ignores some votes; otherwise empty."""
-
-    @property
-    def sentence(self) -> str:
-        """A short summary of the forecast, such as "quorum kept: 2 of 3 votes, 2 needed"."""
-        kept = "quorum kept" if self.keeps_quorum else "quorum lost"
-        if self.votes_left is None or self.quorum is None:
-            return f"{kept} ({self.reason})" if self.reason else kept
-        counted = f"{kept}: {self.votes_left} of {format_count(self.votes, 'vote')}, {self.quorum} needed"
-        return f"{counted} ({self.reason})" if self.reason else counted
-
-
-def forecast_stop(current: Ring, nodes: Sequence[str]) -> StopForecast:
-    """Predict whether the cluster keeps quorum if these nodes leave simultaneously.
-
-    Uncertain votes are not counted: those of an unreachable node, of a device that is not voting, and of a tie breaker.
-    The rules are those of votequorum (exec/votequorum.c, 3.1.7):
-
-    - two_node: the nodes already report a quorum of 1.
-    - wait_for_all: a node that rejoins a quorate cluster adopts the cluster's status, so a rolling restart does not
-      wait for all nodes.
-    - last_man_standing: expected votes are recalculated only after its window (10 s), so the current quorum applies.
-    - qdevice: its votes are part of the total while it is voting. qnetd gives them to the remaining nodes.
-    """
-    stopped = tuple(name for name in nodes if name in current.members)
-    if not current.quorate:
-        return StopForecast(False, reason="the cluster already has no quorum")
-    if not stopped:
-        return StopForecast(True, reason="no current member is affected")
-    remaining = [view for view in current.nodes if view.name in current.members and view.name not in stopped]
-    if not remaining:
-        return StopForecast(False, reason="no nodes remain")
-    responding = [view for view in remaining if view.is_responding and view.quorate]
-    if not responding:
-        return StopForecast(False, reason="no remaining node responds with quorum")
-    counting = [
-        (view, view.quorum, view.total_votes)
-        for view in responding
-        if view.quorum is not None and view.total_votes is not None
-    ]
-    if not counting:
-        return StopForecast(True, reason="this cluster does not use votes")
-    quorum = max(needed for _, needed, _ in counting)
-    total = min(counted for _, _, counted in counting)
-    device = min((view.device.votes or 0) if view.device else 0 for view, _, _ in counting)
-    left = sum(view.votes or 0 for view in remaining) + device
-    tie = left < quorum and any("AutoTieBreaker" in view.flags for view in responding)
-    return StopForecast(left >= quorum, left, total, quorum, "not counting the tie breaker" if tie else "")
-
-
 def node_findings(views: Sequence[NodeView], expected: Sequence[str]) -> list[Finding]:
     """Return a finding for each node that was not queried, did not respond, or returned unparsable output."""
     not_queried = sorted(set(expected) - {view.name for view in views})

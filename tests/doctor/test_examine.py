@@ -22,7 +22,7 @@ from corotui.doctor import Examination, examine
 from corotui.doctor.causes import general_checks
 from corotui.errors import NodeUnreachableError
 from corotui.messages import find_message
-from corotui.ring.membership import forecast_stop
+from corotui.ring.quorum import forecast_stop
 from corotui.ssh.fanout import Shells
 from tests.support.doctor_assertions import context_of, in_order, nodes_in, numbers_in
 from tests.support.qdevice_outputs import qdevice_sections

@@ -11,8 +11,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from corotui.ring.membership import describe_membership_problem, forecast_stop
+from corotui.ring.membership import describe_membership_problem
 from corotui.ring.model import DeviceView, LinkView, NodeView, Ring
+from corotui.ring.quorum import forecast_stop
 from corotui.rollout.execute.daemons import find_rejoin_problem, refuse_stop
 from corotui.rollout.model import Plan
 from tests.support.rollout.plan_builder import NAMES

@@ -18,8 +18,9 @@ from corotui.conf.document import config_version, parse
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError
 from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
-from corotui.ring.membership import describe_membership_problem, forecast_stop
+from corotui.ring.membership import describe_membership_problem
 from corotui.ring.model import NodeView, Ring
+from corotui.ring.quorum import forecast_stop
 from corotui.rollout.execute.phases import change_in_phases, finish_start, release_corosync, start_pacemakers
 from corotui.rollout.execute.run import NodeOperation, RolloutRun
 from corotui.rollout.execute.settling import refuse_unplanned_stop

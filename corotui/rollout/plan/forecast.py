@@ -8,8 +8,8 @@ from math import ceil
 
 from corotui.conf.document import config_version, parse
 from corotui.conf.effects import ConfEffects
-from corotui.ring.membership import StopForecast, forecast_stop
 from corotui.ring.model import Ring
+from corotui.ring.quorum import forecast_stop
 from corotui.rollout.impact import (
     Duration,
     Impact,
@@ -95,15 +95,15 @@ def quorum_during_stops(
     *,
     is_quorate_after: bool,
     outage: Duration | None = None,
-    joining: int = 0,
+    joining: Sequence[str] = (),
 ) -> QuorumImpact:
     """Return the effect on quorum of stopping each group of nodes in turn, using the running daemons' votes.
 
-    `joining` is the number of nodes that are started before the first group stops. Each counts as one vote.
+    The nodes in `joining` are started before the first group stops. Each counts as one vote.
     """
     if not ring.quorate:
         return QuorumImpact(QuorumEffect.REGAINED if is_quorate_after else QuorumEffect.ABSENT)
-    forecasts = [_with_votes(forecast_stop(ring, group), joining) for group in groups if set(group) & set(ring.members)]
+    forecasts = [forecast_stop(ring, group, joining) for group in groups if set(group) & set(ring.members)]
     if not forecasts:
         return QuorumImpact(QuorumEffect.UNAFFECTED)
     worst = min(forecasts, key=lambda forecast: (forecast.keeps_quorum, forecast.votes_left or 0))
@@ -116,13 +116,6 @@ def quorum_during_stops(
         return QuorumImpact(QuorumEffect.LOST, votes)
     interruptions = sum(not forecast.keeps_quorum for forecast in forecasts)
     return QuorumImpact(QuorumEffect.INTERRUPTED, votes, outage, interruptions)
-
-
-def _with_votes(forecast: StopForecast, added: int) -> StopForecast:
-    if not added or forecast.votes_left is None or forecast.quorum is None:
-        return forecast
-    left = forecast.votes_left + added
-    return replace(forecast, keeps_quorum=left >= forecast.quorum, votes_left=left, votes=forecast.votes + added)
 
 
 def quorum_during_rollout(inputs: PlanInputs, nodes: Sequence[NodePlan], order: StartOrder) -> QuorumImpact:

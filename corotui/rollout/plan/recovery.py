@@ -199,10 +199,10 @@ def _impact(
     started = tuple(node.name for node in nodes if node.name not in ring.members and node.service_action in STARTS)
     if order is StartOrder.ROLLING:
         groups = [stopped, *stop_groups(restarted, order)]
-        joining = len(started)
+        joining = started
     else:
         groups = [(*stopped, *restarted)]
-        joining = 0
+        joining = ()
     states = {name: snapshot.pacemaker for name, snapshot in snapshots.items()}
     quorum = quorum_during_stops(ring, groups, is_quorate_after=is_quorate_after, joining=joining)
     absent = tuple(

@@ -13,8 +13,8 @@ from corotui.conf.host import parse_address
 from corotui.conf.semantic_diff import SettingChange
 from corotui.errors import UsageError
 from corotui.facts.model import NodeFacts
-from corotui.ring.membership import forecast_stop
 from corotui.ring.model import Ring
+from corotui.ring.quorum import forecast_stop
 from corotui.ring.ready import find_need
 from corotui.rollout.impact import QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import (

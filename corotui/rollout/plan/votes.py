@@ -1,12 +1,13 @@
-"""Counts votes from corosync.conf. Pure."""
+"""Applies `predict_quorum` to the votes in corosync.conf. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 from corotui.conf.document import conf_nodes, numbered_nodes, parse
 from corotui.conf.effects import compute_quorum
+from corotui.ring.quorum import QuorumRules, predict_quorum
 from corotui.rollout.impact import VoteCount
 from corotui.rollout.plan.inputs import PlanInputs
 
@@ -15,30 +16,39 @@ from corotui.rollout.plan.inputs import PlanInputs
 class Votes:
     """The vote counts of a cluster."""
 
-    members: Mapping[str, int]
-    """The votes of each member, by node name."""
-    device: int
-    """The votes that a quorum device currently casts."""
-    total: int
-    """Votes of all nodes and the quorum device."""
-    needed: int
-    """The votes required for quorum."""
+    rules: QuorumRules
+    members: tuple[str, ...]
     waits: bool = False
     """True if wait_for_all withholds quorum until all nodes have been seen at the same time."""
 
     @property
+    def total(self) -> int:
+        """The votes of all nodes and the quorum device."""
+        return self.rules.expected or 0
+
+    @property
+    def needed(self) -> int:
+        """The votes required for quorum."""
+        return self.rules.needed or 0
+
+    @property
     def present(self) -> int:
-        """The number of votes that the current members and the quorum device cast."""
-        return min(sum(self.members.values()) + self.device, self.total)
+        """The number of votes that the members and the quorum device cast."""
+        return min(predict_quorum(self.rules, self.members).votes, self.total)
 
     @property
     def has_quorum(self) -> bool:
         """True if the members have quorum."""
-        return self.present >= self.needed and not self.waits
+        return predict_quorum(self.rules, self.members).is_quorate and not self.waits
+
+    @property
+    def depends_on_device(self) -> bool:
+        """True if the members have quorum only with the vote of the quorum device."""
+        return self.has_quorum and not predict_quorum(self.rules, self.members, reaches_device=False).is_quorate
 
     def after(self, stopping: Collection[str]) -> Votes:
         """Return the votes that remain after these nodes stop."""
-        return replace(self, members={name: votes for name, votes in self.members.items() if name not in stopping})
+        return replace(self, members=tuple(name for name in self.members if name not in stopping))
 
     @property
     def count(self) -> VoteCount:
@@ -49,20 +59,38 @@ class Votes:
         return f"{self.present} of {self.total}"
 
 
+def _rules_in_file(inputs: PlanInputs, conf: bytes, *, starts_device: bool = False) -> QuorumRules:
+    """Return the rules of a corosync.conf. Votes are not counted for corosync 1.x, which counts them differently."""
+    document = parse(conf)
+    release = inputs.target_release
+    cmap = document.cmap(release)
+    quorum = compute_quorum(cmap, release, len(inputs.cluster.nodes))
+    if quorum is None or release.grammar == 1:
+        return QuorumRules({}, len(inputs.cluster.nodes), needed=None)
+    algorithm = cmap.text("quorum.device.net.algorithm") or "ffsplit"
+    device_is_voting = starts_device or all(inputs.snapshots[name].device_votes for name in inputs.main_ring)
+    if algorithm == "ffsplit" and 2 * len(inputs.main_ring) < len(quorum.node_votes):
+        device_is_voting = True  # it withholds its vote from so few nodes, and casts it when more have started
+    return QuorumRules(
+        node_votes={node.label: node.votes for node in conf_nodes(document)},
+        node_count=len(quorum.node_votes),
+        needed=quorum.quorum,
+        expected=quorum.votes,
+        device_votes=quorum.device_votes if device_is_voting else 0,
+        device_algorithm=algorithm,
+        wait_for_all=quorum.wait_for_all,
+    )
+
+
 def votes_in_file(inputs: PlanInputs, members: Collection[str], conf: bytes | None = None) -> Votes | None:
     """Return the votes of `members` according to `conf`, which defaults to the corosync.conf to roll out.
 
-    Returns None without votequorum, and for corosync 1.x, which counts votes differently.
+    Returns None without votequorum, and for corosync 1.x.
     """
-    document = parse(inputs.conf if conf is None else conf)
-    release = inputs.target_release
-    quorum = compute_quorum(document.cmap(release), release, len(inputs.cluster.nodes))
-    if quorum is None or release.grammar == 1:
+    rules = _rules_in_file(inputs, inputs.conf if conf is None else conf)
+    if rules.needed is None:
         return None
-    votes = {node.label: node.votes for node in conf_nodes(document)}
-    device_is_voting = all(inputs.snapshots[name].device_votes for name in inputs.main_ring)
-    device = quorum.device_votes if device_is_voting else 0
-    return Votes({name: votes.get(name, 1) for name in members}, device, quorum.votes, quorum.quorum)
+    return Votes(rules, tuple(dict.fromkeys(members)))
 
 
 def running_votes(inputs: PlanInputs) -> Votes | None:
@@ -89,18 +117,16 @@ def is_quorate_now(inputs: PlanInputs) -> bool:
     return votes is None or votes.has_quorum
 
 
-def is_quorate_with(inputs: PlanInputs, present: Collection[str], *, forms_again: bool) -> bool:
+def is_quorate_with(
+    inputs: PlanInputs, present: Collection[str], *, forms_again: bool, starts_device: bool = False
+) -> bool:
     """True if these nodes have quorum under the new corosync.conf.
 
     `forms_again` is True if quorum is missing at some point. wait_for_all then applies again, even to a node that
-    keeps running (exec/votequorum.c, are_we_quorate).
+    keeps running (exec/votequorum.c, are_we_quorate). `starts_device` is True if the change starts corosync-qdevice.
     """
-    votes = votes_in_file(inputs, present)
-    if votes is None or not present:
-        return bool(present)
-    effects = inputs.target_effects
-    waits = forms_again and effects.wait_for_all and len(present) < effects.nodes
-    return votes.has_quorum and not waits
+    rules = _rules_in_file(inputs, inputs.conf, starts_device=starts_device)
+    return predict_quorum(rules, present, forms_again=forms_again).is_quorate
 
 
 def awaited_nodes(inputs: PlanInputs, present: Collection[str]) -> tuple[str, ...]:

@@ -133,7 +133,7 @@ def _refuse_unsafe_restart(inputs: PlanInputs, plan: Plan, changed: list[str]) -
             next_step="Apply the change of the quorum device separately from the other changes.",
         )
     votes = running_votes(inputs)
-    if votes is not None and votes.has_quorum and sum(votes.members.values()) < votes.needed:
+    if votes is not None and votes.depends_on_device:
         yield Refusal(
             "qdevice-vote-needed",
             f"Changing {changed[0]} restarts corosync-qdevice, but the cluster has no quorum without the device's "
