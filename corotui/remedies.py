@@ -77,7 +77,8 @@ async def run_remedies(
 
     A remedy without a node runs on the first node in `shells`. `conf` is the cluster directory's corosync.conf, which
     CopyConf uses. A node whose `lock` was lost is not changed any further. Events use the lock's step name. A RollOut
-    remedy fails here: the caller has to run it as a rollout. Failures are returned, never raised.
+    remedy fails here: the caller has to run it as a rollout. The caller also starts the daemons of a remedy afterwards.
+    Failures are returned, never raised.
     """
     run = _FixRun(shells, report, stop or StopRequest(), conf, lock)
     by_node: dict[str, list[Remedy]] = {}
@@ -152,7 +153,7 @@ class _FixRun:
             if line not in commands_run:
                 commands_run.add(line)
                 await _run_command(shell, line, privileged=remedy.privileged)
-        if remedy.verify:
+        if remedy.verify and not remedy.starts_daemon:
             result = await _run_verify(shell, remedy)
             if not result.ok:
                 output = [line for line in lines_of(result.text or result.error_text) if line.strip()]

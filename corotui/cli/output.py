@@ -345,7 +345,7 @@ def _remedy_lines(remedy: Remedy) -> Iterator[str]:
     prompt = f"{remedy.node or 'all'} {'#' if remedy.privileged else '$'}"
     if remedy.action is not None:
         yield f"      {remedy.node or 'all'}: {action_text(remedy.action)}"
-    for command in remedy.commands:
+    for command in remedy.shown_commands:
         yield f"      {prompt} {command}"
 
 

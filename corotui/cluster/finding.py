@@ -113,27 +113,54 @@ class Remedy:
     manual: str = ""
     """Instructions for a fix that corotui cannot apply, such as editing a security group. `commands` is then empty."""
     verify: str = ""
-    """A command that exits with status 0 once the fault is fixed. Empty if the fix cannot be verified."""
+    """A command that exits with status 0 once the fault is fixed. Empty if the fix cannot be verified.
+
+    It is not run for a remedy that starts a daemon, because the rollout verifies the start.
+    """
     action: RemedyAction | None = None
     """A step that runs before `commands`, such as copying a file between nodes."""
     starts_corosync: bool = False
-    """True if the commands start corosync, or restart it if it is running."""
+    """True if a rollout starts corosync after `commands`, or restarts it if it is running."""
     kills_corosync: bool = False
-    """True if the commands kill a running corosync without stopping Pacemaker and SBD first."""
+    """True if corosync is hung, so that the restart kills it without stopping Pacemaker and SBD first."""
     reloads: bool = False
     """True if the commands make all members read their corosync.conf again."""
     pacemaker_change: PacemakerChange | None = None
     pacemaker_subject: str = ""
     """The node or resource that `pacemaker_change` applies to, by its name in Pacemaker."""
 
+    starts_device: bool = False
+    """True if a rollout starts corosync-qdevice after `commands`."""
+    service_commands: tuple[str, ...] = ()
+    """How an operator would start the daemons by hand. corotui only shows these commands, and uses a rollout."""
+
+    @property
+    def starts_daemon(self) -> bool:
+        """True if the remedy ends with a rollout that starts corosync, Pacemaker or corosync-qdevice."""
+        return self.starts_corosync or self.starts_device or self.pacemaker_change is PacemakerChange.START
+
+    @property
+    def changes_node(self) -> bool:
+        """True if the remedy has an action or commands of its own."""
+        return bool(self.commands) or self.action is not None
+
     @property
     def is_automatic(self) -> bool:
         """True if corotui can apply the remedy."""
-        return bool(self.commands) or self.action is not None
+        return self.changes_node or self.starts_daemon
+
+    @property
+    def shown_commands(self) -> tuple[str, ...]:
+        """The commands with which an operator could apply the remedy by hand."""
+        return (*self.commands, *self.service_commands)
 
     def to_json(self) -> dict[str, object]:
-        """Return the remedy as a JSON object."""
-        return {**encode(self), "action": "" if self.action is None else self.action.to_json()}
+        """Return the remedy as a JSON object. Its `commands` are complete, because programs may run them."""
+        document: dict[str, object] = encode(self)
+        del document["starts_device"], document["service_commands"]
+        document["commands"] = list(self.shown_commands)
+        document["action"] = "" if self.action is None else self.action.to_json()
+        return document
 
 
 @dataclass(frozen=True, slots=True)

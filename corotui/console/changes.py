@@ -188,8 +188,8 @@ async def fix(
         titles = {remedy_title(remedy) for remedy in remedies}
         lines = [finding.what for finding in chosen]
         lines += [remedy.consequence for remedy in remedies if remedy.consequence]
-        if plan.rollout is not None:
-            lines += (*plan.rollout.summary, *plan.rollout.warnings)
+        for part in plan.parts:
+            lines += (*part.summary, *part.warnings)
         title = titles.pop() if len(titles) == 1 else "Run these fixes"
         return PlanDialog(title, plan, execute, tuple(dict.fromkeys(lines)), commands=plan.commands)
 

@@ -10,7 +10,7 @@ from corotui.conf.semantic_diff import SettingChange
 from corotui.doctor.context import DiagnosisContext, find_own_node_id, is_older
 from corotui.doctor.evidence import NodeEvidence
 from corotui.ring.quorum import forecast_stop
-from corotui.rollout.node.service import HAS_REJOINED, RELOAD, START_DEVICE
+from corotui.rollout.node.service import HAS_REJOINED, RELOAD
 from corotui.rollout.plan.inputs import has_full_reload
 
 WAIT_FOR_QUORUM = (
@@ -23,14 +23,8 @@ WAIT_FOR_PACEMAKER = (
     "[ $i -lt 60 ] || { echo 'the node has not joined Pacemaker after 60 s'; exit 1; }; sleep 1; done"
 )
 """A command that waits up to 60 s for the node to rejoin Pacemaker, and exits with 0 if it does."""
-_STOP_LIMIT = 20
-"""Seconds to wait before killing a hung corosync. Stopping the service hangs too, and systemd would wait 90 s."""
 _RELOAD_IMPACT = "All nodes will reload their configuration. No node will leave the cluster"
 _UNMASK = "systemctl unmask corosync; systemctl --runtime unmask corosync"
-_KILL = (
-    f"timeout {_STOP_LIMIT} systemctl stop corosync || "
-    "{ systemctl kill --signal=KILL corosync; timeout 10 systemctl stop corosync; true; }"
-)
 
 
 def reload_remedy(title: str, node: str) -> Remedy:
@@ -44,14 +38,12 @@ def start(
     title: str = "",
     *,
     first: tuple[str, ...] = (),
-    ending: tuple[str, ...] = (),
     action: CopyAuthkey | CopyConf | None = None,
 ) -> Remedy:
     """Return a remedy that starts corosync on a node, or restarts it if it is running.
 
-    The commands in `first` and the file copy in `action` run before the start. The commands in `ending` terminate a
-    daemon that is running outside its service. A Proxmox VE node is never started with an older corosync.conf than the
-    cluster's.
+    The commands in `first` and the file copy in `action` run before the start, which is a rollout like that of
+    `corotui start`. A Proxmox VE node is never started with an older corosync.conf than the cluster's.
     """
     title = title or f"start corosync on {node.name}"
     member = _newer_member(context, node)
@@ -61,45 +53,24 @@ def start(
     if member is not None and action is None:
         title = f"{title}, using the corosync.conf from {member}"
         action = CopyConf(member)
+    if node.unit.load == "masked":
+        first = (*first, _UNMASK)
+    manager = node.facts.service_manager or ServiceManager.SYSTEMD
+    shown = [manager.command("restart" if node.processes else "start")]
+    if _starts_pacemaker(node):
+        shown.append(manager.command("start", "pacemaker"))
     return Remedy(
         title,
         node.name,
-        (*first, *_start_commands(context, node, ending)),
+        first,
         risk=_restart_risk(context, node),
         consequence=_restart_consequence(context, node),
         verify=f"{WAIT_FOR_QUORUM}; {WAIT_FOR_PACEMAKER}" if _starts_pacemaker(node) else WAIT_FOR_QUORUM,
         action=action,
         starts_corosync=True,
         kills_corosync=bool(node.processes) and node.view.hung,
+        service_commands=tuple(shown),
     )
-
-
-def _start_commands(context: DiagnosisContext, node: NodeEvidence, ending: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the commands that start or restart corosync, even after a failed start.
-
-    They unmask a masked service and kill a hung daemon that does not stop. Pacemaker is stopped first, and is started
-    again if it ran with corosync before. The quorum device is also started, because systemd stops it with corosync but
-    does not restart it.
-    """
-    manager = node.facts.service_manager or ServiceManager.SYSTEMD
-    running = bool(node.processes)
-    before = ending
-    after: tuple[str, ...] = ()
-    if manager is ServiceManager.SYSTEMD:
-        if node.unit.load == "masked":
-            before = (*before, _UNMASK)
-        if running and node.view.hung:
-            before = (*before, _KILL)
-            running = False
-        if "quorum.device.model" in context.reference_summary.cmap:
-            after = (f"{START_DEVICE} || true",)  # a failure shows up later as a missing vote
-    # Pacemaker cannot move resources while corosync is hung, so stopping it would take half an hour.
-    if _stops_pacemaker(node) and not node.view.hung:
-        before = (manager.command("stop", "pacemaker"), *before)
-    if _starts_pacemaker(node):
-        after = (*after, manager.command("start", "pacemaker"))
-    line = manager.command("restart" if running else "start")
-    return (*before, "; ".join(filter(None, (manager.reset_failed_command, line))), *after)
 
 
 def enable_pacemaker(context: DiagnosisContext, name: str) -> tuple[str, ...]:
@@ -130,18 +101,18 @@ def _restart_risk(context: DiagnosisContext, node: NodeEvidence) -> Risk:
 
 
 def _restart_consequence(context: DiagnosisContext, node: NodeEvidence) -> str:
-    """Describe the impact of restarting corosync on the node."""
+    """Describe what restarting corosync on the node does to quorum. Only the plan predicts fencing and resources."""
     members = context.ring.members
     if node.name in members:
         forecast = forecast_stop(context.ring, [node.name])
         impact = f"{node.name} will leave the cluster for a few seconds; {forecast.sentence}"
     elif members:
         impact = f"{node.name} is not a member, so the cluster ({len(members)} of {len(context.nodes)} nodes) "
-        impact += "will not be affected"
+        impact += "will keep quorum"
     else:
-        impact = "There is no quorate partition that could be affected"
+        impact = "There is no quorate partition that could lose quorum"
     if _stops_pacemaker(node):
-        return f"{impact}. Pacemaker will also restart on {node.name}, and its resources will move or stop"
+        return f"{impact}. Pacemaker will also restart on {node.name}"
     if _starts_pacemaker(node):
         return f"{impact}. Pacemaker will also be started on {node.name}"
     return impact
@@ -150,7 +121,7 @@ def _restart_consequence(context: DiagnosisContext, node: NodeEvidence) -> str:
 def with_related_fixes(chosen: Sequence[Finding], findings: Sequence[Finding]) -> tuple[Finding, ...]:
     """Return the chosen findings, plus other fixable errors that keep the same nodes out of the cluster.
 
-    Fixes that start corosync come last, because they wait for the node to join and the other errors would prevent that.
+    Fixes that start or reload corosync come last, because the other errors would keep the node from joining.
     """
     nodes = {finding.node for finding in chosen if finding.node and finding.severity is Severity.ERROR}
     others = [

@@ -269,7 +269,7 @@ def _evidence_text(evidence: Evidence) -> str:
 def _remedy(remedy: Remedy) -> str:
     where = f" on {remedy.node}" if remedy.node and remedy.node not in remedy.title else ""
     text = " ".join(filter(None, (f"Fix: {remedy.title}{where}.", remedy.manual)))
-    return _element("p", text) + (_pre("\n".join(remedy.commands)) if remedy.commands else "")
+    return _element("p", text) + (_pre("\n".join(remedy.shown_commands)) if remedy.shown_commands else "")
 
 
 def _incidents(bundle: Bundle) -> Iterable[str]:

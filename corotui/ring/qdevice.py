@@ -376,7 +376,8 @@ def _not_running(report: QdeviceReport) -> Finding:
     start = Remedy(
         title="start corosync-qdevice",
         node=report.node,
-        commands=("systemctl reset-failed corosync-qdevice 2>/dev/null; systemctl start corosync-qdevice",),
+        starts_device=True,
+        service_commands=("systemctl start corosync-qdevice",),
         risk=Risk.NONE,
         consequence="the device votes on this node again",
         verify="systemctl --quiet is-active corosync-qdevice",

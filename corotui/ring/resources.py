@@ -86,9 +86,9 @@ def _stopped(severity: Severity, nodes: Sequence[str], why: str) -> Finding:
             Remedy(
                 f"start Pacemaker on {node}",
                 node,
-                ("systemctl start pacemaker",),
                 consequence="resources may move",
                 pacemaker_change=PacemakerChange.START,
+                service_commands=("systemctl start pacemaker",),
             )
             for node in nodes
         ),

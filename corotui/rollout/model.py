@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from corotui.cluster.commands import ServiceCommand, ServiceManager
 from corotui.cluster.dataclass_json import encode
+from corotui.cluster.finding import CopyAuthkey, CopyConf
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.version import Version, version_or_none
 from corotui.pacemaker.graph import Action
@@ -68,14 +69,42 @@ class ConfRequest:
 
 
 @dataclass(frozen=True, slots=True)
+class Repair:
+    """What a fix does to one node. The start that follows is planned for the repaired node."""
+
+    node: str
+    copies: tuple[CopyAuthkey | CopyConf, ...] = ()
+    """The files that the node gets before the start."""
+    has_commands: bool = False
+    """True if commands run on the node before the start, such as the installation of a library."""
+    kills_corosync: bool = False
+    """True if corosync is killed if it is still hung."""
+    starts_pacemaker: bool = False
+    """True if Pacemaker is started even if corosync keeps running."""
+    starts_device: bool = False
+    """True if corosync-qdevice is started even if corosync keeps running."""
+
+    @property
+    def removes_fault(self) -> bool:
+        """True if the node has a fault now that it will not have at the start."""
+        return bool(self.copies) or self.has_commands or self.kills_corosync
+
+
+@dataclass(frozen=True, slots=True)
 class ServiceRequest:
     """A request to start, stop or restart corosync."""
 
     verb: ServiceCommand
     nodes: tuple[str, ...] = ()
-    """The nodes in restart order, or empty for all nodes."""
+    """The nodes in restart order. Empty selects all nodes, unless the request has `repairs`."""
     order: StartOrder | None = None
     """The restart order. None selects a rolling restart if that keeps quorum, otherwise a simultaneous restart."""
+    repairs: tuple[Repair, ...] = ()
+    """The nodes that a fix changes. Empty for a command."""
+
+    def repair_of(self, node: str) -> Repair:
+        """Return what the fix does to a node, which may be nothing."""
+        return next((repair for repair in self.repairs if repair.node == node), Repair(node))
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,8 +212,14 @@ class NodePlan:
     """True if corosync was running as a cluster member, rather than with the package's default configuration."""
     replaces_unmanaged: bool = False
     """True if a corosync process that was started outside the service manager has to be stopped first."""
+    kills_corosync: bool = False
+    """True if corosync is hung, and is killed before it starts again. Pacemaker cannot be stopped first."""
     pacemaker: bool = False
     """True if Pacemaker is stopped before corosync and started after it."""
+    adds_pacemaker: bool = False
+    """True if Pacemaker is started while corosync keeps running."""
+    adds_device: bool = False
+    """True if corosync-qdevice is started while corosync keeps running."""
     dlm: bool = False
     """True if dlm.service is started after corosync and before Pacemaker."""
     pacemaker_name: str = ""
@@ -217,10 +252,19 @@ class NodePlan:
         return self.was_in_ring and self.service_action is ServiceAction.RESTART
 
     @property
+    def starts_daemons(self) -> bool:
+        """True if corosync starts or restarts, or if only Pacemaker starts."""
+        return self.service_action in STARTS or self.adds_pacemaker
+
+    @property
+    def changes_services(self) -> bool:
+        """True if the plan starts, stops, reloads or enables a daemon on this node."""
+        return self.service_action is not ServiceAction.NONE or self.enable or self.adds_pacemaker or self.adds_device
+
+    @property
     def is_noop(self) -> bool:
         """True if the plan changes nothing on this node."""
-        changes = self.needs_install or self.gets_key or self.gets_conf or self.enable
-        return not changes and self.service_action is ServiceAction.NONE
+        return not (self.needs_install or self.gets_key or self.gets_conf or self.changes_services)
 
     def to_json(self) -> dict[str, object]:
         return {
@@ -512,7 +556,8 @@ class Plan:
         setup = self.additions.setup_of(node.name)
         if setup.starts_pacemaker or setup.starts_dlm:
             node = replace(node, pacemaker=setup.pacemaker_was_running, dlm=False)
-        return replace(node, service_action=action, is_rollback=True, replaces_unmanaged=False)
+        node = replace(node, replaces_unmanaged=False, kills_corosync=False, adds_pacemaker=False, adds_device=False)
+        return replace(node, service_action=action, is_rollback=True)
 
     def created_paths(self, node: NodePlan) -> tuple[str, ...]:
         """Return the log files and directories that the rollout creates on a node, in removal order."""

@@ -1,18 +1,20 @@
-"""The plan of a change that runs remedies or installs packages, optionally followed by a rollout. No I/O."""
+"""The plan of a change that runs remedies or installs packages, optionally followed by rollouts. No I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, fields, replace
 from enum import Enum, auto
+from typing import Any
 
-from corotui.cluster.finding import Finding, Remedy, RollOut
+from corotui.cluster.commands import ServiceCommand
+from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, RollOut
 from corotui.cluster.model import InstallMethod
 from corotui.errors import RefusedError
 from corotui.rollout.approval import Fingerprint
-from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, Rollback
+from corotui.rollout.impact import NO_IMPACT, Duration, Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.impact_text import impact_lines
-from corotui.rollout.model import Plan
+from corotui.rollout.model import Plan, Repair, ServiceRequest
 from corotui.rollout.overrides import Refusal
 from corotui.workflow.setup_errors import other_installations, remedy_commands
 from corotui.workflow.state import WorkflowState
@@ -31,17 +33,20 @@ class FixKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class FixPlan:
-    """What `apply` or a fix will do, in this order: run remedies, install packages, roll out corosync.conf."""
+    """What `apply` or a fix will do, in this order: run remedies, install packages, start daemons, roll out."""
 
     findings: tuple[Finding, ...] = ()
     """The findings that will be fixed."""
     remedy_impact: Impact = NO_IMPACT
-    """The impact of the remedies, excluding the rollout that follows them."""
+    """The impact of the remedies, excluding the start and the rollout that follow them."""
     installs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The nodes that will get a package, by package."""
     proposed_conf: bytes | None = None
     """The corosync.conf that will be written to the cluster directory, or None if the file already exists."""
+    start: Plan | None = None
+    """The plan that starts or restarts the daemons of the remedies, or None if no remedy does that."""
     rollout: Plan | None = None
+    """The plan that rolls out corosync.conf, or None."""
     kind: FixKind = FixKind.FINDINGS
     summary: tuple[str, ...] = ()
     """The plan as sentences. Empty if there is nothing to do."""
@@ -52,8 +57,13 @@ class FixPlan:
 
     @property
     def remedies(self) -> tuple[Remedy, ...]:
-        """The remedies that run on individual nodes, which excludes a rollout."""
-        return node_remedies(self.findings)
+        """The remedies that copy a file to a node or run commands on it."""
+        return tuple(remedy for remedy in node_remedies(self.findings) if remedy.changes_node)
+
+    @property
+    def parts(self) -> tuple[Plan, ...]:
+        """The plans that the rollout's executor runs, in order."""
+        return tuple(part for part in (self.start, self.rollout) if part is not None)
 
     @property
     def is_empty(self) -> bool:
@@ -63,26 +73,16 @@ class FixPlan:
     @property
     def failed_checks(self) -> tuple[Refusal, ...]:
         """The plan's refusals that are not derived from its impact, such as the refusal of an invalid configuration."""
-        return () if self.rollout is None else self.rollout.failed_checks
+        return tuple(refusal for part in self.parts for refusal in part.failed_checks)
 
     @property
     def impact(self) -> Impact:
-        """The combined impact of remedies and rollout."""
-        first = self.remedy_impact
-        if self.rollout is None or self.rollout.changes_nothing:
-            return first
-        second = self.rollout.impact
-        is_first_worse = first.quorum.is_lost or second.quorum.effect is QuorumEffect.UNAFFECTED
-        return replace(
-            second,
-            quorum=first.quorum if is_first_worse and not second.quorum.is_lost else second.quorum,
-            started=_union(first.started, second.started),
-            restarted=_union(first.restarted, second.restarted),
-            resets=tuple(dict.fromkeys((*first.resets, *second.resets))),
-            resets_all=first.resets_all or second.resets_all,
-            resources=tuple(dict.fromkeys((*first.resources, *second.resources))),
-            actions=(*first.actions, *second.actions),
-        )
+        """The combined impact of the remedies, the start and the rollout."""
+        impact = self.remedy_impact
+        for part in self.parts:
+            if not part.changes_nothing:
+                impact = combined_impact(impact, part.impact)
+        return impact
 
     @property
     def conclusion(self) -> tuple[str, ...]:
@@ -102,6 +102,7 @@ class FixPlan:
         return {
             **self.observed,
             **(self.rollout.fingerprint if self.rollout else {}),
+            "the start of the daemons": self.start.fingerprint if self.start else None,
             "the fixes": tuple((remedy.node, remedy.commands, remedy.action) for remedy in self.remedies),
             "the packages to install": (self.installs, self.commands),
             "the impact": self.impact,
@@ -143,5 +144,64 @@ def node_remedies(findings: Sequence[Finding]) -> tuple[Remedy, ...]:
     return tuple(remedy for remedy in runnable_remedies(findings) if remedy.action != RollOut())
 
 
-def _union(first: Sequence[str], second: Sequence[str]) -> tuple[str, ...]:
-    return tuple(dict.fromkeys((*first, *second)))
+def service_request(remedies: Sequence[Remedy], running: Collection[str]) -> ServiceRequest | None:
+    """Return the request that starts the daemons of these remedies, or None if they start none.
+
+    Each remedy must name its node. `running` has the nodes on which corosync is running.
+    """
+    if not any(remedy.starts_daemon for remedy in remedies):
+        return None
+    by_node: dict[str, list[Remedy]] = {}
+    for remedy in remedies:
+        by_node.setdefault(remedy.node or "", []).append(remedy)
+    nodes = []
+    repairs = []
+    for node, own in by_node.items():
+        if any(remedy.starts_corosync for remedy in own):
+            nodes.append(node)
+        repair = Repair(
+            node,
+            copies=tuple(remedy.action for remedy in own if isinstance(remedy.action, CopyAuthkey | CopyConf)),
+            has_commands=any(remedy.commands for remedy in own),
+            kills_corosync=any(remedy.kills_corosync for remedy in own),
+            starts_pacemaker=any(remedy.pacemaker_change is PacemakerChange.START for remedy in own),
+            starts_device=any(remedy.starts_device for remedy in own),
+        )
+        repairs.append(repair)
+    verb: ServiceCommand = "restart" if any(node in running for node in nodes) else "start"
+    return ServiceRequest(verb, tuple(nodes), repairs=tuple(repairs))
+
+
+def combined_impact(first: Impact, second: Impact) -> Impact:
+    """Return the impact of two changes that run one after the other. The rollback is that of the second change."""
+    if first == NO_IMPACT:
+        return second
+    # Every list is merged, so that the gate also sees a list that is added to Impact later.
+    lists: dict[str, Any] = {}  # Any: tuples of different types
+    for name in (item.name for item in fields(Impact)):
+        if isinstance(getattr(first, name), tuple):
+            added = [value for value in getattr(second, name) if value not in getattr(first, name)]
+            lists[name] = (*getattr(first, name), *added)
+    is_incomplete = any(impact.resources and not impact.is_simulated for impact in (first, second))
+    duration = first.duration or second.duration
+    if first.duration and second.duration:
+        shortest = first.duration.shortest + second.duration.shortest
+        duration = Duration(shortest, first.duration.longest + second.duration.longest)
+    return replace(
+        second,
+        quorum=max(second.quorum, first.quorum, key=_quorum_rank),
+        resets_all=first.resets_all or second.resets_all,
+        is_simulated=(first.is_simulated or second.is_simulated) and not is_incomplete,
+        has_exact_nodes=first.has_exact_nodes and second.has_exact_nodes,
+        duration=duration,
+        rollback_restarts_all=first.rollback_restarts_all or second.rollback_restarts_all,
+        **lists,
+    )
+
+
+def _quorum_rank(quorum: QuorumImpact) -> int:
+    """Return how much an effect on quorum matters. The effects that need a flag rank highest."""
+    ascending = (QuorumEffect.REGAINED, QuorumEffect.FORCED, QuorumEffect.INTERRUPTED, QuorumEffect.LOST)
+    if quorum.effect in ascending:
+        return 2 + ascending.index(quorum.effect)
+    return 0 if quorum.effect is QuorumEffect.UNAFFECTED else 1

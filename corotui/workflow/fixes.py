@@ -11,25 +11,36 @@ from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
 from corotui.conf.summary import summarize
 from corotui.directory import Directory
-from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError, known_errors, raise_all
+from corotui.errors import (
+    NOTHING_CHANGED,
+    CorotuiError,
+    NodeUnreachableError,
+    RefusedError,
+    WorkError,
+    known_errors,
+    raise_all,
+)
 from corotui.remedies import run_remedies
-from corotui.ring import query as ring_query
 from corotui.rollout.approval import Approved, verify
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
-from corotui.rollout.impact import NO_IMPACT
+from corotui.rollout.execute.transaction import UNCHANGED, raise_if_interrupted
+from corotui.rollout.history.journal import Journal
+from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.model import Outcome, Plan, RolloutStatus
 from corotui.rollout.node.snapshot import take_snapshot
+from corotui.rollout.plan.situation import take_situation
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
 from corotui.workflow.builds import Builds
 from corotui.workflow.edit import Edit
-from corotui.workflow.fix_impact import affects_cluster, predict_remedies
+from corotui.workflow.fix_impact import changes_settings, predict_remedies
 from corotui.workflow.fix_plan import (
     FixKind,
     FixPlan,
     installation_plan,
     node_remedies,
     runnable_remedies,
+    service_request,
 )
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
@@ -45,6 +56,8 @@ from corotui.workflow.setup_errors import (
 from corotui.workflow.state import ProgressKind
 
 _STOPPED = Outcome(RolloutStatus.INTERRUPTED, "Stopped before the rollout began.")
+_COMPLETED = Outcome(RolloutStatus.DONE, "Completed all steps.")
+_REPAIRED = "The fixes stay in effect. No daemon was started."
 _PREPARED = "Completed fixes and installations stay in effect. Nothing was rolled out."
 
 
@@ -96,10 +109,13 @@ class Fixes(Operations):
             return installation_plan(self.state, observed)
 
     async def plan(self, findings: Sequence[Finding]) -> FixPlan:
-        """Return the plan that fixes these findings. Remedies that need a rollout share a single rollout at the end."""
+        """Return the plan that fixes these findings. The remedies share one start of daemons and one rollout.
+
+        A fix that affects the cluster raises the error of a member that is unreachable, because its impact is unknown.
+        """
         async with self.store.busy("planning the fix"):
             observed: dict[str, object] = {**directory_digests(self.directory)}
-            remedies = node_remedies(findings)
+            remedies = [replace(remedy, node=self._node_of(remedy)) for remedy in node_remedies(findings)]
             key_path = summarize(self.state.conf or b"", self.release).key_path
             shells = await self.shells.open(self._involved_nodes(remedies))
             snapshots = (await on_nodes(shells, partial(take_snapshot, key_path=key_path))).ok
@@ -108,25 +124,39 @@ class Fixes(Operations):
 
             impact = NO_IMPACT
             warnings: tuple[str, ...] = ()
-            if any(map(affects_cluster, remedies)):
-                all_shells = await self.shells.opening()
-                ring = await ring_query.query_ring(all_shells, self.expected_ring)
-                everywhere = (await on_nodes(all_shells, partial(take_snapshot, key_path=key_path))).ok
-                located = [replace(remedy, node=self._node_of(remedy)) for remedy in remedies]
-                impact, warnings = await predict_remedies(located, ring, everywhere, self.release, all_shells)
+            if any(map(changes_settings, remedies)):
+                impact, warnings = await self._predict(remedies)
 
-            summary = [f"Fix on {self._node_of(remedy)}: {remedy.title}." for remedy in remedies]
+            summary = [f"Fix on {remedy.node}: {remedy.title}." for remedy in remedies]
             summary += warnings
+            start = None
+            running = [name for name, snapshot in snapshots.items() if snapshot.running]
+            if request := service_request(remedies, running):
+                start = await self.rollout.plan_request(request)
+                summary += (*start.summary, *start.warnings)
             rollout = None
             if any(remedy.action == RollOut() for remedy in runnable_remedies(findings)):
                 if self.directory.read_conf() is None:
                     raise RefusedError("There is no corosync.conf yet.", next_step="Create one with `corotui apply`.")
                 rollout = await self.rollout.refresh_plan()
                 summary += rollout.summary
-            commands = remedy_commands(findings)
             return FixPlan(
-                tuple(findings), impact, rollout=rollout, summary=tuple(summary), commands=commands, observed=observed
+                tuple(findings),
+                impact,
+                start=start,
+                rollout=rollout,
+                summary=tuple(summary),
+                commands=remedy_commands(findings),
+                observed=observed,
             )
+
+    async def _predict(self, remedies: Sequence[Remedy]) -> tuple[Impact, tuple[str, ...]]:
+        """Return the impact of the remedies that change settings, and warnings."""
+        shells = await self.rollout.open_with_facts()
+        state = self.state
+        needed = [self._node_of(remedy) for remedy in remedies]
+        situation = await take_situation(shells, state.cluster, state.conf, state.facts, needed)
+        return await predict_remedies(remedies, situation, shells)
 
     async def execute(self, approved: Approved[FixPlan], *, refresh: bool = True) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date.
@@ -137,17 +167,41 @@ class Fixes(Operations):
         async with self.store.busy("applying the change"):
             if plan.kind is FixKind.SETUP:
                 raise_unfixable_errors(self.state)
-            if plan.rollout is not None and not (plan.remedies or plan.installs or plan.proposed_conf):
-                return await self.rollout.execute(approved.part(plan.rollout), refresh=refresh)
+            if len(plan.parts) == 1 and not (plan.remedies or plan.installs or plan.proposed_conf):
+                if plan.start is not None:
+                    return await self._start_daemons(approved.part(plan.start), refresh=refresh)
+                return await self.rollout.execute(approved.part(plan.parts[0]), refresh=refresh)
             if approved.prompted or plan.remedies or plan.installs:
                 await self._prepare_nodes(approved)
             if self.store.stop_requested():
                 return _STOPPED
-            if plan.rollout is None:
-                return Outcome(RolloutStatus.DONE, "Completed all steps.")
+            outcome = _COMPLETED
+            if plan.start is not None:
+                outcome = await self._start_repaired_nodes(approved.part(plan.start), refresh=refresh)
+            if plan.rollout is None or outcome.status is not RolloutStatus.DONE:
+                return outcome
             shown = plan.rollout if plan.proposed_conf is None else self._save_proposed_conf(plan.rollout)
             remainder = await self.rollout.plan_remainder(approved.part(shown), changed=_PREPARED)
             return await self.rollout.execute(remainder, refresh=refresh)
+
+    async def _start_repaired_nodes(self, approved: Approved[Plan], *, refresh: bool) -> Outcome:
+        """Start the daemons after the remedies have run, provided that the approval still covers the start."""
+        remainder = await self.rollout.plan_remainder(approved, changed=_REPAIRED)
+        try:
+            return await self._start_daemons(remainder, refresh=refresh)
+        except (CorotuiError, ExceptionGroup) as failure:
+            for error in known_errors(failure):
+                if error.changed in (NOTHING_CHANGED, UNCHANGED):
+                    error.changed = _REPAIRED
+            raise
+
+    async def _start_daemons(self, approved: Approved[Plan], *, refresh: bool) -> Outcome:
+        if approved.plan.changes_nothing:
+            return _COMPLETED
+        outcome = await self.rollout.execute(approved)
+        if refresh and outcome.status is RolloutStatus.DONE:
+            await self.nodes.refresh_facts()
+        return outcome
 
     async def _prepare_nodes(self, approved: Approved[FixPlan]) -> None:
         """Verify the plan under the locks, run its remedies and install its packages."""
@@ -157,6 +211,9 @@ class Fixes(Operations):
             async with self.shells.locked("fix", self._changed_nodes(plan)) as lock:
                 if plan.rollout is not None:
                     raise_if_directory_changed(self.directory, plan.rollout.directory_files)
+                if plan.start is not None:
+                    with Journal(self.directory) as journal:
+                        raise_if_interrupted(journal)  # the start would be refused after the nodes were changed
                 await verify(approved, partial(self._plan_again, plan))
                 await self._run_remedies(plan.remedies, lock, ProgressKind.FIX, "Fixing")
                 if plan.kind is FixKind.SETUP and not self.store.stop_requested():

@@ -104,7 +104,7 @@ class Rollout(Operations):
             else:
                 plan = await self._plan_services(request, options)
             changes_conf = isinstance(request, ConfRequest) and not plan.changes_nothing
-            if changes_conf or plan.impact.restarted:
+            if changes_conf or _restarts_unrepaired_node(plan, request):
                 plan = await self._with_findings(plan)
             return replace(plan, request=request, directory_files=digests)
 
@@ -169,13 +169,18 @@ class Rollout(Operations):
         plan = await plan_rollout(shells, state.cluster, conf, state.facts, known_digests, others, options, baseline)
         return with_outdated_directory(plan, self.directory.read_conf(), known_digests)
 
-    async def _plan_services(
-        self, request: ServiceRequest | UpgradeRequest | KeyRotationRequest, options: PlanOptions
-    ) -> Plan:
+    async def open_with_facts(self) -> Shells:
+        """Connect to all nodes, and gather the facts that are missing for the reachable nodes."""
         shells = await self.shells.open()
         unknown = [node.name for node in self.state.nodes if node.name in shells.ok and not node.live]
         if unknown:
             await self.nodes.refresh_facts(unknown)
+        return shells
+
+    async def _plan_services(
+        self, request: ServiceRequest | UpgradeRequest | KeyRotationRequest, options: PlanOptions
+    ) -> Plan:
+        shells = await self.open_with_facts()
         state = self.state
         match request:
             case ServiceRequest():
@@ -319,6 +324,13 @@ class Rollout(Operations):
             # The outcome still holds if a node has been lost since.
             self.store.update(error=error)
             self.store.report(Note(text=f"Could not query the nodes after the change: {failure}"))
+
+
+def _restarts_unrepaired_node(plan: Plan, request: Request) -> bool:
+    """True if `corotui check` has to pass for a restart. For a repaired node, it would report the fault being fixed."""
+    if not isinstance(request, ServiceRequest):
+        return bool(plan.impact.restarted)
+    return any(not request.repair_of(name).removes_fault for name in plan.impact.restarted)
 
 
 def _failure_text(outcome: Outcome) -> str:

@@ -26,7 +26,7 @@ RESOURCE_ON_EVERY_NODE = """<pacemaker-result api-version="2.25"><summary><curre
 </resources></pacemaker-result>"""
 FIXES = {
     "rollout": Remedy("roll out", action=RollOut()),
-    "restart": Remedy("restart", "node2", ("systemctl restart corosync",), risk=Risk.NODE, starts_corosync=True),
+    "restart": Remedy("restart", "node2", risk=Risk.NODE, starts_corosync=True),
 }
 
 

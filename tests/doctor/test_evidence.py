@@ -372,4 +372,4 @@ async def test_node_outside_the_cluster_is_restarted_to_load_its_conf(nodes: Nod
     nodes["node3"].change("ring", "cmap", "totem.transport (str) = knet", "totem.transport (str) = udpu")
     [remedy] = next(finding for finding in await findings(nodes) if finding.code == "running-differs").remedies
     assert (remedy.node, remedy.risk) == ("node3", Risk.NONE)
-    assert "restart corosync" in remedy.commands[-1]
+    assert "restart corosync" in remedy.shown_commands[-1]

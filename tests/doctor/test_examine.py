@@ -64,7 +64,7 @@ async def test_firewall_is_identified_as_the_cause_after_one_sample_if_links_are
     finding = await only_error(nodes)
     assert (finding.code, finding.node, finding.certain) == ("host-firewall", "node3", True)
     assert numbers_in(finding.evidence[1].text) == [48]
-    assert any("5405" in line for line in finding.remedies[0].commands)
+    assert any("5405" in line for line in finding.remedies[0].shown_commands)
     assert any("authkey" in cause for cause in finding.ruled_out)
     assert nodes["node1"].scripts.count("ring") == 1
 
@@ -101,7 +101,7 @@ async def test_loss_of_incoming_packets_is_reported_as_silent_drop(nodes: Nodes)
     unreceived = {tuple(nodes_in(item.text)) for item in finding.evidence if "rx_ping +0" in item.text}
     assert unreceived == {("node3", "node1"), ("node3", "node2")}
     assert finding.remedies[0].manual
-    assert finding.remedies[0].commands == ()
+    assert finding.remedies[0].shown_commands == ()
 
 
 async def test_two_nodes_that_cannot_reach_each_other_are_reported_as_silent_drop(nodes: Nodes) -> None:
@@ -120,7 +120,7 @@ async def test_different_authkey_is_copied_from_member(nodes: Nodes) -> None:
     finding = await only_error(nodes)
     assert (finding.code, finding.node, finding.certain) == ("authkey-differs", "node3", True)
     assert finding.remedies[0].action == CopyAuthkey("node1")
-    assert finding.remedies[0].commands
+    assert finding.remedies[0].shown_commands
 
 
 async def test_missing_conf_and_authkey_are_copied_before_corosync_is_started(nodes: Nodes) -> None:
@@ -129,8 +129,8 @@ async def test_missing_conf_and_authkey_are_copied_before_corosync_is_started(no
     nodes["node3"].facts |= {"conf": "", "conf-file": "", "authkey": ""}
     found = {finding.code: finding for finding in await findings(nodes)}
     key, conf = found["authkey-missing"].remedies[0], found["conf-differs"].remedies[0]
-    assert (key.action, key.commands) == (CopyAuthkey("node1"), ())
-    assert (conf.action, conf.commands) == (CopyConf(None), ()), "corosync would not start without the key"
+    assert (key.action, key.shown_commands) == (CopyAuthkey("node1"), ())
+    assert (conf.action, conf.shown_commands) == (CopyConf(None), ()), "corosync would not start without the key"
     assert list(found)[-1] == "daemon-stopped"
 
 
@@ -143,7 +143,7 @@ async def test_node_with_default_conf_and_no_authkey_gets_a_finding_for_each_pro
     found = {finding.code: finding for finding in await findings(nodes)}
     assert found["authkey-missing"].severity is Severity.ERROR
     assert found["authkey-missing"].remedies[0].action == CopyAuthkey("node1")
-    assert found["not-configured"].remedies[0].commands == ()
+    assert found["not-configured"].remedies[0].shown_commands == ()
 
 
 async def test_outdated_conf_and_authkey_are_replaced_before_corosync_is_started(nodes: Nodes) -> None:
@@ -151,15 +151,15 @@ async def test_outdated_conf_and_authkey_are_replaced_before_corosync_is_started
     nodes["node3"].facts["authkey"] = "stat 256 400 root root\n" + "ab" * 32 + "  -\n"
     nodes["node3"].conf("crypto_cipher: aes256", "crypto_cipher: aes128")
     key, conf = [result for result in await findings(nodes) if result.severity is Severity.ERROR]
-    assert (key.code, key.remedies[0].commands, conf.code) == ("authkey-differs", (), "conf-differs")
-    assert any("start corosync" in line for line in conf.remedies[0].commands)
+    assert (key.code, key.remedies[0].shown_commands, conf.code) == ("authkey-differs", (), "conf-differs")
+    assert any("start corosync" in line for line in conf.remedies[0].shown_commands)
 
 
 async def test_different_authkey_is_only_a_warning_until_corosync_loads_it(nodes: Nodes) -> None:
     nodes["node3"].facts["authkey"] = "stat 256 400 root root\n" + "ab" * 32 + "  -\n"
     [found] = await findings(nodes)
     assert (found.code, found.severity) == ("authkey-differs", Severity.WARNING)
-    assert (found.remedies[0].action, found.remedies[0].commands) == (CopyAuthkey("node1"), ())
+    assert (found.remedies[0].action, found.remedies[0].shown_commands) == (CopyAuthkey("node1"), ())
 
 
 async def test_different_authkey_is_ignored_without_encryption(nodes: Nodes) -> None:
@@ -245,7 +245,7 @@ async def test_fix_for_name_resolving_to_loopback_corrects_it_and_restarts_coros
     finding = await only_error(nodes, conf=conf_of(nodes["node1"]))
     assert (finding.code, finding.node, finding.certain) == ("name-on-loopback", "node3", True)
     assert "127.0.1.1" in finding.what
-    commands = finding.remedies[0].commands
+    commands = finding.remedies[0].shown_commands
     assert "names=node3 -v address=10.77.3.3" in commands[1]
     assert "restart corosync" in commands[-1]
 
@@ -258,7 +258,7 @@ async def test_name_resolving_to_loopback_on_a_member_is_a_warning_and_needs_no_
         result for result in await findings(nodes, conf=conf_of(nodes["node1"])) if result.code == "name-on-loopback"
     ]
     assert (found.severity, found.remedies[0].risk) == (Severity.WARNING, Risk.NONE)
-    assert not any("restart" in line for line in found.remedies[0].commands)
+    assert not any("restart" in line for line in found.remedies[0].shown_commands)
     assert found.why.endswith(general_checks._NO_IMPACT_YET)
 
 
@@ -271,7 +271,7 @@ async def test_hostile_name_is_not_used_in_commands(nodes: Nodes) -> None:
     results = await findings(nodes, conf=conf_of(nodes["node1"]))
     for finding in results:
         for remedy in finding.remedies:
-            assert not any(name in line for line in remedy.commands)
+            assert not any(name in line for line in remedy.shown_commands)
 
 
 async def test_escape_sequences_in_conf_are_escaped_in_json(nodes: Nodes) -> None:
@@ -296,7 +296,7 @@ async def test_configured_address_missing_from_the_node_is_reported(nodes: Nodes
     nodes["node3"].change("facts", "addresses", "10.77.3.3", "10.99.3.3")
     finding = await only_error(nodes)
     assert (finding.code, finding.node, finding.place) == ("address-gone", "node3", "10.77.3.3")
-    assert finding.remedies[0].commands == ("ip link set eth0 up", "ip addr add 10.77.3.3/24 dev eth0")
+    assert finding.remedies[0].shown_commands == ("ip link set eth0 up", "ip addr add 10.77.3.3/24 dev eth0")
 
 
 @pytest.mark.parametrize("network", ["169.254.3", "10.77.3"])
@@ -325,7 +325,7 @@ async def test_down_interface_is_reported(nodes: Nodes, flags: str, code: str, c
     nodes["node3"].change("facts", "addresses", "state UP", "state DOWN")
     nodes["node3"].change("facts", "addresses", "<BROADCAST,MULTICAST,UP,LOWER_UP>", f"<{flags}BROADCAST,MULTICAST>")
     finding = await only_error(nodes)
-    assert (finding.code, finding.place, finding.remedies[0].commands) == (code, "eth0", commands)
+    assert (finding.code, finding.place, finding.remedies[0].shown_commands) == (code, "eth0", commands)
 
 
 async def test_stopped_daemon_is_started(nodes: Nodes) -> None:
@@ -333,7 +333,7 @@ async def test_stopped_daemon_is_started(nodes: Nodes) -> None:
     nodes["node3"].stopped()
     finding = await only_error(nodes)
     assert (finding.code, finding.node, finding.certain) == ("daemon-stopped", "node3", True)
-    assert "systemctl start corosync" in finding.remedies[0].commands[0]
+    assert "systemctl start corosync" in finding.remedies[0].shown_commands[0]
     assert finding.remedies[0].risk is Risk.NONE
     assert numbers_in(finding.remedies[0].consequence) == [2, 3]
 
@@ -359,7 +359,7 @@ async def test_frozen_daemon_is_resumed(
     finding = await only_error(nodes)
     assert (finding.code, finding.certain) == ("daemon-hung", True)
     assert mechanism in finding.what
-    assert finding.remedies[0].commands == commands
+    assert finding.remedies[0].shown_commands == commands
 
 
 async def test_daemon_out_of_descriptors_is_restarted(nodes: Nodes) -> None:
@@ -372,7 +372,7 @@ async def test_daemon_out_of_descriptors_is_restarted(nodes: Nodes) -> None:
     finding = await only_error(nodes)
     assert (finding.code, finding.node) == ("descriptors-used-up", "node3")
     assert numbers_in(finding.evidence[1].text)[0] == 2
-    assert any("restart corosync" in line or "start corosync" in line for line in finding.remedies[0].commands)
+    assert any("restart corosync" in line or "start corosync" in line for line in finding.remedies[0].shown_commands)
 
 
 async def test_preliminary_findings_are_reported_before_the_second_sample(nodes: Nodes) -> None:
@@ -438,13 +438,14 @@ async def test_daemon_started_outside_the_service_is_reported_as_already_running
     )
     finding = await only_error(nodes)
     assert (finding.code, finding.node, finding.place) == ("already-running", "node3", "process 38796")
-    assert "kill 38796" in finding.remedies[0].commands[0]
+    assert "kill 38796" in finding.remedies[0].shown_commands[0]
     forecast = forecast_stop((await context_of(nodes)).ring, ["node3"])
     assert (forecast.votes_left, forecast.votes, forecast.quorum) == (2, 3, 2)
     assert forecast.sentence in finding.remedies[0].consequence
     node.change("facts", "service", "LoadState=loaded", "LoadState=masked")
-    commands = " ".join((await only_error(nodes)).remedies[0].commands)
-    assert commands.index("kill 38796") < commands.index("systemctl unmask corosync")
+    [remedy] = (await only_error(nodes)).remedies
+    assert remedy.starts_corosync
+    assert "systemctl unmask corosync" in remedy.commands[0]
 
 
 JOURNAL = "2026-11-22T08:45:40+0000 node3 corosync[7]:   [MAIN  ] {}"
@@ -600,7 +601,7 @@ async def test_two_quorate_partitions_are_split_brain(nodes: Nodes) -> None:
     nodes["node3"].hears(node1=False, node2=False)
     results = await findings(nodes)
     assert results[0].code == "split-brain"
-    assert results[0].remedies[0].commands == ()
+    assert results[0].remedies[0].shown_commands == ()
 
 
 async def test_finding_for_unreachable_non_member_cites_link_statistics(nodes: Nodes) -> None:

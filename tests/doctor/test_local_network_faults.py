@@ -49,7 +49,7 @@ async def test_wrong_name_resolution_is_blamed_for_a_down_link_between_two_membe
     found = await findings(nodes, conf=conf_of(nodes["node1"]))
     assert (found[0].code, found[0].node, found[0].severity) == ("name-wrong", "node2", Severity.ERROR)
     assert "silent-drop" not in [finding.code for finding in found]
-    assert any("corosync" in line for line in found[0].remedies[0].commands), "names are resolved at startup"
+    assert any("corosync" in line for line in found[0].remedies[0].shown_commands), "names are resolved at startup"
 
 
 async def test_missing_library_is_reported_as_a_broken_corosync_installation(nodes: Nodes) -> None:
@@ -62,7 +62,7 @@ async def test_missing_library_is_reported_as_a_broken_corosync_installation(nod
     found = await findings(nodes)
     assert [(finding.code, finding.node) for finding in found] == [("corosync-broken", "node3")]
     assert "libqb.so.100" in found[0].why
-    assert any("start corosync" in line for line in found[0].remedies[0].commands)
+    assert any("start corosync" in line for line in found[0].remedies[0].shown_commands)
 
 
 async def test_firewall_that_allows_only_replies_is_reported_as_a_warning(nodes: Nodes) -> None:
@@ -241,7 +241,7 @@ async def test_fix_only_starts_corosync_if_the_cause_of_the_failure_is_already_r
     nodes["node3"].doctor["journal"] = (0, f"2026-11-22T08:45:40+0000 node3 corosync[7]:   {logged}")
     found = await findings(nodes)
     assert (found[0].code, found[0].node) == ("daemon-stopped", "node3")
-    assert "systemctl start corosync" in found[0].remedies[0].commands[-1]
+    assert "systemctl start corosync" in found[0].remedies[0].shown_commands[-1]
 
 
 async def test_drop_rule_in_a_healthy_cluster_gives_a_warning_marked_uncertain(nodes: Nodes) -> None:

@@ -41,7 +41,7 @@ async def test_fix_for_stopped_pacemaker_starts_it_and_waits(nodes: Nodes) -> No
     [found] = await findings(nodes)
     assert found.code == "pacemaker-stopped"
     [remedy] = found.chosen_remedies
-    assert (remedy.node, remedy.commands) == (found.node, ("systemctl start pacemaker",))
+    assert (remedy.node, remedy.shown_commands) == (found.node, ("systemctl start pacemaker",))
     assert remedy.verify == WAIT_FOR_PACEMAKER
 
 

@@ -80,7 +80,7 @@ async def test_missing_address_is_not_restored_if_another_node_now_uses_it(nodes
     nodes["node3"].change("facts", "addresses", "10.77.3.3", "10.99.3.3")
     nodes["node2"].change("facts", "addresses", "inet 10.77.3.2/", "inet 10.77.3.3/")
     found = [finding for finding in await findings(nodes) if (finding.code, finding.node) == ("address-gone", "node3")]
-    assert found[0].remedies[0].commands == ()
+    assert found[0].remedies[0].shown_commands == ()
     assert "node2" in " ".join(item.text for item in found[0].evidence)
 
 
@@ -88,7 +88,7 @@ async def test_missing_address_is_restored_if_no_other_node_uses_it(nodes: Nodes
     cut_off(nodes)
     nodes["node3"].change("facts", "addresses", "10.77.3.3", "10.99.3.3")
     found = await findings(nodes)
-    assert found[0].remedies[0].commands == ("ip link set eth0 up", "ip addr add 10.77.3.3/24 dev eth0")
+    assert found[0].remedies[0].shown_commands == ("ip link set eth0 up", "ip addr add 10.77.3.3/24 dev eth0")
 
 
 async def test_split_brain_disables_automatic_fixes(nodes: Nodes) -> None:
@@ -120,7 +120,7 @@ async def test_masked_service_is_unmasked(nodes: Nodes) -> None:
     nodes["node3"].change("facts", "service", "LoadState=loaded", "LoadState=masked")
     found = await findings(nodes)
     assert codes(found) == [("corosync-masked", "node3")]
-    commands = found[0].remedies[0].commands
+    commands = found[0].remedies[0].shown_commands
     assert "systemctl unmask corosync" in commands[0]
     assert "systemctl start corosync" in commands[-1]
 
@@ -131,7 +131,7 @@ async def test_missing_service_is_reinstalled(nodes: Nodes) -> None:
     nodes["node3"].change("facts", "service", "LoadState=loaded", "LoadState=not-found")
     found = await findings(nodes)
     assert codes(found) == [("corosync-service-missing", "node3")]
-    assert "--reinstall" in " ".join(found[0].remedies[0].commands)
+    assert "--reinstall" in " ".join(found[0].remedies[0].shown_commands)
 
 
 async def test_invalid_unit_file_has_manual_fix(nodes: Nodes) -> None:
@@ -150,10 +150,8 @@ async def test_hung_daemon_is_killed_after_timeout(nodes: Nodes) -> None:
         node.ring[name] = (124 if name == "cmap" else 125, "")
     found = await findings(nodes)
     assert codes(found)[0] == ("daemon-hung", "node3")
-    commands = " ".join(found[0].remedies[0].commands)
-    assert "timeout" in commands
-    assert "--signal=KILL" in commands
-    assert "restart" not in commands
+    [remedy] = found[0].remedies
+    assert (remedy.starts_corosync, remedy.kills_corosync) == (True, True)
 
 
 @pytest.mark.parametrize(
@@ -187,7 +185,7 @@ async def test_different_token_is_rolled_out_without_restart(nodes: Nodes) -> No
     nodes["node3"].conf("transport: knet", "transport: knet\n    token: 9000")
     [found] = await findings(nodes)
     remedy = found.remedies[0]
-    assert (found.code, remedy.action, remedy.commands) == ("conf-differs", RollOut(), ())
+    assert (found.code, remedy.action, remedy.shown_commands) == ("conf-differs", RollOut(), ())
     assert remedy.risk is Risk.NONE
 
 
@@ -233,7 +231,7 @@ async def test_newer_conf_is_copied_to_a_proxmox_node_before_corosync_is_started
     every = await findings(nodes, conf=conf_of(nodes["node1"]))
     found = next(finding for finding in every if finding.code == "daemon-stopped")
     assert found.remedies[0].action == action
-    assert "systemctl start corosync" in found.remedies[0].commands[-1]
+    assert "systemctl start corosync" in found.remedies[0].shown_commands[-1]
 
 
 async def test_proxmox_node_with_older_conf_gets_the_authkey_but_is_not_started(nodes: Nodes) -> None:
@@ -245,27 +243,8 @@ async def test_proxmox_node_with_older_conf_gets_the_authkey_but_is_not_started(
             node.conf("config_version: 1", "config_version: 2")
     found = await findings(nodes, conf=conf_of(nodes["node1"]))
     remedy = next(finding for finding in found if finding.code == "authkey-differs").remedies[0]
-    assert (remedy.action, remedy.commands) == (CopyAuthkey("node1"), ())
+    assert (remedy.action, remedy.shown_commands) == (CopyAuthkey("node1"), ())
     assert in_order(remedy.consequence, "corosync.conf", "node1")
-
-
-@pytest.mark.parametrize("is_hung", [True, False])
-async def test_quorum_device_is_started_after_corosync(nodes: Nodes, *, is_hung: bool) -> None:
-    """systemd stops corosync-qdevice with corosync, but does not start it again."""
-    remove_from_ring(nodes)
-    device = "quorum {\n    device {\n        model: net\n        net {\n            host: qnetd\n        }\n    }"
-    for node in nodes.values():
-        node.conf("quorum {", device)
-    if is_hung:
-        nodes["node3"].ring |= dict.fromkeys(("cmap", "stats", "cfgtool", "quorumtool"), (124, ""))
-    else:
-        nodes["node3"].stopped()
-    found = await findings(nodes, conf=conf_of(nodes["node1"]))
-    commands = (
-        next(finding for finding in found if finding.code in ("daemon-hung", "daemon-stopped")).remedies[0].commands
-    )
-    assert "systemctl start corosync" in commands[-2]
-    assert "systemctl start corosync-qdevice" in commands[-1]
 
 
 async def test_authkey_of_the_quorate_partition_is_preferred_to_the_most_common_authkey(nodes: Nodes) -> None:
@@ -289,7 +268,7 @@ async def test_removed_node_does_not_get_conf_that_omits_it(nodes: Nodes) -> Non
     found = {finding.code: finding for finding in await findings(nodes, conf=rest.encode())}["conf-differs"]
     assert found.node == "node3"
     assert "`corotui member remove node3`" in found.remedies[0].manual
-    assert [remedy.action or remedy.commands for remedy in found.remedies] == [()]
+    assert [remedy.action or remedy.shown_commands for remedy in found.remedies] == [()]
     assert "disable" not in found.remedies[0].manual, "other services would start a disabled corosync"
 
 
@@ -301,10 +280,10 @@ async def test_corosync_in_container_is_not_terminated(nodes: Nodes) -> None:
     found = (await findings(nodes))[0]
     assert (found.code, found.node) == ("already-running", "node3")
     assert "docker-inner.service" in found.what
-    assert [remedy.commands for remedy in found.remedies] == [()]
+    assert [remedy.shown_commands for remedy in found.remedies] == [()]
 
 
-_STOP, _START = "systemctl stop pacemaker", "systemctl start pacemaker"
+_START = "systemctl start pacemaker"
 
 
 def run_outside_service(nodes: Nodes) -> None:
@@ -314,12 +293,11 @@ def run_outside_service(nodes: Nodes) -> None:
     )
 
 
-async def test_pacemaker_is_stopped_before_corosync_is_terminated(nodes: Nodes) -> None:
+async def test_fix_for_corosync_outside_its_service_is_a_clean_restart(nodes: Nodes) -> None:
     run_outside_service(nodes)
     [remedy] = (await findings(nodes))[0].remedies
-    assert remedy.commands[0] == _STOP
-    assert remedy.commands[1].startswith("kill 38796")
-    assert remedy.commands[-1] == _START
+    assert (remedy.starts_corosync, remedy.kills_corosync, remedy.commands) == (True, False, ())
+    assert remedy.shown_commands[-1] == _START
     assert "Pacemaker" in remedy.consequence
 
 
@@ -330,8 +308,8 @@ async def test_fix_for_hung_corosync_does_not_stop_pacemaker_first_but_starts_it
     for name in ("cmap", "stats", "cfgtool", "quorumtool"):
         node.ring[name] = (124 if name == "cmap" else 125, "")
     [remedy] = (await findings(nodes))[0].remedies
-    assert _STOP not in remedy.commands, "stopping Pacemaker would wait for the hung corosync"
-    assert remedy.commands[-1] == _START
+    assert remedy.kills_corosync, "stopping Pacemaker would wait for the hung corosync"
+    assert remedy.shown_commands[-1] == _START
     assert remedy.risk is Risk.NODE
     assert "Pacemaker" in remedy.consequence
 
@@ -340,10 +318,10 @@ async def test_enabled_pacemaker_is_started_with_corosync(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     [remedy] = (await findings(nodes))[0].remedies
-    assert _START not in remedy.commands, "Pacemaker has never run on this node"
+    assert _START not in remedy.shown_commands, "Pacemaker has never run on this node"
     nodes["node3"].facts["service"] += "\nLoadState=loaded\nUnitFileState=enabled\n"
     [remedy] = (await findings(nodes))[0].remedies
-    assert remedy.commands[-1] == _START
+    assert remedy.shown_commands[-1] == _START
     assert "crm_mon" in remedy.verify
     assert "Pacemaker" in remedy.consequence
 
@@ -400,7 +378,7 @@ async def test_corosync_still_running_the_default_conf_is_restarted_after_the_fi
     nodes["node3"].facts["conf"] = own
     first, *_ = found = await findings(nodes)
     assert (first.code, first.node, first.severity) == ("running-differs", "node3", Severity.ERROR)
-    assert "restart corosync" in first.remedies[0].commands[-1]
+    assert "restart corosync" in first.remedies[0].shown_commands[-1]
     assert [finding.code for finding in found if finding.severity is Severity.ERROR] == ["running-differs"]
 
 

@@ -106,7 +106,7 @@ def test_stopped_qdevice_service_is_reported_with_start_command() -> None:
     (finding,) = findings_for(*qdevice_reports("qdevice-stopped"))
     assert (finding.code, finding.node) == ("qdevice-not-running", "node2")
     assert finding.evidence[0].text == "ActiveState=inactive"
-    assert "systemctl start corosync-qdevice" in finding.remedies[0].commands[0]
+    assert "systemctl start corosync-qdevice" in finding.remedies[0].shown_commands[0]
 
 
 @pytest.mark.parametrize(
@@ -129,7 +129,7 @@ def test_missing_qdevice_package_is_reported() -> None:
     report = parse_report("node2", {**sections, "device-unit": OutputSection("LoadState=not-found\n", 0)})
     (finding,) = findings_for(report)
     assert (finding.code, finding.node, finding.severity) == ("qdevice-not-running", "node2", Severity.ERROR)
-    assert not any(remedy.commands for remedy in finding.remedies), "there is no service to start"
+    assert not any(remedy.shown_commands for remedy in finding.remedies), "there is no service to start"
 
 
 def codes_while_connecting(handshake: str, authority: str) -> list[str]:

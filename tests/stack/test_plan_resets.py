@@ -7,11 +7,12 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.finding import Remedy
-from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.pacemaker.cib import FenceDevice
 from corotui.pacemaker.status import Resource
 from corotui.rollout.approval import required_flags
-from corotui.rollout.model import StartOrder
+from corotui.rollout.model import Repair, ServiceRequest, StartOrder
+from corotui.rollout.plan.services import make_service_plan
+from corotui.rollout.plan.situation import Situation
 from corotui.stack.dlm import Dlm
 from corotui.stack.sbd import Sbd
 from corotui.workflow.fix_impact import remedy_impact
@@ -22,6 +23,7 @@ from tests.support.rollout.plan_builder import (
     STOPPED,
     TOKEN,
     everywhere,
+    inputs_of,
     planned,
     ring_conf,
     with_device,
@@ -107,7 +109,8 @@ def test_quorum_device_in_a_file_that_was_edited_by_hand_is_caught_before_the_re
     edited = with_device(CONF)
     nodes = with_stack(everywhere(edited, running=CONF), **DISKLESS)
     assert planned(edited, nodes).impact.resets_all
-    assert remedy_impact([Remedy("reload", "node1", reloads=True)], ring_of(nodes), nodes, DEFAULT_RELEASE).resets_all
+    situation = Situation(inputs_of(edited, nodes), ring_of(nodes))
+    assert remedy_impact([Remedy("reload", "node1", reloads=True)], situation).resets_all
 
 
 @pytest.mark.parametrize(
@@ -217,9 +220,16 @@ def test_rollback_that_would_stop_the_second_of_two_nodes_is_announced_without_a
 @pytest.mark.parametrize(("layers", "reason"), [(DISKLESS, "sbd-corosync-lost"), (DISKS, "node-lost")])
 def test_fix_that_kills_corosync_resets_the_node(layers, reason):
     nodes = cluster(**layers)
-    restart = Remedy("restart", "node2", starts_corosync=True)
-    assert not remedy_impact([restart], ring_of(nodes), nodes, DEFAULT_RELEASE).resets
-    impact = remedy_impact([replace(restart, kills_corosync=True)], ring_of(nodes), nodes, DEFAULT_RELEASE)
+    ring = ring_of(nodes)
+    hung = replace(ring, nodes=tuple(replace(view, hung=view.name == "node2") for view in ring.nodes))
+
+    def impact_of(ring, *, kills):
+        request = ServiceRequest("restart", ("node2",), repairs=(Repair("node2", kills_corosync=kills),))
+        return make_service_plan(Situation(inputs_of(CONF, nodes, ring=ring), ring), request.nodes, request).impact
+
+    assert not impact_of(hung, kills=False).resets
+    assert not impact_of(ring, kills=True).resets, "a daemon that responds again is stopped cleanly"
+    impact = impact_of(hung, kills=True)
     assert [(reset.node, reset.reason) for reset in impact.resets] == [("node2", reason)]
 
 

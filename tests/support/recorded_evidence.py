@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from corotui.cluster.finding import Finding, Risk
+from corotui.cluster.finding import Finding
 from corotui.cluster.model import Cluster, Node
 from corotui.doctor import examine
 from corotui.doctor.remedies import WAIT_FOR_QUORUM
@@ -225,10 +225,11 @@ async def findings(nodes: Mapping[str, RecordedNode], *, conf: bytes | None = No
     """Return the doctor's findings for these nodes."""
     conf = conf_of(recorded_nodes()["node1"]) if conf is None else conf
     found = (await examine(Shells(nodes), cluster=CLUSTER, conf=conf, sleep=no_sleep)).findings
-    for remedy in (remedy for finding in found for remedy in finding.remedies if remedy.commands):
-        restarts = any("restart corosync" in line or "start corosync" in line for line in remedy.commands)
-        if restarts and remedy.risk is not Risk.NONE:
-            assert WAIT_FOR_QUORUM in remedy.verify, f"the next node is restarted before {remedy.node} is back"
+    for remedy in (remedy for finding in found for remedy in finding.remedies):
+        starts = [line for line in remedy.commands if re.search(r"(start|stop) (corosync|pacemaker)", line)]
+        assert not starts, "only a rollout may start or stop a daemon"
+        if remedy.starts_corosync:
+            assert WAIT_FOR_QUORUM in remedy.verify, "a program that runs the commands must be able to wait"
     return found
 
 

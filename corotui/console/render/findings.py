@@ -67,16 +67,18 @@ def _render_evidence(evidence: Evidence, context: RenderContext) -> list[Row]:
 
 def _render_remedy(remedy: Remedy, context: RenderContext) -> list[Row]:
     """Return rows with the first few commands of a fix, or with the instructions for a manual fix."""
-    if remedy.manual and not remedy.commands:
+    if remedy.manual and not remedy.shown_commands:
         return context.text(remedy.manual, first=StyledLine(("   manual fix: ", "needs")), indent=3)
     rows: list[Row] = []
-    for command in remedy.commands[:_MAX_COMMANDS]:
+    for command in remedy.shown_commands[:_MAX_COMMANDS]:
         lines = context.note(command, first=faint("   $ "))
         rows += lines[:2]
         if len(lines) > 2:
             rows[-1] = Row(StyledLine(rows[-1].line, "…").truncate(context.width))
-    if len(remedy.commands) > _MAX_COMMANDS:
-        rows += context.note(f"… {format_count(len(remedy.commands) - _MAX_COMMANDS, 'more command')}", first="   ")
+    if len(remedy.shown_commands) > _MAX_COMMANDS:
+        rows += context.note(
+            f"… {format_count(len(remedy.shown_commands) - _MAX_COMMANDS, 'more command')}", first="   "
+        )
     if remedy.risk is not Risk.NONE and remedy.consequence:
         rows += context.text(remedy.consequence, style="needs", first="   ")
     return rows

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from corotui.cluster.commands import ServiceManager, command, quote
 from corotui.cluster.finding import (
@@ -280,8 +280,8 @@ def running_outside_service(context: DiagnosisContext, node: NodeEvidence) -> It
         what = f"The corosync service cannot start on {node.name} because corosync is running outside the service."
         why = "If that process exits or the node reboots, the process will not be restarted."
         title = f"terminate process {pids} and start the service on {node.name}"
-        wait = f"i=0; while kill -0 {pids} 2>/dev/null && [ $i -lt 50 ]; do sleep 0.2; i=$((i+1)); done"
-        remedy = remedies.start(context, node, title, ending=(f"kill {pids}; {wait}",))
+        remedy = remedies.start(context, node, title)
+        remedy = replace(remedy, service_commands=(f"kill {pids}", *remedy.service_commands))
     yield Finding(
         Severity.ERROR if node.unit.has_failed or context.is_outside_ring(node.name) else Severity.WARNING,
         "already-running",

@@ -222,7 +222,7 @@ def _finding(node: NodeEvidence, code: str, what: str, reason: DaemonReason) -> 
 def _complete_start(context: DiagnosisContext, remedy: Remedy) -> Remedy:
     """Extend a remedy that starts Pacemaker: enable it at boot as on the other nodes, and wait until it has joined."""
     remedy = replace(remedy, verify=WAIT_FOR_PACEMAKER)
-    enable = enable_pacemaker(context, remedy.node or "") if remedy.commands else ()
+    enable = enable_pacemaker(context, remedy.node or "") if remedy.starts_daemon else ()
     if not enable:
         return remedy
     return replace(remedy, title=f"{remedy.title} and enable it at boot", commands=(*enable, *remedy.commands))

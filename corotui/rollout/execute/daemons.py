@@ -427,8 +427,8 @@ async def _still_finished(run: RolloutRun, nodes: Sequence[NodePlan]) -> frozens
 
 
 def changing_nodes(run: RolloutRun) -> list[NodePlan]:
-    """Return the nodes on which the plan starts, stops, reloads or enables corosync."""
-    return [node for node in run.plan.nodes if node.service_action is not ServiceAction.NONE or node.enable]
+    """Return the nodes on which the plan starts, stops, reloads or enables a daemon."""
+    return [node for node in run.plan.nodes if node.changes_services]
 
 
 def unfinished_nodes(run: RolloutRun) -> list[str]:

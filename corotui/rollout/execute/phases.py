@@ -15,7 +15,7 @@ from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
 from corotui.ring import query as ring_query
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.journal import UNDO
-from corotui.rollout.model import STARTS, STOPS, NodePlan
+from corotui.rollout.model import STOPS, NodePlan
 from corotui.rollout.node import service
 from corotui.ssh.fanout import NodeResults, attempts
 from corotui.ssh.shell import Shell
@@ -38,7 +38,8 @@ async def release_corosync(run: RolloutRun, step: str, nodes: Sequence[NodePlan]
     corosync is unchanged and a rollback must not restart it.
     """
     stopping = [node for node in nodes if node.service_action in STOPS]
-    with_pacemaker = [node for node in stopping if node.pacemaker]
+    # Pacemaker cannot move resources while corosync is hung, so stopping it would take half an hour.
+    with_pacemaker = [node for node in stopping if node.pacemaker and not node.kills_corosync]
     results = await _run_phase(run, step, "stopping Pacemaker", with_pacemaker, _stop_pacemaker)
     if not results.failed:
         announced = {reset.node for reset in run.plan.impact.resets}
@@ -75,7 +76,7 @@ async def finish_start(
     failed = [name for name, error in results.errors.items() if not isinstance(error, NodeUnreachableError)]
     if failed and step != UNDO and run.plan.service_change is None and not run.keep_failed:
         return results
-    started = await start_pacemakers(run, step, [node for node in nodes if node.service_action in STARTS], failed)
+    started = await start_pacemakers(run, step, [node for node in nodes if node.starts_daemons], failed)
     return NodeResults({**results.by_node, **started.errors, **results.errors})
 
 

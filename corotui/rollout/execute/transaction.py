@@ -446,13 +446,7 @@ async def apply(
     names = (*plan.names, *plan.members.leaving_names)
     shells = shells.for_nodes(names)
     with directory.lock("rollout", report) as held, Journal(directory) as journal:
-        interrupted = journal.unfinished_run()
-        if interrupted is not None:
-            raise RefusedError(
-                f"An earlier rollout ({interrupted.title}) was interrupted.",
-                next_step="Run `corotui recover` to finish it or roll it back. If both fail, run `corotui recover "
-                "--forget`.",
-            )
+        raise_if_interrupted(journal)
         raise_if_directory_changed(directory, plan.directory_files)
         if plan.changes_nothing:
             await verify(approved, plan_again)
@@ -507,6 +501,17 @@ async def apply(
                 work = move_links(plan, plan.link_move, roll_out, generations, journal, registry)
             outcome = await run_to_safe_point(work, stop.request)
             return _with_revert(with_member_changes(outcome, plan), plan)
+
+
+def raise_if_interrupted(journal: Journal) -> None:
+    """Raise RefusedError if an earlier rollout has to be recovered first."""
+    interrupted = journal.unfinished_run()
+    if interrupted is not None:
+        raise RefusedError(
+            f"An earlier rollout ({interrupted.title}) was interrupted.",
+            next_step="Run `corotui recover` to finish it or roll it back. If both fail, run `corotui recover "
+            "--forget`.",
+        )
 
 
 def raise_if_not_installed(plan: Plan) -> None:

@@ -179,8 +179,10 @@ _TRY_AGAIN_CODE = 6  # the exit code of corosync-cfgtool for this error before 3
 _BUSY_LIMIT = 40.0
 # corosync-qdevice requires corosync.service and stops with it, but does not start with it (systemd 252). If the device
 # fails to start, corosync keeps running and the cluster check reports the missing vote.
-START_DEVICE = f"! grep -Eqs '^[[:space:]]*model[[:space:]]*:' {CONF_PATH} || systemctl start corosync-qdevice"
+_START_DEVICE = f"! grep -Eqs '^[[:space:]]*model[[:space:]]*:' {CONF_PATH} || systemctl start corosync-qdevice"
 """The command that starts corosync-qdevice if corosync.conf has a quorum device. pcs does not enable it at boot."""
+RESET_AND_START_DEVICE = "systemctl reset-failed corosync-qdevice 2>/dev/null; systemctl start corosync-qdevice"
+"""The command that starts corosync-qdevice, even after it has failed too often."""
 
 # A manually started corosync is unknown to the service manager but holds the lock and the ports, so it gets a signal.
 # The 1.4 init script returns 1 even on success, so the process list determines whether the stop worked.
@@ -200,6 +202,20 @@ done
     name="stop",
 )
 """Script that runs a stop command and terminates any remaining corosync process. Exits with 0 only if none is left."""
+
+_KILL_AFTER = 20
+"""Seconds to wait before killing a hung corosync. Stopping the service hangs too, and systemd would wait 90 s."""
+_KILL = RemoteScript(
+    """\
+shift
+limit "$2" sh -c "$1" </dev/null >&2
+pids=$(daemon_pids corosync)
+[ -z "$pids" ] || kill -KILL $pids
+""",
+    timeout=_KILL_AFTER + 30,
+    name="kill",
+)
+"""Script that runs a stop command for at most the given seconds, and then kills corosync if it is still running."""
 
 _STOPPING = re.compile(r"^([0-9]+\.[0-9]+) .*: Stopping corosync", re.MULTILINE)
 _QUORATE = re.compile(r"^([0-9]+\.[0-9]+) .*This node is within the primary component", re.MULTILINE)
@@ -228,7 +244,12 @@ async def change_corosync(node: NodePlan, shell: Shell) -> str:
     """
     action = node.service_action
     manager = node.service_manager
-    if action is ServiceAction.RESTART and (node.packages is not None or node.replaces_unmanaged):
+    if node.adds_device:
+        (await shell.run(RESET_AND_START_DEVICE, privileged=True, timeout=LIMIT)).expect()
+    if node.kills_corosync:
+        await _kill(node, shell)
+    stops_first = node.packages is not None or node.replaces_unmanaged or node.kills_corosync
+    if action is ServiceAction.RESTART and stops_first:
         await _stop(node, shell)
         action = ServiceAction.START
     elif action is ServiceAction.STOP:
@@ -248,10 +269,17 @@ async def change_corosync(node: NodePlan, shell: Shell) -> str:
         # systemctl only prints a pointer to the log, which `recent_log` reads instead.
         raise WorkError(f"corosync did not start (`{line}` returned {result.exit_code})", node=shell.node, changed="")
     if manager is ServiceManager.SYSTEMD:
-        await shell.run(START_DEVICE, privileged=True, timeout=60)
+        await shell.run(_START_DEVICE, privileged=True, timeout=60)
     if node.dlm:
         (await shell.run(manager.command("start", "dlm"), privileged=True, timeout=LIMIT)).expect()
     return "started corosync"
+
+
+async def _kill(node: NodePlan, shell: Shell) -> None:
+    """Kill a hung corosync, and wait until Pacemaker has exited. Otherwise it would count as running already."""
+    await _KILL.run(shell, node.service_manager.command("stop"), str(_KILL_AFTER))
+    if node.pacemaker and not (await _STOP_PACEMAKER.run(shell)).ok:
+        raise WorkError("Pacemaker did not stop", node=shell.node, changed="corosync on the node was killed.")
 
 
 async def _stop(node: NodePlan, shell: Shell) -> None:

@@ -145,6 +145,8 @@ def _service_steps(plan: Plan) -> Iterator[PlanStep]:
         )
     # A rolling restart stops and starts Pacemaker as part of each node's restart.
     together = [node for node in plan.nodes if node.pacemaker and node not in plan.rolling_nodes]
+    killed = tuple(node.name for node in plan.nodes if node.kills_corosync)
+    yield PlanStep("Kill the hung corosync", killed, "kill -KILL", risk, "none")
     stopping = tuple(node.name for node in together if node.service_action in STOPS)
     yield PlanStep("Stop Pacemaker", stopping, manager.command("stop", "pacemaker"), _RESOURCE_RISK, "start Pacemaker")
     undo_restart = "none" if plan.service_change else "restore the previous files and restart again"
@@ -155,9 +157,11 @@ def _service_steps(plan: Plan) -> Iterator[PlanStep]:
     started = _nodes_with(plan, ServiceAction.START)
     yield PlanStep("Start corosync", started, manager.command("start"), _NO_RISK, "stop corosync")
     yield PlanStep("Stop corosync", plan.impact.stopped, manager.command("stop"), risk, "start corosync")
+    devices = tuple(node.name for node in plan.nodes if node.adds_device)
+    yield PlanStep("Start corosync-qdevice", devices, manager.command("start", "corosync-qdevice"), _NO_RISK, "none")
     yield PlanStep(
         "Wait for the membership, then start Pacemaker",
-        tuple(node.name for node in together if node.service_action in STARTS),
+        tuple(node.name for node in together if node.starts_daemons),
         manager.command("start", "pacemaker"),
         _RESOURCE_RISK,
         "stop Pacemaker",

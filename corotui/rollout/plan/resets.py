@@ -78,6 +78,7 @@ def plan_context(plan: Plan, inputs: PlanInputs) -> ChangeContext:
         nodes=inputs.cluster.nodes,
         order=plan.order,
         pacemaker_starts=pacemaker_starts(plan.nodes),
+        killed=tuple(node.name for node in plan.nodes if node.kills_corosync),
         uses_maintenance=bool(plan.kept_resources),
         was_quorate=was_quorate,
         is_quorate_after=is_quorate_after,
@@ -86,7 +87,7 @@ def plan_context(plan: Plan, inputs: PlanInputs) -> ChangeContext:
 
 def pacemaker_starts(nodes: Sequence[NodePlan]) -> tuple[str, ...]:
     """Return the nodes on which these plans start or restart Pacemaker."""
-    return tuple(node.name for node in nodes if node.pacemaker and node.service_action in STARTS)
+    return tuple(node.name for node in nodes if node.pacemaker and node.starts_daemons)
 
 
 def with_resets(impact: Impact, context: ChangeContext) -> Impact:

@@ -19,6 +19,7 @@ from corotui.ring.ready import find_need
 from corotui.rollout.impact import QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import (
     DEFAULT_OPTIONS,
+    STOPS,
     ConfAction,
     Plan,
     PlanOptions,
@@ -44,12 +45,13 @@ from corotui.rollout.plan.inputs import (
 from corotui.rollout.plan.planner import build_plan
 from corotui.rollout.plan.prediction import with_prediction
 from corotui.rollout.plan.refusals import refuse_unready
+from corotui.rollout.plan.repairs import added_daemons_title, with_repairs
 from corotui.rollout.plan.report import (
     plan_steps,
     step_sentences,
 )
 from corotui.rollout.plan.resets import plan_context
-from corotui.rollout.plan.situation import Situation, take_situation
+from corotui.rollout.plan.situation import Situation, refuse_stopped, take_situation
 from corotui.rollout.plan.votes import awaited_nodes, is_quorate_with
 from corotui.ssh.fanout import Shells
 
@@ -69,8 +71,14 @@ async def plan_service_change(
     names = tuple(node.name for node in cluster.nodes)
     if unknown := [name for name in request.nodes if name not in names]:
         raise UsageError(f"cluster.toml has no node {unknown[0]}. Its nodes are {', '.join(names)}.", changed="")
-    chosen = tuple(dict.fromkeys(request.nodes)) or names
-    situation = await take_situation(shells, cluster, conf, facts, chosen, options)
+    chosen = tuple(dict.fromkeys(request.nodes))
+    if not chosen and not request.repairs:
+        chosen = names
+    needed = list(chosen)
+    for repair in request.repairs:
+        needed.append(repair.node)
+        needed += [copy.source for copy in repair.copies if copy.source]
+    situation = await take_situation(shells, cluster, conf, facts, needed, options, request.repairs)
     plan = make_service_plan(situation, chosen, request)
     return await with_prediction(plan, shells, plan_context(plan, situation.inputs))
 
@@ -85,27 +93,21 @@ def make_service_plan(situation: Situation, chosen: Sequence[str], request: Serv
     running = {name for name, snapshot in inputs.snapshots.items() if snapshot.running}
     affected = _affected_nodes(action, chosen, running)
     starting = [] if action is ServiceAction.STOP else affected
-    stopping = [] if action is ServiceAction.START else affected
     order = _choose_order(situation.current, affected, request)
-    groups = stop_groups(stopping, order)
-
-    running_after = (running - set(stopping)) | set(starting)
-    present = tuple(name for name in inputs.names if name in running_after)
-    keeps_quorum = all(forecast_stop(situation.current, group).keeps_quorum for group in groups)
-    quorate = is_quorate_with(inputs, present, forms_again=not (keeps_quorum and situation.current.quorate))
-    outage = restart_time(inputs.target_effects)
-    quorum = quorum_during_stops(situation.current, groups, is_quorate_after=quorate, outage=outage)
-    if action is ServiceAction.STOP and quorum.is_lost:
-        quorum = QuorumImpact(QuorumEffect.LOST, quorum.votes)
-    if quorum.effect is QuorumEffect.LOST:
-        quorum = replace(quorum, awaited=awaited_nodes(inputs, present))
-
     idle = [name for name in inputs.snapshots if name not in affected]
     actions = dict.fromkeys(affected, action) | dict.fromkeys(idle, ServiceAction.NONE)
-    title = f"{request.verb.capitalize()} of {', '.join(affected) or 'no node'}"
-    change = ServiceChange(title, request.verb, tuple(affected), present, quorate)
-    plan = replace(build_plan(inputs, ServiceActions(actions, order)), title=title, service_change=change)
-    plan = with_impact(plan, inputs, quorum, Rollback.NONE)
+    plan = build_plan(inputs, ServiceActions(actions, order))
+    if request.repairs:
+        plan = with_repairs(plan, situation, request)
+
+    present = _members_after(situation, action, affected)
+    quorum, quorate = _quorum_impact(situation, plan, action, present)
+    changed = tuple(node.name for node in plan.nodes if node.changes_services)
+    title = f"{request.verb.capitalize()} of {', '.join(changed) or 'no node'}"
+    if changed and not affected:
+        title = added_daemons_title(plan)
+    change = ServiceChange(title, request.verb, changed, present, quorate)
+    plan = with_impact(replace(plan, title=title, service_change=change), inputs, quorum, Rollback.NONE)
     return replace(
         plan,
         summary=(*step_sentences(plan_steps(plan)), *_notes(action, affected, order)),
@@ -114,8 +116,47 @@ def make_service_plan(situation: Situation, chosen: Sequence[str], request: Serv
             *_refuse_other_version(inputs, starting),
             *_refuse_incompatible_settings(inputs, starting, order),
             *_refuse_crypto_mismatch(inputs, starting),
+            *refuse_stopped(inputs, [name for name in changed if name not in affected], "the start"),
         ),
     )
+
+
+def _members_after(situation: Situation, action: ServiceAction, affected: Sequence[str]) -> tuple[str, ...]:
+    """Return the nodes that will form the cluster after the change."""
+    ring = situation.current
+    # A node that is cut off from the quorate partition does not join because of a change on other nodes.
+    cut_off = []
+    if any(name not in affected for name in ring.members):
+        cut_off = [view.name for view in ring.nodes if view.is_responding and view.name not in ring.members]
+    members = []
+    for name in situation.inputs.names:
+        if name in affected:
+            is_member = action is not ServiceAction.STOP
+        else:
+            is_member = situation.inputs.snapshots[name].running > 0 and name not in cut_off
+        if is_member:
+            members.append(name)
+    return tuple(members)
+
+
+def _quorum_impact(
+    situation: Situation, plan: Plan, action: ServiceAction, present: Sequence[str]
+) -> tuple[QuorumImpact, bool]:
+    """Return the effect on quorum, and whether the nodes in `present` have quorum afterwards."""
+    inputs = situation.inputs
+    ring = situation.current
+    groups = stop_groups([node.name for node in plan.nodes if node.service_action in STOPS], plan.order)
+    keeps_quorum = ring.quorate and all(forecast_stop(ring, group).keeps_quorum for group in groups)
+    starts_device = any(node.adds_device for node in plan.nodes)
+    quorate = is_quorate_with(inputs, present, forms_again=not keeps_quorum, starts_device=starts_device)
+    if ring.quorate and not groups:
+        quorate = True  # the daemons know settings that the file does not show, such as changed expected votes
+    quorum = quorum_during_stops(ring, groups, is_quorate_after=quorate, outage=restart_time(inputs.target_effects))
+    if action is ServiceAction.STOP and quorum.is_lost:
+        quorum = QuorumImpact(QuorumEffect.LOST, quorum.votes)
+    if quorum.effect is QuorumEffect.LOST:
+        quorum = replace(quorum, awaited=awaited_nodes(inputs, present))
+    return quorum, quorate
 
 
 def _warnings(inputs: PlanInputs, change: ServiceChange, starting: Sequence[str]) -> Iterator[str]:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from corotui.cluster.finding import CopyAuthkey
 from corotui.cluster.model import Cluster
 from corotui.conf import summary
+from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.errors import RefusedError, WorkError
 from corotui.facts.model import NodeFacts
 from corotui.ring import query as ring_query
@@ -15,14 +17,16 @@ from corotui.ring.model import Ring
 from corotui.rollout.model import (
     DEFAULT_OPTIONS,
     PlanOptions,
+    Repair,
 )
-from corotui.rollout.node.snapshot import take_snapshots
+from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshots
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.inputs import (
     PlanInputs,
 )
 from corotui.source.releases import release_for
 from corotui.ssh.fanout import Shells
+from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.lock import unprivileged_error
 
 
@@ -43,12 +47,13 @@ async def take_situation(
     facts: Mapping[str, NodeFacts],
     needed: Sequence[str] = (),
     options: PlanOptions = DEFAULT_OPTIONS,
+    repairs: Sequence[Repair] = (),
 ) -> Situation:
     """Query all connected nodes. Changes nothing.
 
     `conf` is the cluster directory's corosync.conf; the members' file takes precedence if they all have the same one.
     An unreachable node is skipped, unless it is a member or in `needed` (by default, all nodes). In that case its error
-    is raised.
+    is raised. The snapshots show the files that the nodes will have after `repairs`.
     """
     reachable = shells.for_nodes(name for name in shells.ok if name in facts)
     _require(shells, facts, needed or [node.name for node in cluster.nodes])
@@ -60,6 +65,7 @@ async def take_situation(
     release = release_for(facts, cluster.install)
     key_path = summary.summarize(conf or b"", release).key_path
     snapshots = await take_snapshots(reachable, key_path=key_path)
+    snapshots = with_copies(snapshots, repairs, conf)
     base = conf
     if base is None:
         base = next((snapshot.conf for snapshot in snapshots.values() if snapshot.conf), None)
@@ -69,10 +75,34 @@ async def take_situation(
     running_key_path = summary.summarize(base, release).key_path
     if running_key_path != key_path:
         snapshots = await take_snapshots(reachable, key_path=running_key_path)
+        snapshots = with_copies(snapshots, repairs, conf)
     current = await ring_query.query_ring(reachable, expected_ring(cluster.nodes, base, release))
     inputs = PlanInputs(reached, base, facts, snapshots, options=options, ring=current)
-    _require(shells, facts, [name for name in current.members if name in shells.by_node])
+    members = list(current.members)
+    if not current.quorate:
+        # A change can give such a partition quorum, and its unreachable members would then act.
+        members = [name for view in current.nodes for name in view.members]
+    _require(shells, facts, [name for name in members if name in shells.by_node])
     return Situation(inputs, current)
+
+
+def with_copies(
+    snapshots: Mapping[str, NodeSnapshot], repairs: Sequence[Repair], directory_conf: bytes | None
+) -> dict[str, NodeSnapshot]:
+    """Return the snapshots as they will be after the repairs have copied their files. Pure."""
+    result = dict(snapshots)
+    for repair in repairs:
+        for copy in repair.copies:
+            target = result[repair.node]
+            if isinstance(copy, CopyAuthkey):
+                source = snapshots[copy.source]
+                sums = {**target.sums, AUTHKEY_PATH: source.sha256_of(AUTHKEY_PATH)}
+                result[repair.node] = replace(target, sums=sums, key=source.key)
+                continue
+            conf = directory_conf if copy.source is None else snapshots[copy.source].conf
+            if conf is not None:
+                result[repair.node] = replace(target, sums={**target.sums, CONF_PATH: sha256_of(conf)}, conf=conf)
+    return result
 
 
 def _require(shells: Shells, facts: Mapping[str, NodeFacts], names: Sequence[str]) -> None:

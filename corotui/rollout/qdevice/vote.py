@@ -16,6 +16,7 @@ from corotui.ring.qdevice import SCRIPT, QdeviceReport, find_qdevice_faults, par
 from corotui.ring.query import query_ring
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.model import STARTS, Outcome, RolloutStatus
+from corotui.rollout.node.service import RESET_AND_START_DEVICE
 from corotui.rollout.qdevice.changes import has_device, needs_device_restart
 from corotui.ssh.fanout import Shells, StopRequest, attempts, on_each
 
@@ -30,7 +31,6 @@ _STEADY_SAMPLES = 4
 _PAUSE = 0.5
 
 _STOP = "systemctl stop corosync-qdevice"
-_START = "systemctl reset-failed corosync-qdevice 2>/dev/null; systemctl start corosync-qdevice"
 
 
 async def query_device(shells: Shells) -> list[QdeviceReport]:
@@ -60,7 +60,7 @@ async def restart_device(run: RolloutRun) -> None:
         return
     names = [view.name for view in ring.nodes if view.is_responding]
     run.note(f"Restarting corosync-qdevice on {joined(names)}.")
-    for line in (_STOP, _START):
+    for line in (_STOP, RESET_AND_START_DEVICE):
         await _run_on(run, names, line)
 
 
@@ -131,7 +131,9 @@ async def device_problems(run: RolloutRun, ring: Ring | None, conf: bytes | None
     if conf is None or not has_device(conf) or is_new or ring is None or not ring.quorate:
         return {}
     run.note("Verifying the vote of the quorum device.")
-    restarted = needs_device_restart(plan) or any(node.service_action in STARTS for node in plan.nodes)
+    restarted = needs_device_restart(plan) or any(
+        node.service_action in STARTS or node.adds_device for node in plan.nodes
+    )
     shells = run.shells.for_nodes(name for name in plan.names if name in ring.members)
     name = cluster_name(parse(conf)) or ""
     limit = VOTE_LIMIT if restarted else _RELOAD_LIMIT
