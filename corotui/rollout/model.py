@@ -407,6 +407,8 @@ class Plan:
     """The timeout for the cluster to form, in seconds."""
     node_names: Mapping[int, str] = field(default_factory=dict)
     """Node names by node ID."""
+    removed_ids: Mapping[str, int] = field(default_factory=dict)
+    """The node IDs of the removed nodes, by name. Pacemaker may know a node by another name."""
     summary: tuple[str, ...] = ()
     """One sentence per planned action, in order."""
     changes: tuple[Mapping[str, object], ...] = ()

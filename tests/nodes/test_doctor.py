@@ -11,13 +11,12 @@ import subprocess
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 import pytest
 
 from corotui import practice as practice_clusters
-from corotui import remedies
-from corotui.cluster.finding import TOOL_HUNG, TRANSIENT_CODES, Severity
+from corotui.cluster.finding import TOOL_HUNG, TRANSIENT_CODES, Remedy, Severity
 from corotui.directory import Directory
 from corotui.doctor import examine
 from corotui.doctor.causes.daemon import SLOW_NODE
@@ -26,7 +25,7 @@ from corotui.practice import PracticeCluster, instances, network, nspawn
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.query import query_ring
 from corotui.ssh.fanout import Shells
-from tests.support.nodes.doctor import diagnosed, opened
+from tests.support.nodes.doctor import diagnosed, fix, opened
 from tests.support.nodes.ring_setup import AUTHKEY, CONF, inside, members, picture, wait_for_members
 
 pytestmark = pytest.mark.nodes
@@ -235,8 +234,18 @@ async def test_fault_on_one_node_is_diagnosed_and_fixed(ring: PracticeCluster, f
         found = await diagnosed(ring, shells, code)
         assert (found.node, found.severity) == (VICTIM, Severity.ERROR)
         assert len(found.evidence) > (0 if fault == "name-on-loopback" else 1)
-        done = await remedies.run_remedies(found.remedies, shells)
-        assert all(item.ok for item in done), done
+        await fix(ring, found)
+        await wait_until_healthy(ring, shells)
+
+
+async def test_hung_corosync_is_killed_and_started_again(ring: PracticeCluster) -> None:
+    """The doctor itself resumes a suspended daemon, so this test supplies the remedy for a daemon that is stuck."""
+    async with injected(ring, "daemon-hung") as shells:
+        found = await diagnosed(ring, shells, "daemon-hung")
+        hung = inside(ring, VICTIM, "pidof corosync")
+        restart = Remedy("restart", VICTIM, starts_corosync=True, kills_corosync=True)
+        await fix(ring, replace(found, remedies=(restart,)))
+        assert inside(ring, VICTIM, "pidof corosync") != hung
         await wait_until_healthy(ring, shells)
 
 
@@ -283,6 +292,5 @@ async def test_quorum_loss_is_reported_and_fixed_with_its_cause(ring: PracticeCl
         [lost] = [finding for finding in status.findings if finding.code == "majority-lost"]
         assert lost.what in found.why
         assert {remedy.node for remedy in found.chosen_remedies} == {"node1", "node3"}
-        done = await remedies.run_remedies(found.chosen_remedies, shells)
-        assert all(item.ok for item in done), done
+        await fix(ring, found)
         await wait_until_healthy(ring, shells)

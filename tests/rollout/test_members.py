@@ -312,6 +312,21 @@ async def test_removed_node_is_deleted_from_pacemaker_only_after_the_failover(
     assert deleted.exists()
 
 
+@pytest.mark.parametrize("members", ["3 db3.example.org lost", "3 (null) lost", "1 own member"])
+async def test_removed_node_is_deleted_from_pacemaker_by_the_name_that_pacemaker_has_for_its_id(
+    formed: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, members: str
+) -> None:
+    """`crm_node -l` may lack a node that has been down since Pacemaker started."""
+    await start_fake_pacemaker(formed, tmp_path, monkeypatch)
+    deleted = tmp_path / "deleted"
+    node = formed["node1"]
+    node.install("crm_node", f"case $1 in -l) echo '{members}' ;; -R) echo $2 >{deleted} ;; *) echo node1 ;; esac")
+    node.install("cibadmin", """printf '<node id="%s" uname="%s"/>\\n' 13 db13 3 db3.example.org""")
+    assert (await formed.apply(await leaving_plan(formed))).status is RolloutStatus.DONE
+    assert deleted.read_text() == "db3.example.org\n"
+    assert formed.last_run().plan["removed_ids"] == {"node3": 3}, "`recover` needs the ID too"
+
+
 async def test_removed_node_is_stopped_before_others_reload(formed: Machines) -> None:
     plan = await leaving_plan(formed)
     events: list[Event] = []

@@ -28,26 +28,60 @@ async def remove_from_pacemaker(run: RolloutRun, names: Sequence[str]) -> None:
     staying = [name for name in pacemaker_nodes(run) if name in run.shells.ok and name not in new]
     if not names or not staying:
         return
-    result = await _REMOVE_NODES.run(run.shells.shell(staying[0]), *names)
+    arguments: list[str] = []
+    for name in names:
+        node_id = _unused_node_id(run, name)
+        arguments += ("" if node_id is None else str(node_id), name)
+    result = await _REMOVE_NODES.run(run.shells.shell(staying[0]), *arguments)
     if not result.ok:
         run.note(f"Pacemaker still lists {joined(names)}. Run `corotui status` for removal instructions.", staying[0])
 
 
+def _unused_node_id(run: RolloutRun, name: str) -> int | None:
+    """Return the ID of a node that has left, or None if the ID is unknown or now belongs to another node."""
+    listed = {label: node_id for node_id, label in run.plan.node_names.items()}
+    leaving = run.plan.removed_ids
+    if run.is_rolling_back:
+        node_id = listed.get(name)
+        in_use = leaving.values()
+    else:
+        node_id = leaving.get(name)
+        in_use = listed.values()
+    return None if node_id in in_use else node_id
+
+
+# `crm_node -l` may lack a node that has been down since Pacemaker started, or its name. The CIB has both.
 _REMOVE_NODES = RemoteScript(
     """\
-for name; do
+while [ $# -gt 0 ]; do
+  id=$1 name=$2
+  shift 2
+  known=$(limit 10 crm_node -l) || exit 1
+  if [ -n "$id" ]; then
+    name=$(printf '%s\\n' "$known" | awk -v id="$id" '$1 == id && $2 != "(null)" { print $2; exit }')
+    if [ -z "$name" ]; then
+      nodes=$(limit 10 cibadmin --query --scope nodes) || exit 1
+      name=$(printf '%s\\n' "$nodes" | grep -F " id=\\"$id\\"" | sed -n 's/.*<node.* uname="\\([^"]*\\)".*/\\1/p')
+    fi
+  elif ! printf '%s\\n' "$known" | cut -d ' ' -f 2 | grep -qxF -- "$name"; then
+    name=
+  fi
+  [ -n "$name" ] || continue
   tries=0
   while limit 5 crm_node -p | tr ' ' '\\n' | grep -qxF -- "$name"; do
     [ $tries -lt 20 ] || exit 1
     tries=$((tries + 1))
     sleep 1
   done
-  ! limit 10 crm_node -l | cut -d ' ' -f 2 | grep -qxF -- "$name" || limit 30 crm_node -R "$name" --force >&2 || exit 1
+  limit 30 crm_node -R "$name" --force >&2 || exit 1
 done
 """,
     timeout=120.0,
 )
-"""Script that deletes the nodes named in its arguments from Pacemaker, once each has left the membership."""
+"""Script that deletes nodes from Pacemaker, once each has left the membership.
+
+The arguments are pairs of a node ID and corotui's name. The name is used only if the ID is "".
+"""
 
 
 async def with_resources(run: RolloutRun, work: Callable[[], Awaitable[Outcome]]) -> Outcome:

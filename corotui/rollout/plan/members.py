@@ -93,6 +93,7 @@ class MemberPlanner:
         return replace(
             plan,
             members=changes,
+            removed_ids=self._removed_ids(impact.removed),
             impact=impact,
             summary=(
                 *leaving_sentences(changes.leaving, now, self._remaining, self._after),
@@ -177,6 +178,16 @@ class MemberPlanner:
             for number, node in self._running.items()
             if not any(node.is_same_machine(other) for other in target)
         }
+
+    def _removed_ids(self, names: Sequence[str]) -> dict[str, int]:
+        """Return the known node IDs of these former members. The running nodelist takes precedence over the records."""
+        ids = {}
+        for record in (*self._former, *self.request.dead):
+            entry = self._entry(record)
+            node_id = record.nodeid if entry is None or entry.nodeid is None else entry.nodeid
+            if record.node.name in names and node_id is not None:
+                ids[record.node.name] = node_id
+        return ids
 
     def _entry(self, record: MemberRecord) -> ConfNode | None:
         """Return a node's entry in the running nodelist if the new corosync.conf removes that entry, otherwise None."""

@@ -11,9 +11,12 @@ from corotui.cluster.finding import Finding
 from corotui.directory import Directory
 from corotui.doctor import examine
 from corotui.practice import PracticeCluster
+from corotui.rollout.approval import approve
+from corotui.rollout.model import RolloutStatus
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import Shells
 from corotui.ssh.prompts import NonInteractive
+from corotui.workflow.workflow import Workflow
 
 
 @asynccontextmanager
@@ -44,3 +47,14 @@ async def diagnosed(practice: PracticeCluster, shells: Shells, code: str, *, lim
             return found[0]
         assert time.monotonic() < deadline, [(item.code, item.node, item.certain, item.evidence) for item in found]
         await asyncio.sleep(1.0)
+
+
+async def fix(practice: PracticeCluster, finding: Finding) -> None:
+    """Plan the fix of a finding and run it, as an operator who confirms a plan that needs no flag."""
+    workflow = Workflow(Directory.open(practice.directory), prompter=NonInteractive())
+    workflow.load()
+    try:
+        outcome = await workflow.fixes.execute(approve(await workflow.fixes.plan([finding])))
+    finally:
+        await workflow.close()
+    assert outcome.status is RolloutStatus.DONE, outcome
