@@ -204,11 +204,15 @@ def _notes(action: ServiceAction, affected: Sequence[str], order: StartOrder) ->
 
 def _refuse_other_version(inputs: PlanInputs, affected: Sequence[str]) -> Iterator[Refusal]:
     """Refuse to start a node whose config_version differs: corosync would exit immediately (exec/cmap.c, 3.1.7)."""
-    cluster_version = config_version(parse(inputs.conf)) or 0
+    versions = {name: config_version(parse(snapshot.conf or b"")) or 0 for name, snapshot in inputs.snapshots.items()}
     for name in affected:
-        others = inputs.main_ring - {name}
-        node_version = config_version(parse(inputs.snapshots[name].conf or b"")) or 0
-        if not (others and node_version and cluster_version) or node_version == cluster_version:
+        node_version = versions[name]
+        others = {versions[other] for other in inputs.main_ring - {name}}
+        cluster_version = config_version(parse(inputs.conf)) or 0
+        if cluster_version not in others:
+            # The members' files differ, so `inputs.conf` is the directory's file, which may not be rolled out yet.
+            cluster_version = max(others, default=0)
+        if not (node_version and cluster_version) or node_version == cluster_version:
             continue
         yield Refusal(
             "config-version",
