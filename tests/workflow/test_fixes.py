@@ -304,6 +304,15 @@ async def test_fix_starts_only_pacemaker(running: Machines) -> None:
     assert commands(running["node2"]) == []
 
 
+async def test_interrupted_start_of_pacemaker_is_finished_by_recover(running: Machines) -> None:
+    plan = await workflow_on(running).fixes.plan(findings_of(start_pacemaker("node2")))
+    with pytest.raises((KilledError, BaseExceptionGroup)):
+        await running.apply(plan.start, at(kill, "start", state="done", node="node2"))
+    assert not running["node2"].runs_pacemaker
+    assert (await running.recover()).status is RolloutStatus.DONE
+    assert running["node2"].runs_pacemaker
+
+
 async def test_fix_does_not_start_pacemaker_without_corosync(running: Machines) -> None:
     await stop(running, "node2")
     plan = await workflow_on(running).fixes.plan(findings_of(start_pacemaker("node2")))

@@ -221,7 +221,6 @@ def _impact(
         resources=resource_impacts(states, (*restarted, *stopped, *removed), order, is_unmanaged=is_unmanaged),
         rollback=rollback,
     )
-    hung = [view.name for view in ring.nodes if view.hung]
     context = ChangeContext(
         snapshots,
         tuple(name for name, snapshot in snapshots.items() if snapshot.running),
@@ -231,7 +230,7 @@ def _impact(
         pacemaker_starts=tuple(
             dict.fromkeys(node.name for node in (*restarting, *stopped_pacemakers) if node.pacemaker)
         ),
-        killed=tuple(node.name for node in nodes if node.kills_corosync and node.name in hung),
+        killed=tuple(node.name for node in nodes if node.kills_corosync),
         uses_maintenance=is_unmanaged,
     )
     # Risks were accepted with the change, and must not keep it from being finished or rolled back.
