@@ -18,8 +18,9 @@ from corotui.conf.document import config_version, parse
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError
 from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
-from corotui.ring.membership import describe_membership_problem, forecast_stop
+from corotui.ring.membership import describe_membership_problem
 from corotui.ring.model import NodeView, Ring
+from corotui.ring.quorum import forecast_stop
 from corotui.rollout.execute.phases import change_in_phases, finish_start, release_corosync, start_pacemakers
 from corotui.rollout.execute.run import NodeOperation, RolloutRun
 from corotui.rollout.execute.settling import refuse_unplanned_stop
@@ -426,8 +427,8 @@ async def _still_finished(run: RolloutRun, nodes: Sequence[NodePlan]) -> frozens
 
 
 def changing_nodes(run: RolloutRun) -> list[NodePlan]:
-    """Return the nodes on which the plan starts, stops, reloads or enables corosync."""
-    return [node for node in run.plan.nodes if node.service_action is not ServiceAction.NONE or node.enable]
+    """Return the nodes on which the plan starts, stops, reloads or enables a daemon."""
+    return [node for node in run.plan.nodes if node.changes_services]
 
 
 def unfinished_nodes(run: RolloutRun) -> list[str]:

@@ -94,7 +94,7 @@ def finishing_impact(
     change = plan.service_change
     return _impact(
         pending,
-        [node for node in plan.nodes if node.service_action in STARTS],
+        [node for node in plan.nodes if node.starts_daemons],
         plan.order,
         plan.conf,
         ring,
@@ -200,10 +200,10 @@ def _impact(
     started = tuple(node.name for node in nodes if node.name not in ring.members and node.service_action in STARTS)
     if order is StartOrder.ROLLING:
         groups = [stopped, *stop_groups(restarted, order)]
-        joining = len(started)
+        joining = started
     else:
         groups = [(*stopped, *restarted)]
-        joining = 0
+        joining = ()
     states = {name: snapshot.pacemaker for name, snapshot in snapshots.items()}
     quorum = quorum_during_stops(ring, groups, is_quorate_after=is_quorate_after, joining=joining)
     absent = tuple(
@@ -233,6 +233,7 @@ def _impact(
         pacemaker_starts=tuple(
             dict.fromkeys(node.name for node in (*restarting, *stopped_pacemakers) if node.pacemaker)
         ),
+        killed=tuple(node.name for node in nodes if node.kills_corosync),
         uses_maintenance=is_unmanaged,
     )
     # Risks were accepted with the change, and must not keep it from being finished or rolled back. What
