@@ -50,13 +50,16 @@ def read_tickets(root: ET.Element, aliases: Aliases) -> Iterator[TicketRule]:
     granted = {attribute_of(state, "id") for state in root.iter("ticket_state") if flag_of(state, "granted")}
     for element in root.iterfind("configuration/constraints/rsc_ticket"):
         ticket = attribute_of(element, "ticket")
+        policy = attribute_of(element, "loss-policy") or "stop"
         for part in element.findall("resource_set") or [element]:
+            names_promotion = _is_promoted(part, "role") or _is_promoted(part, "rsc-role")
             yield TicketRule(
                 ticket,
                 tuple(_subjects(part, aliases)),
-                attribute_of(element, "loss-policy") or "stop",
+                policy,
                 is_granted=ticket in granted,
-                for_promotion=_is_promoted(part, "role") or _is_promoted(part, "rsc-role"),
+                # With "stop", no instance runs without the ticket, whatever the role (pcmk_sched_tickets.c).
+                for_promotion=names_promotion and policy != "stop",
             )
 
 

@@ -16,6 +16,7 @@ FAILURE_ATTRIBUTES = (FAIL_COUNT, "last-failure-")
 
 _NODE_SPECIFIC = ("#", "shutdown", "terminate", "standby", "maintenance", *FAILURE_ATTRIBUTES)
 _PENDING = "-1"  # the values of op-status (enum pcmk_exec_status)
+_CANCELLED = "1"
 _TIMED_OUT = "2"
 _PROBE_RESULTS = (0, 7, 8, 190, 191)  # running, stopped, promoted or degraded, none of which is a failure
 _MAX_REASON = 240
@@ -99,8 +100,7 @@ def read_history(root: ET.Element) -> CibHistory:
                     pending.append(_action(resource, node, entry))
                     continue
                 probed[node].add(resource)
-                if entry.get("id", "").endswith("_last_failure_0"):
-                    failures.append(_action(resource, node, entry))
+            failures += (_action(resource, node, entry) for entry in _failed_entries(history))
     return CibHistory(
         tuple(online),
         tuple(attributes),
@@ -116,6 +116,18 @@ def read_history(root: ET.Element) -> CibHistory:
 def _transient_attributes(node: str, state: ET.Element) -> Iterator[NodeAttribute]:
     for pair in state.iterfind("transient_attributes/instance_attributes/nvpair"):
         yield NodeAttribute(node, pair.get("name", ""), pair.get("value", ""))
+
+
+def _failed_entries(history: ET.Element) -> list[ET.Element]:
+    """Return the last failure in a resource's history. A CIB that a tool has edited may lack the entry for it."""
+    recorded = [entry for entry in history if entry.get("id", "").endswith("_last_failure_0")]
+    completed = [entry for entry in history if entry.get("op-status") not in (_PENDING, _CANCELLED)]
+    return recorded or [entry for entry in completed if _has_failed(entry)][-1:]
+
+
+def _has_failed(entry: ET.Element) -> bool:
+    results = _PROBE_RESULTS if entry.get("operation") == "monitor" else (0,)
+    return (parse_int(entry.get("rc-code")) or 0) not in results
 
 
 def _action(resource: str, node: str, element: ET.Element) -> AgentAction:

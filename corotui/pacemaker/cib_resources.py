@@ -22,7 +22,7 @@ _META = re.compile(
 )
 _PUBLIC_PARAMETERS = re.compile(
     r"ip|ipaddr|nic|cidr_netmask|device|directory|fstype|host_list|name|config|configfile|server|port|pgdata|datadir"
-    r"|interface|binary|binfile|vgname|volgrpname|drbd_resource"
+    r"|interface|binary|binfile|vgname|volgrpname|drbd_resource|reconnect_interval"
 )
 """The parameters that are known to hold no secret. All others are dropped."""
 _FENCING_OPTIONS = re.compile(r"pcmk_\w+|delay|timeout")

@@ -31,7 +31,9 @@ _PLACEMENT_OPTIONS = re.compile(
     r"symmetric-cluster|placement-strategy|node-health-\w+|dc-deadtime|transition-delay|shutdown-lock"
 )
 _RESET_OPTIONS = re.compile(r"(stonith|fencing)-(enabled|watchdog-timeout)|startup-fencing|no-quorum-policy")
-_PLACEMENT_ATTRIBUTES = re.compile(rf"standby|#health.*|{PROMOTION_SCORE}.*|.*-(data-)?status|hana_\w+_(state|roles)")
+_PLACEMENT_ATTRIBUTES = re.compile(
+    rf"shutdown|standby|#health.*|{PROMOTION_SCORE}.*|.*-(data-)?status|hana_\w+_(state|roles)"
+)
 _RENAMING_RELEASE = (3, 0, 2)
 """The release that renamed the stonith-* options to fencing-*. Earlier releases ignore the new names."""
 _RENAMING_FEATURE_SET = (3, 20, 5)

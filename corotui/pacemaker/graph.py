@@ -13,6 +13,7 @@ from enum import StrEnum
 from xml.etree import ElementTree as ET
 
 from corotui.cluster.text import parse_int
+from corotui.pacemaker.resource import PendingAction
 from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.values import attribute_of, resource_id
 
@@ -131,6 +132,7 @@ class _Placement:
         self._absent = [node.name for node in before.nodes if not node.online or node.unclean]
         self._guests = [node.name for node in before.nodes if node.is_remote]
         self._clones = {resource.name for resource in before.service_resources if resource.is_clone}
+        self._starting = {item.name for item in before.service_resources if item.state == PendingAction.STARTING}
         self._fenced: list[str] = []
 
     def actions(self, operations: Sequence[_Operation]) -> list[Action]:
@@ -163,8 +165,8 @@ class _Placement:
             if node:
                 nodes.setdefault(operation.task, []).append(node)
         stopped = list(dict.fromkeys(nodes.get("stop", ())))
-        if "start" in nodes and not stopped and name not in self._clones:
-            stopped = self._active[name][:1]  # after a failed migration, the scheduler omits the stop of a restart
+        if name not in self._clones:
+            stopped = self._interrupted_nodes(name, stopped, is_started="start" in nodes)
         for node in nodes.get("demote", ()):
             yield Action(ActionKind.DEMOTE, name, node)
         if migration := _migration(name, operations):
@@ -185,6 +187,15 @@ class _Placement:
         for task in _RELOADS:
             for node in nodes.get(task, ()):
                 yield Action(ActionKind.RELOAD, name, node)
+
+    def _interrupted_nodes(self, name: str, stopped: list[str], *, is_started: bool) -> list[str]:
+        """Return the nodes on which a resource that is not cloned really goes down."""
+        active = [] if name in self._starting else self._active[name]
+        if is_started:
+            return stopped or active[:1]  # after a failed migration, the scheduler omits the stop of a restart
+        if active and not set(active).intersection(stopped):
+            return []  # the last step of a migration cleans up the node that the resource has left
+        return stopped
 
     def _implied_node(
         self, name: str, operation: _Operation, demoted: Sequence[str], taken: Counter[tuple[str, str, str]]

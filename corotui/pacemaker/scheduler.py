@@ -39,7 +39,7 @@ limit 30 crm_verify -x cib.xml -V 2>&1 | head -n 100
 
 _MAX_LINE = 1000  # characters
 _ACTION = re.compile(
-    r"(Start|Promote|Recover|Restart|Move|Stop|Demote) +(\S+) +\(.*?\)(?: +due to (.*?))?( +\(blocked\))?"
+    r"(Start|Promote|Recover|Restart|Move|Stop|Demote) +(\S+) +\(.*?\)(?: +due to (.*?))?( +\(?blocked\)?)?"
 )
 _SCORE = re.compile(r"(?:pcmk__primitive_assign|pcmk__native_\w+|native_color): (\S+) \w+ score on (\S+): (\S+)")
 _PROMOTION_SCORE = re.compile(r"(\S+) promotion score(?: \(for \w+\))? on (\S+): (\S+)")

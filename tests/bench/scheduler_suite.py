@@ -68,7 +68,7 @@ def printed_effects(inputs: list[bytes], devices: set[str]) -> set[Effect]:
 
 def _effect(line: str, devices: set[str]) -> Effect | None:
     match = _LINE.fullmatch(line)
-    if match is None or line.endswith("(blocked)"):
+    if match is None or line.endswith(("(blocked)", " blocked")):
         return None
     if match[1] == "Fence":
         return ("unfence" if match[2] == "on" else "fence", "", match[3])
@@ -88,6 +88,16 @@ def predicted_effects(simulation: Simulation) -> set[Effect]:
     }
 
 
+def _unmatched(effects: set[Effect], others: set[Effect]) -> list[Effect]:
+    """Return the effects that `others` lacks.
+
+    If a resource is active on several nodes, the summary has one line for it and names only one of them. Interruptions
+    are therefore matched by resource, and differences in their nodes are listed separately.
+    """
+    interrupted = {resource for kind, resource, _ in others if kind == "interrupt"}
+    return sorted(effect for effect in effects - others if effect[0] != "interrupt" or effect[1] not in interrupted)
+
+
 async def examine(path: Path, with_reasons: bool) -> dict[str, object]:
     shell = local_shell()
     cib = parse_cib(await asyncio.to_thread(path.read_bytes))
@@ -99,8 +109,9 @@ async def examine(path: Path, with_reasons: bool) -> dict[str, object]:
     predicted = predicted_effects(simulation)
     result: dict[str, object] = {
         "expected": sorted(expected),
-        "missed": sorted(expected - predicted),
-        "additional": sorted(predicted - expected),
+        "missed": _unmatched(expected, predicted),
+        "additional": _unmatched(predicted, expected),
+        "other nodes": sorted(effect for effect in expected ^ predicted if effect[0] == "interrupt"),
     }
     if with_reasons and simulation.cib.history.online:
         cluster = await load_cluster(shell, CibFile(path.stem, simulation.cib))
@@ -144,8 +155,10 @@ def main() -> None:
         "inputs": len(results),
         "skipped": {name: result["skipped"] for name, result in results.items() if "skipped" in result},
         "expected": Counter(effect[0] for result in results.values() for effect in result.get("expected", ())),
-        "missed": {name: result["missed"] for name, result in results.items() if result.get("missed")},
-        "additional": {name: result["additional"] for name, result in results.items() if result.get("additional")},
+        **{
+            key: {name: result[key] for name, result in results.items() if result.get(key)}
+            for key in ("missed", "additional", "other nodes")
+        },
         "inputs with a service down": len(reasons),
         "reasons": dict(random.Random(args.seed).sample(reasons, min(args.reasons, len(reasons)))),
     }

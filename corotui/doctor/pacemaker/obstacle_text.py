@@ -33,6 +33,8 @@ _CLAUSES = {
     ObstacleKind.NO_PROMOTION_SCORE: "on {nodes}, its agent has set {detail}",
     ObstacleKind.APART: "the colocation {detail} keeps it away from {subject} on {nodes}",
     ObstacleKind.STANDBY: "{nodes} {are} in standby",
+    ObstacleKind.SHUTTING_DOWN: "{nodes} {are} shutting down",
+    ObstacleKind.EXCLUDED: "Pacemaker excludes {nodes} for a reason that corotui could not determine",
     ObstacleKind.NODE_MAINTENANCE: "{nodes} {are} in maintenance mode",
     ObstacleKind.OFFLINE: "{nodes} {are} offline",
     ObstacleKind.CONSTRAINT: "{subject} is banned from {nodes} by {constraints}",
@@ -41,7 +43,7 @@ _CLAUSES = {
     ObstacleKind.COLOCATION: "{detail} requires it to run with {subject}, which is not on {nodes}",
     ObstacleKind.LOOP: "the constraints of {detail} form a loop",
     ObstacleKind.INVALID_CONFIGURATION: "of its configuration: {detail}",
-    ObstacleKind.ACTION_IN_PROGRESS: "{subject} on {nodes} has not finished after {detail}",
+    ObstacleKind.ACTION_IN_PROGRESS: "{subject} on {nodes} has not finished{detail}",
     ObstacleKind.ABOUT_TO_START: "Pacemaker has not started it yet",
     ObstacleKind.UNKNOWN: "of a reason that corotui could not determine{details}",
 }
@@ -59,6 +61,7 @@ _ADVICE = {
     "the agent's log before you force a promotion, because data may be lost.",
     ObstacleKind.APART: "Make another node available, or give the colocation a finite score.",
     ObstacleKind.OFFLINE: "Start the node, or allow the resource on another node.",
+    ObstacleKind.SHUTTING_DOWN: "Wait until the shutdown has ended, then start the node again.",
     ObstacleKind.CONSTRAINT: "Remove or correct a location constraint.",
     ObstacleKind.SHUTDOWN_LOCK: "Start the node, or release the lock with `crm_resource --refresh --resource NAME "
     "--node NODE`.",

@@ -39,6 +39,7 @@ class ObstacleKind(IntEnum):
     NO_PROMOTION_SCORE = auto()
     APART = auto()
     STANDBY = auto()
+    SHUTTING_DOWN = auto()
     NODE_MAINTENANCE = auto()
     OFFLINE = auto()
     CONSTRAINT = auto()
@@ -51,6 +52,7 @@ class ObstacleKind(IntEnum):
     ACTION_IN_PROGRESS = auto()
     ABOUT_TO_START = auto()
     BLOCKED = auto()
+    EXCLUDED = auto()
     UNKNOWN = auto()
 
 
@@ -149,11 +151,16 @@ def failure_obstacle(view: PacemakerView, resource: Resource, failure: AgentActi
 def _failures(view: PacemakerView, resource: Resource, node: str) -> Iterator[Obstacle]:
     count = view.cib.fail_counts.get(resource.name, {}).get(node, 0)
     limit = view.config(resource).migration_threshold
+    threshold = f"migration-threshold is {format_score(limit)}"
     failure = next((failure for failure in view.failures(resource) if failure.node == node), None)
     if failure is not None and (count >= limit or failure.exit_code in _HARD_ERRORS):
         yield failure_obstacle(view, resource, failure)
     elif count >= limit:
-        yield Obstacle(ObstacleKind.FAILURE, node, f"its fail count is {count}", f"migration-threshold is {limit}")
+        yield Obstacle(ObstacleKind.FAILURE, node, f"its fail count is {format_score(count)}", threshold)
+    # The failures of a guest node's connection count for the virtual machine.
+    guest = view.config(resource).meta_value("remote-node")
+    if count < limit <= count + view.cib.fail_counts.get(guest, {}).get(node, 0):
+        yield Obstacle(ObstacleKind.FAILURE, node, f"its guest node {guest} failed", threshold)
 
 
 def _bans(view: PacemakerView, resource: Resource, node: str, *, promoted: bool) -> Iterator[Obstacle]:
@@ -248,6 +255,8 @@ def standby_failure(view: PacemakerView, node: str) -> tuple[Resource, AgentActi
 def _node_state(view: PacemakerView, resource: Resource, node: PacemakerNode) -> Iterator[Obstacle]:
     if node.standby:
         yield Obstacle(ObstacleKind.STANDBY, node.name)
+    if node.shutting_down:
+        yield Obstacle(ObstacleKind.SHUTTING_DOWN, node.name)
     if node.maintenance:
         yield Obstacle(ObstacleKind.NODE_MAINTENANCE, node.name)
     if not is_true(view.config(resource).meta_value("allow-unhealthy-nodes")):

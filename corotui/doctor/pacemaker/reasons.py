@@ -64,7 +64,7 @@ def explain(view: PacemakerView, resource: Resource, visited: tuple[str, ...] = 
     by_node = _obstacles_by_node(view, resource)
     obstacles = tuple(sorted((found[0] for found in by_node if found), key=lambda obstacle: obstacle.kind))
     if not obstacles or not all(by_node):
-        return follow(_needed(view, resource)) or _without_obstacle(view, resource)
+        return follow(_needed(view, resource)) or _without_obstacle(view, resource, obstacles)
     if not any(obstacle.kind is ObstacleKind.FAILURE for obstacle in obstacles):
         cause = follow(_needed_by_obstacles(view, obstacles))
         if cause is not None and cause.obstacles[0].kind is not ObstacleKind.LOOP:
@@ -109,6 +109,8 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
         for item in failures
         if item.exit_code == ExitCode.NOT_CONFIGURED or config.on_fail.get(item.task) in ("stop", "block")
     ]
+    if is_connection(resource) and "reconnect_interval" in config.parameters:
+        fatal = failures  # Pacemaker connects again only when the failure has expired
     twice = [other for other in view.members(resource.parents[0]) if other.is_active_twice] if resource.parents else []
     if resource.is_off or (role is not None and resource.nodes and role.value.lower() in UNPROMOTED_ROLES):
         owner = resource.parents[-1] if resource.is_implicit and resource.parents else resource.name
@@ -126,6 +128,8 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
     elif active_failures or (fatal and not resource.nodes):
         stops = [failure for failure in active_failures if failure.task == "stop"]
         yield from (failure_obstacle(view, resource, failure) for failure in stops or active_failures or fatal)
+    elif is_connection(resource) and (view.attribute(resource.name, "shutdown") or "0") != "0":
+        yield Obstacle(ObstacleKind.SHUTTING_DOWN, resource.name)
     elif unclean:
         yield Obstacle(ObstacleKind.UNCLEAN_NODE, unclean[0])
     elif lacks_fence_device(view) and config.meta_value("requires") not in ("nothing", "quorum"):
@@ -176,7 +180,8 @@ def action_obstacle(view: PacemakerView, action: AgentAction) -> Obstacle:
     if age < _SLOW_ACTION:
         return Obstacle(ObstacleKind.ABOUT_TO_START)
     messages = [text for member in view.members(action.resource) for text in logged_messages(view, member, action.node)]
-    detail = format_age(age) + (f" ({messages[0].rstrip('.')})" if messages else "")
+    duration = f" after {format_age(age)}" if action.at else ""
+    detail = duration + (f" ({messages[0].rstrip('.')})" if messages else "")
     return Obstacle(ObstacleKind.ACTION_IN_PROGRESS, action.node, f"the {action.task} of {action.resource}", detail)
 
 
@@ -217,8 +222,11 @@ def _needed_by_obstacles(view: PacemakerView, obstacles: tuple[Obstacle, ...]) -
             yield from ((member, f"remote node {obstacle.node}") for member in connections if not member.is_serving)
 
 
-def _without_obstacle(view: PacemakerView, resource: Resource) -> Explanation:
-    """Explain a resource that some node could run. An unfinished action holds up the rest of its transition."""
+def _without_obstacle(view: PacemakerView, resource: Resource, known: tuple[Obstacle, ...]) -> Explanation:
+    """Explain a resource that some node seems able to run. `known` has the obstacles on the other nodes.
+
+    An unfinished action holds up the rest of its transition.
+    """
     if view.cib.pending:
         oldest = min(view.cib.pending, key=lambda action: action.at)
         root = next(iter(view.members(oldest.resource)), resource)
@@ -237,5 +245,10 @@ def _without_obstacle(view: PacemakerView, resource: Resource) -> Explanation:
     for action in scheduler.actions:
         if action.resource == resource.name and action.is_blocked and action.reason:
             return Explanation(resource, (Obstacle(ObstacleKind.BLOCKED, subject=action.task, detail=action.reason),))
+    if known and not resource.nodes and scheduler.allowed_nodes is not None:
+        explained = {obstacle.node for obstacle in known}
+        others = [node.name for node in view.candidates(resource) if node.name not in explained]
+        if not scheduler.allowed_nodes.get(resource.name):
+            return Explanation(resource, (*known, *(Obstacle(ObstacleKind.EXCLUDED, node) for node in others)))
     detail = "`crm_simulate` failed" if scheduler.allowed_nodes is None else ""
     return Explanation(resource, (Obstacle(ObstacleKind.UNKNOWN, detail=detail),))
