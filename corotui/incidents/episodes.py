@@ -100,6 +100,10 @@ class Episode:
         return [event for signal, event in self.signals if signal in signals]
 
     @property
+    def failed_resources(self) -> set[str]:
+        return {event.resource for event in self.of(Signal.RESOURCE)}
+
+    @property
     def first(self) -> float:
         return self.signals[0][1].at if self.signals else self.reboots[0].at
 
@@ -231,6 +235,8 @@ class _Sweep:
                     return episode
                 continue
             is_related = not subjects or not episode.nodes.isdisjoint(subjects)
+            if signal is Signal.FENCE:  # a remote or guest node is lost when its connection or its machine fails
+                is_related = is_related or not episode.failed_resources.isdisjoint((event.target, event.resource))
             if event.at - (episode.last if is_related else episode.last_change) <= QUIET:
                 return episode
         return None

@@ -41,6 +41,7 @@ _WATCHDOG_SIGNS = {
         LogKind.SBD_NO_QUORUM,
     ),
 }
+_GUEST_RECOVERY = 600.0  # seconds; a virtual machine can take minutes to shut down
 _WATCHDOG_PERIOD = 90.0  # seconds; Proxmox VE resets a node 60 to 70 s after it loses its lock
 
 
@@ -50,6 +51,7 @@ def find_fencings(index: EventIndex, episode: Episode) -> tuple[Fencing, ...]:
     for event in episode.of(Signal.FENCE):
         by_target[fence_target(event)].append(event)
     fencings = [_fencing(target, group) for target, events in by_target.items() for group in _operations(events)]
+    fencings = [_with_guest_result(index, fencing) for fencing in fencings]
     for reset in _watchdog_resets(index, episode):
         fencings = _with_reset(fencings, reset)
     fencings = [
@@ -57,6 +59,18 @@ def find_fencings(index: EventIndex, episode: Episode) -> tuple[Fencing, ...]:
         for fencing in fencings
     ]
     return tuple(sorted(fencings, key=lambda fencing: fencing.at))
+
+
+def _with_guest_result(index: EventIndex, fencing: Fencing) -> Fencing:
+    """The fencer takes no part in fencing a guest node. The guest is down once its resource stops or starts anew."""
+    resource = _first(event.resource for event in fencing.evidence if event.kind in DECISION_KINDS)
+    if not resource:
+        return fencing
+    fencing = replace(fencing, method=FenceMethod.GUEST, device=resource)
+    for event in index.find((LogKind.OPERATION_RESULT,), fencing.at, fencing.at + _GUEST_RECOVERY):
+        if event.resource == resource and event.ok and event.action in ("stop", "start"):
+            return replace(fencing, outcome=FenceOutcome.SUCCEEDED, at=event.at, evidence=(*fencing.evidence, event))
+    return fencing
 
 
 def _is_abandoned(index: EventIndex, fencing: Fencing) -> bool:

@@ -94,6 +94,8 @@ class FenceMethod(StrEnum):
     PROXMOX_WATCHDOG = "proxmox-watchdog"
     MANUAL = "manual"
     """A person confirmed that the node is down."""
+    GUEST = "guest"
+    """Pacemaker stopped the virtual machine or container of a guest node. `Fencing.device` is its resource."""
 
 
 class FenceOutcome(StrEnum):

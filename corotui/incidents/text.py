@@ -304,6 +304,8 @@ def _fencing_result(fencing: Fencing) -> str:
         return "The logs show no result."
     if fencing.method is FenceMethod.MANUAL:
         return f"{target} was manually confirmed as down at {at}. No device reset it."
+    if fencing.method is FenceMethod.GUEST:
+        return f"The guest node {target} was down at {at}, because its resource {fencing.device} was stopped."
     if fencing.method in _WATCHDOGS:
         watchdog = _WATCHDOGS[fencing.method]
         if fencing.confidence is Confidence.UNKNOWN:

@@ -165,8 +165,12 @@ class TriggerSearch:
         """True if a node failed before any fencing, or if the scheduler fenced it for being lost."""
         fencing = self.episode.of(Signal.FENCE)
         if fencing and self._is_first(fencing[0], Signal.LOSS, Signal.CRASH):
-            return any(map(is_lost_peer, fencing[:1]))
+            return self._is_for_lost_node(fencing[0])
         return bool(self.episode.of(Signal.LOSS, Signal.CRASH))
+
+    def _is_for_lost_node(self, fencing: LogEvent) -> bool:
+        """True if the target left the membership, or is a remote node whose connection resource failed."""
+        return is_lost_peer(fencing) or fencing.target in self.episode.failed_resources
 
     def _node_failure(self) -> Trigger:
         suspects = self._suspects()
@@ -361,7 +365,7 @@ class TriggerSearch:
     def _is_peer_lost(self) -> bool:
         """True if Pacemaker's log alone shows that a node was lost."""
         losses = self._find("", LogKind.PVE_FENCE_DECIDED)
-        return bool(losses) or any(map(is_lost_peer, self.episode.of(Signal.FENCE)))
+        return bool(losses) or any(map(self._is_for_lost_node, self.episode.of(Signal.FENCE)))
 
     def _is_fenced_before(self, reboot: Reboot) -> bool:
         """True if a fencing may have caused the boot."""
@@ -384,7 +388,8 @@ class TriggerSearch:
         is_split = any(event.left or event.kind in (LogKind.LINK_DOWN, LogKind.NODE_LOST) for event in signs)
         command = commands.network_command(self.index, at)
         # If every node lost the others and no single one was fenced, the failure belongs to no node.
-        fenced = {fencing.target for fencing in self.fencings if fencing.outcome is FenceOutcome.SUCCEEDED}
+        hosts = (fencing for fencing in self.fencings if fencing.method is not FenceMethod.GUEST)
+        fenced = {fencing.target for fencing in hosts if fencing.outcome is FenceOutcome.SUCCEEDED}
         is_general = set(self.lost_nodes) >= {node, *witnesses} and bool(witnesses) and len(fenced) != 1
         return Trigger(
             TriggerKind.NETWORK,

@@ -213,12 +213,20 @@ _RESOURCE_OPERATIONS = (
 _NODE = r"^(?:Cluster n|Remote n|N)ode (?P<target>\S+)"
 _FENCING = (
     _Row(Kind.FENCE_DECIDED, "will be fenced", rf"{_NODE} will be fenced:? (?:because )?(?P<detail>.*)"),
+    _Row(
+        Kind.FENCE_DECIDED,
+        "will be fenced",
+        r"^Guest node (?P<target>\S+) will be fenced \(by recovering its guest resource (?P<resource>[^\s)]+)\): "
+        r"(?P<detail>.*)",
+    ),
     _Row(Kind.NODE_UNCLEAN, "is unclean", rf"{_NODE} is unclean(?::| because) (?P<detail>.+)"),
     _Row(Kind.FENCE_SCHEDULED, "Scheduling ", r"^Scheduling [Nn]ode (?P<target>\S+) for (?:fencing|STONITH)"),
     _Row(
         Kind.FENCE_SCHEDULED,
         "Fence (",
-        r"^(?:Actions:|\*)?\s*Fence \((?P<action>\w+)\) (?P<target>\S+) '(?P<detail>.*)'",
+        # "Fence (on)" is unfencing. A guest node is followed by the resource that runs it.
+        r"^(?:Actions:|\*)?\s*Fence \((?P<action>reboot|off|poweroff)\) (?P<target>\S+) "
+        r"(?:\(resource: (?P<resource>[^\s)]+)\) )?'(?P<detail>.*)'",
     ),
     _Row(
         Kind.FENCE_REQUESTED,

@@ -372,3 +372,43 @@ def test_default_configuration_does_not_confuse_node_ids() -> None:
     default = "-2000 ac corosync Corosync Cluster Engine starting up\n-2000 ac corosync [QUORUM] Members[1]: 1"
     restart = "-1000 ac corosync Corosync Cluster Engine starting up"
     assert analyse(log_set(default, restart, FENCED, nodes="c")).node_names == NAMES
+
+
+def test_lost_remote_node_is_one_incident() -> None:
+    incident = only_incident(
+        """
+        0 a controld Result of monitor operation for edge on a: Error (Lost connection to remote executor)
+        0.1 a schedulerd Remote node edge will be fenced: remote connection is unrecoverable
+        5 a fenced Operation 'reboot' targeting edge by a for pacemaker-controld.5@a: OK
+        """,
+        nodes="a",
+    )
+    assert (incident.kind, incident.trigger.kind, incident.trigger.node) == ("fenced", "unreachable", "edge")
+
+
+@pytest.mark.parametrize(
+    "decision",
+    [
+        "Guest node guest will be fenced (by recovering its guest resource vm): remote connection is unrecoverable",
+        "Actions: Fence (reboot) guest (resource: vm) 'guest is unclean'",
+    ],
+)
+def test_guest_node_is_fenced_by_the_stop_of_its_resource(decision: str) -> None:
+    failure = "0 a controld Result of monitor operation for vm on a: not running"
+    stop = "4 a controld Result of stop operation for vm on a: ok"
+    incident = only_incident(failure, f"0.1 a schedulerd {decision}", stop, nodes="a")
+    (fencing,) = incident.fencings
+    assert (incident.trigger.kind, incident.trigger.subject) == (TriggerKind.RESOURCE_FAILED, "vm")
+    assert (fencing.target, fencing.method, fencing.outcome) == ("guest", FenceMethod.GUEST, FenceOutcome.SUCCEEDED)
+
+
+def test_guest_of_a_lost_node_does_not_hide_the_cause() -> None:
+    guest = "10 a schedulerd Actions: Fence (reboot) guest (resource: db) 'guest is unclean'"
+    alone = only_incident(EARLIER, B_IS_LOST, B_IS_ALONE, DECISION, FENCING)
+    incident = only_incident(EARLIER, B_IS_LOST, B_IS_ALONE, DECISION, guest, FENCING)
+    assert (incident.trigger.kind, incident.trigger.node) == (alone.trigger.kind, "b")
+    assert [fencing.target for fencing in incident.fencings] == ["b", "guest"]
+
+
+def test_unfencing_is_no_incident() -> None:
+    assert analyse(log_set("0 a schedulerd Actions: Fence (on) b 'required by db monitor'")).incidents == ()
