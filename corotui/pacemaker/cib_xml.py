@@ -25,7 +25,15 @@ from corotui.pacemaker.cib_resources import (
     split_names,
 )
 from corotui.pacemaker.cib_sets import PairSets
-from corotui.pacemaker.values import PROMOTION_SCORE, attribute_of, parse_boolean, parse_score, parse_seconds, parse_xml
+from corotui.pacemaker.values import (
+    PROMOTION_SCORE,
+    attribute_of,
+    parse_boolean,
+    parse_score,
+    parse_seconds,
+    parse_xml,
+    version_numbers,
+)
 
 _PLACEMENT_OPTIONS = re.compile(
     r"symmetric-cluster|placement-strategy|node-health-\w+|dc-deadtime|transition-delay|shutdown-lock"
@@ -144,14 +152,10 @@ def _read_cib(root: ET.Element, history: CibHistory, now: float) -> Cib:
 def _option_prefix(root: ET.Element, options: Mapping[str, str]) -> str:
     """Return "fencing" if the Pacemaker that wrote the CIB knows the new names of the fencing options."""
     if "dc-version" in options:
-        is_new = _numbers(options["dc-version"]) >= _RENAMING_RELEASE
+        is_new = version_numbers(options["dc-version"]) >= _RENAMING_RELEASE
     else:
-        is_new = _numbers(root.get("crm_feature_set", "")) >= _RENAMING_FEATURE_SET
+        is_new = version_numbers(root.get("crm_feature_set", "")) >= _RENAMING_FEATURE_SET
     return "fencing" if is_new else "stonith"
-
-
-def _numbers(version: str) -> tuple[int, ...]:
-    return tuple(parse_int(part) or 0 for part in re.split(r"[.+-]", version)[:3])
 
 
 def _probes_everywhere(root: ET.Element, options: Mapping[str, str]) -> bool:

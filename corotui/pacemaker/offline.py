@@ -17,7 +17,7 @@ from corotui.pacemaker.cib_history import NodeAttribute
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.files import CibFile
 from corotui.pacemaker.query import OUTPUT_LIMIT, STATUS
-from corotui.pacemaker.scenario import Scenario, with_scenario, with_version
+from corotui.pacemaker.scenario import Scenario, with_feature_set, with_scenario, with_version
 from corotui.pacemaker.simulation import ON_COPY, simulate
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.pacemaker.status_xml import parse_status
@@ -32,7 +32,9 @@ _ASSUMED_START = (
     "that all instances can be promoted."
 )
 _MAX_REASON = 300  # characters
-_VERSION = RemoteScript("command -v crm_simulate >/dev/null && limit 10 crm_mon --version\n")
+_VERSION = RemoteScript(
+    "command -v crm_simulate >/dev/null && limit 10 crm_mon --version && limit 10 cibadmin --empty\n"
+)
 _STATUS = RemoteScript(
     STATUS
     + ON_COPY
@@ -55,15 +57,12 @@ class OfflineCluster:
 
     file: CibFile
     cib: CibCopy
-    """The CIB of the file, or the result of a simulated start if `is_assumed`."""
+    """The CIB of the file. If it has no online node, the result of a simulated start of all nodes."""
     state: Pacemaker
     is_assumed: bool
-    """True if the file has no online node, so that a start of all nodes was simulated."""
-
-    @property
-    def limits(self) -> tuple[str, ...]:
-        """The sentences about the state that was assumed."""
-        return (_ASSUMED_START,) if self.is_assumed else ()
+    """True if the start was simulated."""
+    limits: tuple[str, ...] = ()
+    """The sentences about what was assumed."""
 
 
 def local_shell() -> Shell:
@@ -78,18 +77,23 @@ async def load_cluster(shell: Shell, file: CibFile) -> OfflineCluster:
     """
     if not file.cib.config.node_names:
         raise FileError(file.name, "the CIB lists no cluster node; save it from a cluster with `cibadmin --query`")
-    version = await _tools_version(shell)
+    version, feature_set = await _tools_version(shell)
     cib = with_scenario(with_version(file.cib, version), Scenario(), time.time())
+    limits = []
+    if lowered := with_feature_set(cib, feature_set):
+        cib = lowered
+        limits.append(f"The CIB is from a newer Pacemaker. Pacemaker {version} on this machine may decide differently.")
     state = await _read_status(shell, file, cib, version)
     is_assumed = not cib.history.online
     if is_assumed:
+        limits.append(_ASSUMED_START)
         names = tuple(cib.config.node_names.values())
         start = Scenario(starting=names, quorum=True, gains_attributes=tuple(_assumed_attributes(cib, names)))
         cib = (await simulate(shell, cib, start)).cib
         cib = (await simulate(shell, cib, Scenario())).cib  # promotions can need a second transition
         state = await _read_status(shell, file, cib, version)
     asked = next((node.name for node in state.members if node.online), "a node")
-    return OfflineCluster(file, cib, replace(state, asked=asked), is_assumed)
+    return OfflineCluster(file, cib, replace(state, asked=asked), is_assumed, tuple(limits))
 
 
 def _assumed_attributes(cib: CibCopy, nodes: tuple[str, ...]) -> Iterator[NodeAttribute]:
@@ -104,16 +108,17 @@ def _assumed_attributes(cib: CibCopy, nodes: tuple[str, ...]) -> Iterator[NodeAt
             yield from (NodeAttribute(node, name, value) for node in nodes)
 
 
-async def _tools_version(shell: Shell) -> str:
+async def _tools_version(shell: Shell) -> tuple[str, str]:
+    """Return the release and the feature set of Pacemaker's tools."""
     result = await _VERSION.run(shell)
-    version = re.search(r"\d+\.\d+\.\d+", result.text)
+    version = re.search(r'(?s)(\d+\.\d+\.\d+).*crm_feature_set="([\d.]+)"', result.text)
     if version is None or not result.ok:
         raise WorkError(
             "Cannot evaluate a CIB, because `crm_simulate` and `crm_mon` are not installed on this machine.",
             changed="",
             next_step="Install the package pacemaker-cli-utils (Debian, Ubuntu) or pacemaker-cli (RHEL, SUSE).",
         )
-    return version[0]
+    return version[1], version[2]
 
 
 async def _read_status(shell: Shell, file: CibFile, cib: CibCopy, version: str) -> Pacemaker:

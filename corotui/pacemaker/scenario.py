@@ -18,7 +18,7 @@ from corotui.pacemaker.cib_history import NodeAttribute, failed_resource
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.graph import Action, ActionKind
 from corotui.pacemaker.resource_config import COMMAND_CONSTRAINTS
-from corotui.pacemaker.values import PROMOTION_SCORE, resource_id
+from corotui.pacemaker.values import PROMOTION_SCORE, resource_id, version_numbers
 
 _ONLINE = {"in_ccm": "true", "crmd": "online", "join": "member", "expected": "member"}
 _OFFLINE = {"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "down"}
@@ -117,6 +117,18 @@ def with_version(cib: CibCopy, version: str) -> CibCopy:
         return cib
     properties = ET.SubElement(options, "cluster_property_set", id="corotui-version")
     ET.SubElement(properties, "nvpair", id="corotui-version-value", name="dc-version", value=version)
+    return CibCopy(ET.tostring(root))
+
+
+def with_feature_set(cib: CibCopy, highest: str) -> CibCopy | None:
+    """Return the CIB with its feature set lowered to `highest`, or None if it is not higher.
+
+    `crm_simulate` aborts when it records a result in a CIB with a higher feature set than its own.
+    """
+    root = cib.new_tree()
+    if version_numbers(root.get("crm_feature_set", "")) <= version_numbers(highest):
+        return None
+    root.set("crm_feature_set", highest)
     return CibCopy(ET.tostring(root))
 
 

@@ -92,3 +92,8 @@ def flag_of(element: ET.Element, name: str) -> bool:
 def resource_id(instance: str) -> str:
     """Return the resource ID of an instance. The instances of a clone are named "ID:NUMBER"."""
     return instance.partition(":")[0]
+
+
+def version_numbers(version: str) -> tuple[int, ...]:
+    """Return the first three numbers of a release or a feature set, for comparisons."""
+    return tuple(parse_int(part) or 0 for part in re.split(r"[.+-]", version)[:3])

@@ -18,12 +18,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from unittest.mock import patch
 
-from corotui.pacemaker.cib_xml import parse_cib
-from corotui.pacemaker.files import CibFile
-from corotui.pacemaker.offline import OfflineCluster, load_cluster, local_shell
+from corotui.pacemaker.offline import local_shell
 from corotui.review.from_file import review_file
+from tests.support.cibs import NODES, Tools, cib, primitive
 from tests.support.pacemaker_tools import RELEASES, path_with_tools
-from tests.support.recorders.resource_states import NODES, WATCHDOG, cib, primitive
+from tests.support.recorders import resource_states
 
 _TIMER = """#!/bin/sh
 start=$(date +%s%N)
@@ -34,29 +33,22 @@ exit $code
 """
 
 
-async def load(count: int) -> OfflineCluster:
-    """Return a cluster on which `count` resources run, spread evenly."""
+async def measure_status(count: int, tools: Tools) -> dict[str, object]:
     names = [f"service{number}" for number in range(count)]
     history = {f"{name} {NODES[number % len(NODES)]}": "start" for number, name in enumerate(names)}
-    resources = "".join(primitive(name, resource_stickiness="100") for name in names)
-    copy = parse_cib(cib(resources, history, properties=WATCHDOG).encode())
-    assert copy is not None
-    return await load_cluster(local_shell(), CibFile("cib.xml", copy))
-
-
-async def measure_status(count: int) -> dict[str, object]:
-    cluster = await load(count)
+    cluster = await tools.load(resource_states.cib("".join(map(resource_states.primitive, names)), history))
     return {"resources": count, "services": Counter(service.state.value for service in cluster.state.services)}
 
 
-async def measure_review(count: int, folder: Path) -> dict[str, object]:
-    log = folder / "nanoseconds"
-    timer = folder / "crm_simulate"
+async def measure_review(count: int, tools: Tools) -> dict[str, object]:
+    resources = "".join(primitive(f"service{number}", resource_stickiness=100) for number in range(count))
+    cluster = await tools.load(tools.started(cib(resources)))
+    log = tools.folder / "nanoseconds"
+    timer = tools.folder / "crm_simulate"
     timer.write_text(_TIMER.format(tool=shlex.quote(shutil.which(timer.name)), log=shlex.quote(str(log))))
     timer.chmod(0o755)
-    os.environ["PATH"] = f"{folder}:{os.environ['PATH']}"
+    os.environ["PATH"] = f"{tools.folder}:{os.environ['PATH']}"
     notes = []
-    cluster = await load(count)
     start = time.monotonic()
     with patch("os.cpu_count", return_value=1):
         review = await review_file(local_shell(), cluster, notes.append)
@@ -81,8 +73,9 @@ def main() -> None:
     args = parser.parse_args()
     os.environ["PATH"] = path_with_tools(args.pacemaker)
     with TemporaryDirectory() as folder:
-        status = asyncio.run(measure_status(args.status))
-        review = asyncio.run(measure_review(args.review, Path(folder)))
+        tools = Tools(args.pacemaker, Path(folder))
+        status = asyncio.run(measure_status(args.status, tools))
+        review = asyncio.run(measure_review(args.review, tools))
     print(json.dumps({"status": status, "review": review}, indent=1))
 
 

@@ -248,7 +248,7 @@ def _without_obstacle(view: PacemakerView, resource: Resource, known: tuple[Obst
     if known and not resource.nodes and scheduler.allowed_nodes is not None:
         explained = {obstacle.node for obstacle in known}
         others = [node.name for node in view.candidates(resource) if node.name not in explained]
-        if not scheduler.allowed_nodes.get(resource.name):
+        if not set(others).intersection(scheduler.allowed_nodes.get(resource.name, ())):
             return Explanation(resource, (*known, *(Obstacle(ObstacleKind.EXCLUDED, node) for node in others)))
     detail = "`crm_simulate` failed" if scheduler.allowed_nodes is None else ""
     return Explanation(resource, (Obstacle(ObstacleKind.UNKNOWN, detail=detail),))
