@@ -89,8 +89,11 @@ async def load_cluster(shell: Shell, file: CibFile) -> OfflineCluster:
         limits.append(_ASSUMED_START)
         names = tuple(cib.config.node_names.values())
         start = Scenario(starting=names, quorum=True, gains_attributes=tuple(_assumed_attributes(cib, names)))
-        cib = (await simulate(shell, cib, start)).cib
-        cib = (await simulate(shell, cib, Scenario())).cib  # promotions can need a second transition
+        started = await simulate(shell, cib, start)
+        # Promotions can need a second transition, and agents on remote nodes and in containers set their own scores.
+        remote = tuple(node.name for node in started.after.nodes if node.is_remote and node.online)
+        scores = Scenario(gains_attributes=tuple(_assumed_attributes(cib, remote)))
+        cib = (await simulate(shell, started.cib, scores)).cib
         state = await _read_status(shell, file, cib, version)
     asked = next((node.name for node in state.members if node.online), "a node")
     return OfflineCluster(file, cib, replace(state, asked=asked), is_assumed, tuple(limits))

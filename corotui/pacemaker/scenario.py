@@ -149,6 +149,24 @@ def with_stopped_nodes(cib: CibCopy, names: Collection[str], locks: Collection[t
     return CibCopy(ET.tostring(root))
 
 
+def with_unfenced_nodes(cib: CibCopy, actions: Sequence[Action], now: float) -> CibCopy:
+    """Return the CIB with the unfencings among these actions recorded.
+
+    The controller records them in node attributes, but `crm_simulate` does not. The next transition would then unfence
+    the nodes again, and restart their resources.
+    """
+    unfenced = {action.node for action in actions if action.kind is ActionKind.UNFENCE}
+    if not unfenced:
+        return cib
+    root = cib.new_tree()
+    for state in root.iterfind("status/node_state"):
+        if state.get("uname") in unfenced:
+            _set_attribute(state, "#node-unfenced", f"{now:.0f}")
+            _remove_pairs(state, "#digests-all")  # the parameters of the devices at the previous unfencing
+            _remove_pairs(state, "#digests-secure")
+    return CibCopy(ET.tostring(root))
+
+
 def without_fenced_guests(cib: CibCopy, actions: Sequence[Action]) -> CibCopy:
     """Return the CIB without the resources that a transition has stopped by fencing their guest node.
 

@@ -16,7 +16,13 @@ from corotui.errors import WorkError
 from corotui.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.pacemaker.graph import Action, ActionKind, GraphReader
 from corotui.pacemaker.query import OUTPUT_LIMIT, STATUS
-from corotui.pacemaker.scenario import Scenario, with_scenario, with_stopped_nodes, without_fenced_guests
+from corotui.pacemaker.scenario import (
+    Scenario,
+    with_scenario,
+    with_stopped_nodes,
+    with_unfenced_nodes,
+    without_fenced_guests,
+)
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.pacemaker.status_xml import parse_status
 from corotui.pacemaker.values import parse_xml
@@ -116,9 +122,11 @@ async def simulate(shell: Shell, cib: CibCopy, scenario: Scenario) -> Simulation
         if not actions or not cib.config.remote_nodes:
             break
         supposed = await asyncio.to_thread(without_fenced_guests, transition.cib, actions)
+        supposed = await asyncio.to_thread(with_unfenced_nodes, supposed, actions, now)
         transition = await _run_transition(shell, None, supposed, limit)
         actions = reader.read(transition.graph)
-    settled = await asyncio.to_thread(with_stopped_nodes, transition.cib, scenario.stopping, reader.locks, now)
+    settled = await asyncio.to_thread(with_unfenced_nodes, transition.cib, actions, now)
+    settled = await asyncio.to_thread(with_stopped_nodes, settled, scenario.stopping, reader.locks, now)
     return Simulation(tuple(reader.actions), before, transition.after, settled, reader.probed, reader.fencing_delays)
 
 
