@@ -1,0 +1,153 @@
+"""`review --from` and `doctor --from` with a CIB and the real tools."""
+
+from __future__ import annotations
+
+import os
+import re
+import socket
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from corotui.cli import exit_codes
+from corotui.pacemaker import query
+from corotui.pacemaker.offline import local_shell
+from corotui.pacemaker.services import ServiceState
+from tests.support.archives import archive
+from tests.support.cibs import (
+    NODES,
+    STATEFUL,
+    Tools,
+    ban,
+    bundle,
+    cib,
+    element,
+    pairs,
+    prefer,
+    primitive,
+    promotable,
+    without,
+)
+from tests.support.command_line import CommandLine, run
+
+__all__ = ["run"]
+pytestmark = pytest.mark.nodes
+
+CONF = (
+    "totem {\nversion: 2\ntoken: 30000\n}\nquorum {\nprovider: corosync_votequorum\n}\nnodelist {\n"
+    + "".join(f"node {{\nname: node{n}\nnodeid: {n}\nring0_addr: 192.0.2.{n}\n}}\n" for n in (1, 2, 3))
+    + "}\n"
+)
+FAULTY = cib(primitive("db") + primitive("web"), ban("db", "node2", "node3") + ban("web", *NODES))
+"""db can run only on node1, and web nowhere."""
+
+
+def saved(tools: Tools, data: str | bytes, name: str = "cib.xml") -> Path:
+    path = tools.folder / name
+    path.write_bytes(data.encode() if isinstance(data, str) else data)
+    return path
+
+
+def errors(document: dict) -> list[tuple[str, str]]:
+    findings = [finding for finding in document["findings"] if finding["severity"] == "error"]
+    return [(finding["code"], finding["place"] or finding["node"]) for finding in findings]
+
+
+def test_commands_report_the_faults_of_a_cib(tools: Tools, run: CommandLine) -> None:
+    path = saved(tools, tools.started(FAULTY))
+    review = run.json("review", "--from", path, code=exit_codes.FAILED)
+    assert (review["resilient"], errors(review)) == (False, [("failure-stops-service", "node1")])
+    doctor = run.json("doctor", "--from", path, code=exit_codes.FAILED)
+    assert (doctor["healthy"], errors(doctor)) == (False, [("resource-stopped", "web")])
+    assert review["limits"]
+    assert doctor["limits"]
+
+
+def test_commands_read_the_cib_and_corosync_conf_of_an_archive(tools: Tools, run: CommandLine) -> None:
+    files = {"report/node1/cib.xml": tools.started(FAULTY), "report/node1/corosync.conf": CONF}
+    path = saved(tools, archive(files), "report.tar.xz")
+    review = run.json("review", "--from", path, code=exit_codes.FAILED)
+    assert errors(review) == [("failure-stops-service", "node1")]
+    assert review["outcomes"][0]["fencing"][0]["earliest"] > 60  # the token timeout and the consensus timeout
+    assert ("resource-stopped", "web") in errors(run.json("doctor", "--from", path, code=exit_codes.FAILED))
+
+
+def test_cib_without_status_is_reviewed_after_an_assumed_start(tools: Tools, run: CommandLine) -> None:
+    text = without(cib(promotable() + primitive("web"), prefer("web", "node2")), "status")
+    review = run.json("review", "--from", saved(tools, text))
+    fates = [(item["service"], item["fate"]) for outcome in review["outcomes"] for item in outcome["services"]]
+    assert sorted(fates) == [("db", "promoted"), ("web", "moves")]
+
+
+@pytest.mark.parametrize("meta", [{}, {"container_attribute_target": "host"}], ids=["container", "host"])
+async def test_assumed_start_promotes_a_bundle(tools: Tools, meta: dict[str, str]) -> None:
+    store = bundle("store", primitive("db", STATEFUL, **meta), replicas=2, promoted_max=1)
+    cluster = await tools.load(without(cib(store, nodes=2), "status"))
+    assert cluster.is_assumed
+    assert [(service.state, len(service.main.promoted)) for service in cluster.state.services] == [(ServiceState.UP, 1)]
+
+
+async def test_comments_and_expired_rules_do_not_disable_fencing(tools: Tools) -> None:
+    rule = f'<rule id="past" score="INFINITY">{element("date_expression", operation="lt", end="2020-01-01")}</rule>'
+    disabled = {"stonith-enabled": "false"}
+    comments = f'<!-- {pairs("cluster_property_set", disabled)} -->\n<!-- <primitive id="unfinished"> -->\n'
+    text = tools.started(cib(primitive("db"), option_sets=pairs("cluster_property_set", disabled, rule)))
+    cluster = await tools.load(text.replace("<crm_config>", f"<crm_config>{comments}"))
+    assert (cluster.cib.config.is_fencing_enabled, cluster.state.fences) == (True, True)
+    assert (await tools.simulate(cluster.cib, failing=("node1",))).fenced == ("node1",)
+
+
+def test_commands_run_no_agent_and_contact_no_host(
+    tools: Tools, run: CommandLine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    calls = tools.folder / "calls"
+    programs = tools.folder / "bin"
+    agent = tools.folder / "ocf" / "resource.d" / "acme" / "store"
+    for path in (agent, *(programs / name for name in ("ssh", "sudo", "crm_resource", "stonith_admin", "fence_x"))):
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(f'#!/bin/sh\necho "$0 $*" >>{calls}\n')
+        path.chmod(0o755)
+    resources = primitive("db", "ocf:acme:store") + primitive("web", "ocf:acme:store")
+    text = tools.started(cib(resources, ban("web", *NODES), devices=primitive("power", "stonith:fence_x")))
+    path = saved(tools, text)
+    monkeypatch.setenv("PATH", f"{programs}:{os.environ['PATH']}")
+    monkeypatch.setenv("OCF_ROOT", str(agent.parents[2]))
+    contacts = []
+
+    def refuse(*arguments: object, **_: object) -> None:
+        contacts.append(arguments)
+        raise OSError
+
+    monkeypatch.setattr(socket, "getaddrinfo", refuse)
+    monkeypatch.setattr(socket.socket, "connect", refuse)
+    assert len(run.json("review", "--from", path)["outcomes"]) == 3
+    assert errors(run.json("doctor", "--from", path, code=exit_codes.FAILED)) == [("resource-stopped", "web")]
+    assert (calls.exists(), contacts) == (False, [])
+
+
+def test_cib_that_pacemaker_rejects_is_an_error(tools: Tools, run: CommandLine) -> None:
+    path = saved(tools, cib(primitive("db")).replace("pacemaker-3.9", "pacemaker-99.0"))
+    assert run.json("doctor", "--from", path, code=exit_codes.USAGE)["file"] == str(path)
+
+
+async def test_status_of_2000_resources_is_complete(tools: Tools, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The output of `crm_mon` exceeds 1 MiB, which is the default limit of a section."""
+    names = [f"service{number}" for number in range(2000)]
+    text = tools.started(cib(primitive("NAME"), prefer("NAME", "node1"), devices="", options={"stonith-enabled": 0}))
+    monkeypatch.setenv("CIB_file", str(saved(tools, multiplied(text, names))))
+    with_daemon = query.SCRIPT.body.replace("$(daemon_pids pacemakerd)", "1")
+    monkeypatch.setattr(query, "SCRIPT", replace(query.SCRIPT, body=with_daemon))
+    state, copy = await query.fetch_state_and_cib(local_shell())
+    assert (state.query_problem, state.cib_problem) == (None, None)
+    assert {service.name: service.main.working for service in state.services} == dict.fromkeys(names, ("node1",))
+    assert list(copy.config.resources) == names
+
+
+def multiplied(text: str, names: list[str]) -> str:
+    """Return the CIB with copies of the resource NAME and its history on node1."""
+    pattern = r'(?s)<primitive id="NAME"[^>]*/>|<lrm_resource id="NAME".*?</lrm_resource>'
+    text = without(text, ".//rsc_location")
+    for number in (2, 3):  # thousands of probe results would make `crm_mon` several times slower
+        text = without(text, f"status/node_state[@id='{number}']/lrm")
+    return re.sub(pattern, lambda match: "".join(match[0].replace("NAME", name) for name in names), text)
