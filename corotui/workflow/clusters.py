@@ -56,7 +56,7 @@ class ClusterOverview:
             return Severity.INFO
         if not self.ring.quorate or Severity.ERROR in (self.ring.pacemaker_severity, self.ring.pmxcfs_severity):
             return Severity.ERROR
-        return self.ring.pacemaker_severity if self.ring.is_operational else Severity.WARNING
+        return self.ring.pacemaker_severity if self.ring.is_known_healthy else Severity.WARNING
 
     @property
     def need(self) -> Need | None:
@@ -74,13 +74,17 @@ class ClusterOverview:
             return "no node could be reached"
         if not any(node.running for node in self.ring.nodes if node.reachable):
             return "corosync is not running"
-        if self.ring.is_operational:
+        if self.ring.is_known_healthy:
             state = "healthy"
+        elif self.ring.is_operational:
+            state = "not fully checked"
         elif self.ring.quorate:
             state = "quorate, not healthy"
         else:
             state = self.ring.quorum_text
         pacemaker = f"; Pacemaker: {self.ring.pacemaker.summary}" if self.ring.pacemaker else ""
+        if self.ring.pacemaker and self.ring.pacemaker.cib_problem:
+            pacemaker += " (the CIB could not be read)"
         ready = f"; {self.need.words}" if self.need is not None else ""
         return f"{state}, {self.ring.member_count} nodes{pacemaker}{ready}"
 

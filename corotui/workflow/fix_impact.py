@@ -9,12 +9,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from corotui.cluster.finding import PacemakerChange, Remedy
+from corotui.errors import WorkError
 from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import simulate
 from corotui.rollout.impact import Impact
 from corotui.rollout.plan.forecast import quorum_during_stops
-from corotui.rollout.plan.prediction import Prediction, Predictor
+from corotui.rollout.plan.prediction import Predictor, failed_simulation
 from corotui.rollout.plan.resets import ChangeContext, with_resets
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.votes import is_quorate_with
@@ -31,18 +32,23 @@ async def predict_remedies(
 ) -> tuple[Impact, tuple[str, ...]]:
     """Return the impact of remedies including Pacemaker's own prediction, and warnings. Changes nothing.
 
-    Raises WorkError if a change of Pacemaker's settings cannot be simulated.
+    If a change of Pacemaker's settings cannot be simulated, the impact is unknown.
     """
     names = {view.node_id: view.name for view in situation.current.nodes if view.node_id is not None}
     predictor = Predictor(remedy_impact(remedies, situation), _context(remedies, situation), names)
     prediction = await predictor.predict(shells)
     scenario = scenario_of(remedies)
-    if scenario != Scenario() and predictor.source is not None:
-        shell = shells.shell(predictor.source)
+    if scenario == Scenario() or predictor.source is None:
+        return predictor.impact_with(prediction), prediction.warnings
+    shell = shells.shell(predictor.source)
+    try:
         simulation = await simulate(shell, await fetch_cib(shell), scenario)
-        actions = tuple(dict.fromkeys((*prediction.actions, *simulation.actions)))
-        return replace(predictor.impact_with(Prediction(actions)), is_simulated=True), prediction.warnings
-    return predictor.impact_with(prediction), prediction.warnings
+    except WorkError as error:
+        risks = tuple(dict.fromkeys((*prediction.risks, failed_simulation(predictor.source, error))))
+        return predictor.impact_with(replace(prediction, risks=risks, expectation=None)), prediction.warnings
+    actions = tuple(dict.fromkeys((*prediction.actions, *simulation.actions)))
+    impact = predictor.impact_with(replace(prediction, actions=actions))
+    return replace(impact, is_simulated=not impact.is_unknown), prediction.warnings
 
 
 def scenario_of(remedies: Sequence[Remedy]) -> Scenario:
@@ -80,4 +86,6 @@ def _context(remedies: Sequence[Remedy], situation: Situation) -> ChangeContext:
         inputs.target_release,
         is_quorate_after=is_quorate_after,
         nodes=inputs.cluster.nodes,
+        ring=situation.current,
+        changes_settings=any(map(changes_settings, remedies)),
     )

@@ -32,6 +32,18 @@ from tests.support.nodes.start_faults import start_fails
 pytestmark = pytest.mark.nodes
 
 NEEDS_RESTART = "system {\n\tpriority: 90\n}\n"
+INSTALL_UNFENCING_AGENT = (
+    """sed -e 's|<action name="off"/>|&<action name="on" on_target="1" automatic="1"/>|' """
+    """-e 's|^    monitor)|    on) ;; monitor)|' /usr/sbin/fence_practice >/usr/sbin/fence_disk """
+    "&& chmod +x /usr/sbin/fence_disk"
+)
+"""Installs a fence agent that must unfence each node that joins, as fence_scsi does."""
+UNFENCING_DEVICE = (
+    '<primitive id="disk" class="stonith" type="fence_disk"><instance_attributes id="disk-options">'
+    '<nvpair id="disk-hosts" name="pcmk_host_list" value="node1 node2 node3"/></instance_attributes>'
+    '<meta_attributes id="disk-meta"><nvpair id="disk-provides" name="provides" value="unfencing"/></meta_attributes>'
+    "</primitive>"
+)
 NODES = ("node1", "node2", "node3")
 
 
@@ -124,6 +136,32 @@ def test_restart_with_move_resources_flag_moves_resources_to_another_node(db: Pa
     assert "db" in impact["resources"]
     (move,) = [action for action in printed_plan(done)["impact"]["actions"] if action["resource"] == "db"]
     assert running_resources(running, "node1", NODES)["db"] == move["target"] != node
+
+
+def test_restart_is_refused_without_crm_mon_and_accepted_with_unfencing(db: Path, running: PracticeCluster) -> None:
+    node = running_resources(running, "node1", NODES)["db"]
+    inside(running, node, "ln -s /bin/false /usr/local/sbin/crm_mon")
+    try:
+        refused = corotui("restart", db, node, "--yes", "--json")
+    finally:
+        inside(running, node, "rm /usr/local/sbin/crm_mon")
+    assert refused.returncode == 4, refused.stderr
+    assert {risk["code"] for risk in printed_plan(refused)["impact"]["risks"]} == {"fencing-unknown"}
+
+    for name in NODES:
+        inside(running, name, INSTALL_UNFENCING_AGENT)
+    inside(running, "node1", f"cibadmin -C -o resources -X '{UNFENCING_DEVICE}' && crm_resource --wait")
+    try:
+        node = running_resources(running, "node1", NODES)["db"]
+        started = inside(running, node, "stat -c %y /run/Dummy-db.state")
+        done = corotui("restart", db, node, "--yes", "--json")
+        assert done.returncode == 0, done.stderr
+        impact = printed_plan(done)["impact"]
+        assert [(action["kind"], action["node"]) for action in impact["actions"]] == [("unfence", node)]
+        assert impact["resets"] == []
+        assert inside(running, node, "stat -c %y /run/Dummy-db.state") == started
+    finally:
+        inside(running, "node1", "cibadmin -D -X '<primitive id=\"disk\"/>' && crm_resource --wait")
 
 
 def test_stopping_a_node_needs_confirmation_if_pacemaker_resources_would_move(

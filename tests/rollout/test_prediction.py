@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import UTC, datetime
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -23,13 +24,14 @@ from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
 from corotui.rollout.model import StartOrder
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.overrides import impact_refusals
+from corotui.rollout.plan import prediction
 from corotui.rollout.plan.prediction import Prediction, Predictor, outdated_parameters
 from corotui.rollout.plan.resets import ChangeContext
 from corotui.rollout.plan.stages import Stage, stages_of
 from corotui.stack.sbd import Sbd
 from tests.support.rollout.fake_pacemaker import running_on
 from tests.support.rollout.plan_builder import CONF, NAMES
-from tests.support.stacks import PAIR, cluster, service
+from tests.support.stacks import PAIR, POWER, cluster, service
 
 INTERRUPTED = QuorumImpact(QuorumEffect.INTERRUPTED)
 MOVE = Action(ActionKind.MOVE, "db", "node1", "node2")
@@ -190,3 +192,29 @@ def test_removal_warns_about_resource_parameters_that_list_the_node(node: str, c
       </instance_attributes></primitive>
     </resources></configuration></cib>""")
     assert len(outdated_parameters(cib, [node])) == count
+
+
+@pytest.mark.parametrize("uses_maintenance", [True, False])
+async def test_unfencing_of_a_restarted_node_restarts_no_resource(
+    uses_maintenance: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The scheduler restarts the resources of a node that lacks #node-unfenced, which only the controller sets."""
+    cib = CibCopy(b"<cib><configuration/><status/></cib>")
+    unfence = Action(ActionKind.UNFENCE, "", "node1")
+    fenced_out = {"node1"} if uses_maintenance else set()
+
+    async def simulate(_shell, _cib, scenario) -> Simulation:
+        fenced_out.difference_update(item.node for item in scenario.gains_attributes if item.name == "#node-unfenced")
+        actions = (unfence, Action(ActionKind.RESTART, "db", "node1")) if fenced_out else ()
+        if "node1" in scenario.starting:
+            fenced_out.add("node1")
+            actions = (unfence,)
+        return Simulation(actions, running_on("node1"), running_on("node1"), cib)
+
+    monkeypatch.setattr(prediction, "fetch_cib", AsyncMock(return_value=cib))
+    monkeypatch.setattr(prediction, "simulate", simulate)
+    context = ChangeContext(
+        cluster(cib=POWER), NAMES, Version(3, 1, 9), pacemaker_starts=NAMES, uses_maintenance=uses_maintenance
+    )
+    predicted = await Predictor(Impact(restarted=NAMES), context, {}).predict(Mock())
+    assert predicted.actions == (unfence,)

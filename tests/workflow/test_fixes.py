@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields, replace
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, Severity
 from corotui.directory import Directory
 from corotui.doctor.remedies import reload_remedy
-from corotui.errors import NodeUnreachableError, PlanChangedError, RefusedError
+from corotui.errors import NodeUnreachableError, PlanChangedError, RefusedError, WorkError
 from corotui.pacemaker.graph import Action, ActionKind
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
@@ -26,10 +27,12 @@ from corotui.rollout.impact import (
 )
 from corotui.rollout.model import RolloutStatus, ServiceRequest
 from corotui.rollout.node import service, snapshot
-from corotui.stack.model import Layer
+from corotui.rollout.plan.prediction import Prediction, Predictor
+from corotui.stack.model import Layer, StackQuery
 from corotui.stack.resets import Reset, ResetReason
 from corotui.stack.risks import StackRisk
 from corotui.stack.sbd import Sbd
+from corotui.workflow import fix_impact
 from corotui.workflow.fix_plan import FixPlan, combined_impact
 from corotui.workflow.workflow import Workflow
 from tests.support import stacks
@@ -169,6 +172,33 @@ async def test_unreachable_member_stops_a_fix_as_it_stops_a_restart(scene: Scene
         await workflow.fixes.plan(findings_of(remedy))
 
 
+END_STANDBY = Remedy("end standby", "node1", ("true",), pacemaker_change=PacemakerChange.END_STANDBY)
+
+
+@pytest.mark.parametrize("remedy", [reload_remedy("reload", "node1"), END_STANDBY], ids=lambda remedy: remedy.title)
+async def test_fix_that_changes_settings_is_refused_if_a_query_failed(scene: Scene, remedy: Remedy) -> None:
+    workflow = await scene.show(stacks.cluster(unreadable=(StackQuery.CIB,)))
+    fix = await workflow.fixes.plan(findings_of(remedy))
+    assert required_flags(fix) == ("--allow-finding fencing-unknown",)
+
+
+async def test_fix_is_refused_if_its_simulation_fails(scene: Scene) -> None:
+    workflow = await scene.show(stacks.cluster(**FENCED))
+    scene.monkeypatch.setattr(fix_impact, "fetch_cib", AsyncMock(side_effect=WorkError("cibadmin failed")))
+    fix = await workflow.fixes.plan(findings_of(END_STANDBY))
+    assert (required_flags(fix), fix.impact.is_simulated) == (("--allow-finding fencing-unknown",), False)
+
+
+async def test_fix_keeps_the_risks_and_down_services_of_its_prediction(scene: Scene) -> None:
+    workflow = await scene.show(stacks.cluster(**FENCED))
+    predicted = Prediction(risks=(StackRisk("fencing-unknown", Severity.ERROR, "x", "y"),), down_services=("db",))
+    scene.monkeypatch.setattr(Predictor, "predict", AsyncMock(return_value=predicted))
+    scene.monkeypatch.setattr(fix_impact, "fetch_cib", AsyncMock())
+    scene.monkeypatch.setattr(fix_impact, "simulate", AsyncMock(return_value=Mock(actions=())))
+    fix = await workflow.fixes.plan(findings_of(END_STANDBY))
+    assert (fix.impact.risks, fix.impact.down_services) == (predicted.risks, predicted.down_services)
+
+
 async def test_unreachable_member_of_a_partition_without_quorum_stops_a_start(scene: Scene) -> None:
     snapshots = stacks.cluster(stopped=("node3",), **FENCED)
     ring = replace(stacks.ring_of(snapshots), quorate=False, members=())
@@ -218,6 +248,7 @@ def test_combined_impact_keeps_every_field_of_both_impacts() -> None:
         risks=(StackRisk("fencing-unknown", Severity.ERROR, "x", "y"),),
         resources=(ResourceImpact("node1", ("db",), ResourceEffect.MOVED),),
         actions=(Action(ActionKind.STOP, "db", "node1"),),
+        down_services=("db",),
         is_simulated=True,
         has_exact_nodes=False,
         duration=Duration(1, 2),

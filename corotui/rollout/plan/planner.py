@@ -96,7 +96,8 @@ async def plan_rollout(
     # A reload that keeps quorum, which is the most common change, does not need this round trip.
     if removed or plan.impact.restarted or plan.impact.quorum.effect is QuorumEffect.ABSENT:
         ring = await ring_query.query_ring(shells, plan.expected_ring)
-        plan = make_plan(replace(inputs, ring=ring))
+        inputs = replace(inputs, ring=ring)
+        plan = make_plan(inputs)
         if removed:
             plan = replace(plan, failed_checks=(*plan.failed_checks, *find_link_refusals(inputs, ring, removed)))
     member_planner = MemberPlanner(replace(inputs, conf=plan.conf), members, former, baseline)

@@ -37,6 +37,9 @@ from corotui.stack.resets import Reset, ResetReason
 from corotui.stack.risks import StackRisk
 from corotui.stack.unknowns import unknown_impact
 
+_UNFENCED = "#node-unfenced"
+"""The transient attribute that Pacemaker's controller sets after it has unfenced a node."""
+
 
 @dataclass(frozen=True, slots=True)
 class Prediction:
@@ -122,7 +125,7 @@ class Predictor:
                 return Prediction(warnings=await self._warn_of_lost_state(shell, cib, (), _CHECK_FIRST))
             return await self._managed_stages(shell, cib)
         except WorkError as error:
-            return Prediction(risks=(_failed_simulation(self.source, error),))
+            return Prediction(risks=(failed_simulation(self.source, error),))
 
     async def predict_held_maintenance(self, shells: Shells) -> Prediction:
         """Predict the end of the maintenance mode that an unfinished change has left on.
@@ -154,10 +157,17 @@ class Predictor:
             loses_attributes=tuple(lost for lost in self._erased(cib.history.attributes) if not lost.is_from_agent),
         )
         simulation = await simulate(shell, cib, scenario)
+        # Pacemaker unfences a node as soon as it joins. In maintenance mode, that restarts no resource.
+        joining = self._named(self.context.pacemaker_starts)
+        unfencing = [action for action in _unfencing(simulation.actions) if action.node in joining]
+        if unfencing:
+            scenario = replace(scenario, gains_attributes=_unfenced_attributes(unfencing))
+            simulation = await simulate(shell, cib, scenario)
+        actions = (*unfencing, *simulation.actions)
         awaited = tuple(lost for lost in self._erased(cib.decisive_attributes) if lost.is_from_agent)
         expectation = Expectation(placements_of(simulation.after), outages=simulation.outages, attributes=awaited)
         warnings = await self._warn_of_lost_state(shell, cib, simulation.actions, _WILL_WAIT)
-        return Prediction(simulation.actions, expectation, warnings)
+        return Prediction(actions, expectation, warnings)
 
     async def _warn_of_lost_state(
         self, shell: Shell, cib: CibCopy, announced: Sequence[Action], advice: str
@@ -185,6 +195,7 @@ class Predictor:
         attributes = [attribute for attribute in self._erased(original.history.attributes) if attribute.is_from_agent]
         simulations: list[Simulation] = []
         cib = original
+        unfenced: tuple[NodeAttribute, ...] = ()
         for stage in self.stages:
             starting = self._named(stage.starting)
             # A former primary does not get its high promotion score back if another node has taken over.
@@ -200,10 +211,11 @@ class Predictor:
                 unseen=self._unseen(cib) if stage.is_cold_start else (),
                 quorum=stage.quorum,
                 loses_tickets=stage.is_cold_start,
-                gains_attributes=tuple(returning),
+                gains_attributes=(*returning, *unfenced),
             )
             simulations.append(await simulate(shell, cib, scenario))
             cib = simulations[-1].cib
+            unfenced = _unfenced_attributes(_unfencing(simulations[-1].actions))
         awaited = [lost for lost in self._erased(original.decisive_attributes) if lost.is_from_agent]
         joining = self._named([name for name in self.context.pacemaker_starts if name not in self._running])
         awaited += [NodeAttribute(node, name) for node in joining for name in original.config.rule_attributes]
@@ -251,7 +263,20 @@ class Predictor:
         return fence_coverage(stack.cib, action.node, stack.status).gap not in (None, CoverageGap.NO_DEVICE)
 
 
-def _failed_simulation(node: str, error: WorkError) -> StackRisk:
+def _unfencing(actions: Sequence[Action]) -> list[Action]:
+    return [action for action in actions if action.kind is ActionKind.UNFENCE]
+
+
+def _unfenced_attributes(unfencing: Sequence[Action]) -> tuple[NodeAttribute, ...]:
+    """Return the attributes that record these actions, which `crm_simulate` does not set.
+
+    Without them, the next simulation would unfence the nodes again and restart their resources.
+    """
+    return tuple(NodeAttribute(action.node, _UNFENCED, "1") for action in unfencing)
+
+
+def failed_simulation(node: str, error: WorkError) -> StackRisk:
+    """Return the risk for a change whose simulation failed on `node`."""
     advice = error.next_step or "Run `crm_simulate --live-check --run` on the node to see the reason."
     return unknown_impact(f"Pacemaker's reaction could not be simulated on {node}", advice)
 

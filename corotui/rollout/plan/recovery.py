@@ -102,6 +102,7 @@ def finishing_impact(
         removed=plan.members.leaving_names,
         is_quorate_after=change is None or change.quorate,
         is_unmanaged=is_unmanaged,
+        reloads=any(node.service_action is ServiceAction.RELOAD for node in pending),
         rollback=plan_rollback(plan),
     )
 
@@ -133,6 +134,7 @@ def rollback_impact(
         removed=(),
         is_quorate_after=any(node.was_in_ring for node in plan.nodes),
         is_unmanaged=is_unmanaged,
+        reloads=any(node.name in touched and node.service_action is ServiceAction.RELOAD for node in plan.nodes),
         rollback=Rollback.NONE,
     )
 
@@ -191,6 +193,7 @@ def _impact(
     removed: tuple[str, ...],
     is_quorate_after: bool,
     is_unmanaged: bool,
+    reloads: bool,
     rollback: Rollback,
 ) -> RemainingWork:
     """`nodes` still have to be changed. On `running_after`, Pacemaker is started if it is stopped."""
@@ -235,6 +238,8 @@ def _impact(
         ),
         killed=tuple(node.name for node in nodes if node.kills_corosync),
         uses_maintenance=is_unmanaged,
+        ring=ring,
+        changes_settings=reloads,
     )
     # Risks were accepted with the change, and must not keep it from being finished or rolled back. What
     # cannot be read now was not part of that.

@@ -10,6 +10,7 @@ from corotui.cluster.model import Node
 from corotui.conf.version import Version
 from corotui.ring import tools
 from corotui.ring.expected import names_from_conf
+from corotui.ring.model import Ring
 from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect, Rollback
 from corotui.rollout.model import STARTS, NodePlan, Plan, StartOrder
 from corotui.rollout.node.snapshot import NodeSnapshot
@@ -18,7 +19,7 @@ from corotui.rollout.plan.unknowns import find_unknowns
 from corotui.rollout.plan.votes import is_quorate_now, is_quorate_with
 from corotui.stack.model import Stack
 from corotui.stack.resets import Reset, predict_resets
-from corotui.stack.risks import transition_risks
+from corotui.stack.risks import StackRisk, transition_risks
 from corotui.stack.transition import CorosyncSettings, Stop, Transition, corosync_settings, with_running_values
 
 _NO_QUORUM_BEFORE = (QuorumEffect.NOT_RUNNING, QuorumEffect.ABSENT, QuorumEffect.REGAINED, QuorumEffect.FORCED)
@@ -49,6 +50,10 @@ class ChangeContext:
     """Whether quorum holds while removed nodes stop, or None to derive that from the impact."""
     nodes: Sequence[Node] = ()
     """The nodes in cluster.toml, which give names to nodelist entries that have only addresses."""
+    ring: Ring | None = None
+    """The state that the daemons report, or None if the plan does not use it."""
+    changes_settings: bool = False
+    """True if the change reloads corosync or edits Pacemaker's settings, even if its impact does not show that."""
 
     @property
     def typical_snapshot(self) -> NodeSnapshot | None:
@@ -83,6 +88,7 @@ def plan_context(plan: Plan, inputs: PlanInputs) -> ChangeContext:
         uses_maintenance=bool(plan.kept_resources),
         was_quorate=was_quorate,
         is_quorate_after=is_quorate_after,
+        ring=inputs.ring,
     )
 
 
@@ -101,17 +107,26 @@ def with_resets(impact: Impact, context: ChangeContext) -> Impact:
     rollback_resets: tuple[Reset, ...] = ()
     if impact.rollback is Rollback.AUTOMATIC:
         rollback_resets = predict_resets(stack, _reverse(impact, transition))
+    unknowns: tuple[StackRisk, ...] = ()
+    if _affects_daemons(impact, context):
+        unknowns = tuple(find_unknowns(context.snapshots, context.ring, stack, transition, context.killed))
     return replace(
         impact,
         layers=stack.layers,
         resets=resets,
         resets_all=covers_all_nodes(resets, involved),
         rollback_resets=tuple(reset for reset in rollback_resets if reset.node not in reset_nodes),
-        risks=(
-            *find_unknowns(impact, context.snapshots, stack, transition, context.killed),
-            *transition_risks(stack, transition),
-        ),
+        risks=(*unknowns, *transition_risks(stack, transition)),
     )
+
+
+def _affects_daemons(impact: Impact, context: ChangeContext) -> bool:
+    """False if the change leaves all daemons alone, so that it does not depend on their state."""
+    if impact.started or impact.restarted or impact.stopped or impact.removed:
+        return True
+    if context.pacemaker_starts or context.changes_settings:
+        return True
+    return impact.quorum.effect not in (QuorumEffect.UNAFFECTED, QuorumEffect.NOT_RUNNING)
 
 
 def covers_all_nodes(resets: Sequence[Reset], nodes: set[str]) -> bool:

@@ -6,7 +6,8 @@ from collections.abc import Collection, Iterator, Mapping
 
 from corotui.cluster.phrasing import format_list
 from corotui.ring import tools
-from corotui.rollout.impact import Impact, QuorumEffect
+from corotui.ring.model import NodeView, Ring
+from corotui.ring.node_report import NO_PROVIDER
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.stack.model import Stack
 from corotui.stack.risks import StackRisk
@@ -17,16 +18,16 @@ _MAX_NAMES = 6
 
 
 def find_unknowns(
-    impact: Impact, snapshots: Mapping[str, NodeSnapshot], stack: Stack, transition: Transition, killed: Collection[str]
+    snapshots: Mapping[str, NodeSnapshot],
+    ring: Ring | None,
+    stack: Stack,
+    transition: Transition,
+    killed: Collection[str],
 ) -> Iterator[StackRisk]:
     """Yield a risk for everything that could not be read. `killed` are the nodes whose corosync is known to hang.
 
-    A plan that leaves all daemons alone does not depend on their state.
+    `ring` is None if the plan does not depend on the votes that the daemons report.
     """
-    changes_nodes = bool(impact.started or impact.restarted or impact.stopped or impact.removed)
-    reloads = impact.quorum.effect not in (QuorumEffect.UNAFFECTED, QuorumEffect.NOT_RUNNING)
-    if not (changes_nodes or reloads or transition.pacemaker_starts):
-        return
     yield from stack_unknowns(stack, transition)
 
     joined: set[int] = set()
@@ -54,3 +55,41 @@ def find_unknowns(
     if silent:
         names = format_list(silent, most=_MAX_NAMES)
         yield unknown_impact(f"corosync does not answer queries on {names}", "Run `corotui doctor` to find the reason.")
+
+    if ring is not None:
+        yield from _ring_unknowns(ring, snapshots, transition.members, killed)
+
+
+def _ring_unknowns(
+    ring: Ring, snapshots: Mapping[str, NodeSnapshot], members: Collection[str], killed: Collection[str]
+) -> Iterator[StackRisk]:
+    """Yield a risk for running nodes that answered only one of the two queries: the snapshot and the ring query."""
+    without_snapshot = []
+    without_view = []
+    for view in ring.nodes:
+        snapshot = snapshots.get(view.name)
+        if snapshot is None:
+            if view.running:
+                without_snapshot.append(view.name)
+        elif view.name in members and view.name not in killed and not snapshot.is_silent and is_unread(view):
+            without_view.append(view.name)
+    if without_snapshot:
+        names = format_list(without_snapshot, most=_MAX_NAMES)
+        reason = f"the files and services of {names} could not be read"
+        yield unknown_impact(reason, "Run `corotui doctor` to find the reason.")
+    if without_view:
+        names = format_list(without_view, most=_MAX_NAMES)
+        advice = f"Run `corosync-quorumtool -s` and `corosync-cmapctl` on {without_view[0]} to see the reason."
+        yield unknown_impact(f"the quorum state of {names} could not be read", advice)
+
+
+def is_unread(view: NodeView) -> bool:
+    """True if the view of a running corosync lacks something that a prediction of quorum needs."""
+    if view.error or view.left_out or not view.is_responding:
+        return True
+    if view.device is not None and not view.device.host and not view.settings:
+        return True  # only the cmap has the algorithm of the quorum device
+    if view.settings.get("quorum.provider") == "corosync_votequorum" and None in (view.quorum, view.votes):
+        return True
+    # A corosync-quorumtool that is missing, or that fails without a message, leaves no error in the view.
+    return not (view.ring_id or view.quorate or NO_PROVIDER in view.flags)

@@ -28,6 +28,7 @@ from corotui.rollout.approval import Fingerprint, gate_json
 from corotui.rollout.impact import NO_IMPACT, Impact, Rollback
 from corotui.rollout.model import Plan
 from corotui.rollout.overrides import Override, Refusal
+from corotui.rollout.plan.unknowns import is_unread
 
 PACKAGE = "corosync-qnetd"
 DEVICE_PACKAGE = "corosync-qdevice"
@@ -451,6 +452,7 @@ def raise_if_refused(
             f"corotui needs systemd to manage corosync-qdevice, but systemd is not running on {joined(other)}."
         )
     unresponsive = [report.node for report in reports if report.error]
+    unresponsive = unresponsive or [view.name for view in ring.nodes if view.running and is_unread(view)]
     missing = sorted({report.node for report in reports} - set(ring.members))
     if unresponsive or missing:
         problem = "not responding" if unresponsive else "not in the cluster"

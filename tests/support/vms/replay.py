@@ -80,6 +80,14 @@ def read_files(directory: Path) -> dict[str, str]:
     return {str(path.relative_to(directory)): path.read_bytes().decode(_BYTES) for path in paths}
 
 
+def write_files(recording: Recording, directory: Path) -> None:
+    """Create the cluster directory of a recording."""
+    for name, content in recording.files.items():
+        path = directory / name
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        path.write_bytes(content.encode(_BYTES))
+
+
 def query_name(command: str) -> str:
     """Return the label of a script, or the start of another command. Editing a script does not change its name."""
     words = shlex.split(command)
@@ -112,7 +120,7 @@ def recorded_replies() -> Iterator[list[RecordedReply]]:
         replies += [RecordedReply(**json.loads(line)) for line in log]
 
 
-class _RecordedNodes:
+class RecordedNodes:
     """Answers each query with the next recorded reply to it. The last reply is repeated if necessary."""
 
     def __init__(self, replies: list[RecordedReply]) -> None:
@@ -152,7 +160,7 @@ def plan_again(recording: Recording) -> Replay:
 
     A recording holds no secret query, and so no simulation. The plan has only the resets that corotui's rules predict.
     """
-    nodes = _RecordedNodes(recording.replies)
+    nodes = RecordedNodes(recording.replies)
     output = io.StringIO()
     with (
         TemporaryDirectory() as folder,
@@ -162,10 +170,7 @@ def plan_again(recording: Recording) -> Replay:
         patch.object(Predictor, "predict", AsyncMock(return_value=Prediction())),
         patch.object(gate, "raise_refusals", wraps=gate.raise_refusals) as checks,
     ):
-        for name, content in recording.files.items():
-            path = Path(folder, name)
-            path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            path.write_bytes(content.encode(_BYTES))
+        write_files(recording, Path(folder))
         use(connect=FakeConnections({reply.node: FakeShell(nodes, reply.node) for reply in recording.replies}))
         try:
             code = main([word.replace(DIRECTORY, folder) for word in recording.words])
