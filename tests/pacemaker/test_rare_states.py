@@ -9,17 +9,19 @@ import pytest
 
 from corotui.doctor.pacemaker.obstacles import ObstacleKind
 from corotui.pacemaker.graph import ActionKind
-from tests.pacemaker.test_doctor import examine
 from tests.support.cibs import (
     GUEST,
     IN_GUEST,
     NODES,
     REMOTE,
+    STATEFUL,
     Tools,
     ban,
+    bundle,
     cib,
     edited,
     element,
+    examine,
     prefer,
     primitive,
     promotable,
@@ -72,6 +74,12 @@ async def test_known_obstacles_are_kept_if_another_node_is_excluded_for_an_unkno
     only = element("rsc_location", rsc="db", node="node1", score=0, resource_discovery="exclusive")
     findings = await tools.diagnose(tools.started(cib(DB, only, standby="node1")))
     assert [(finding.code, finding.certain) for finding in findings] == [("node-standby", True)]
+
+
+async def test_scores_on_the_hosts_do_not_promote_a_bundle_that_keeps_its_own(tools: Tools) -> None:
+    store = bundle("store", primitive("db", STATEFUL), replicas=2, promoted_max=1)
+    diagnosis = await examine(tools, tools.started(cib(store, nodes=2, attributes=scores(10, 5)), 3))
+    assert diagnosis.causes == {"db": ("db", {ObstacleKind.NO_PROMOTION_SCORE})}
 
 
 async def test_start_in_progress_is_not_a_restart(tools: Tools) -> None:

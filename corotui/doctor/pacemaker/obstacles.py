@@ -108,8 +108,8 @@ def promotion_obstacles(view: PacemakerView, resource: Resource, node: str) -> l
 
 def _promotion_score_problem(view: PacemakerView, resource: Resource, node: str, *, has_other_reason: bool) -> str:
     """Describe the score that keeps an instance from being promoted, or return "" if the score allows it."""
-    hosts = [item.host_resource for item in view.state.nodes if item.name == node]
-    # In a bundle, the score may be an attribute of the container's host.
+    is_on_host = view.config(resource).meta_value("container-attribute-target") == "host"
+    hosts = [item.host_resource for item in view.state.nodes if item.name == node and is_on_host]
     places = [node, *(place for host in hosts for container in view.members(host) for place in container.nodes)]
     scores = (view.cib.promotion_score(resource.name, place) for place in places)
     score = next((found for found in scores if found is not None), None)
