@@ -110,14 +110,14 @@ def test_removal_of_unreachable_member_is_refused() -> None:
     plan = plan_members(
         ring_conf(2), THIRD_LEAVES, {"node3": NodeUnreachableError("no route", node="node3", stage="connect")}
     )
-    assert codes(plan) == ["leaving-unreached"]
+    assert codes(plan) == ["leaving-unreached", "fencing-unknown"]
     assert "member remove node3 --dead" in plan.refusals[0].next_step
 
 
 def test_unreachable_former_member_blocks_plan_only_if_in_running_nodelist() -> None:
     request = MemberRequest(former=(record("node3", MemberState.LISTED),))
     answers = {"node3": NodeUnreachableError("no route", node="node3", stage="connect")}
-    assert codes(plan_members(ring_conf(2), request, answers)) == ["leaving-unreached"]
+    assert codes(plan_members(ring_conf(2), request, answers)) == ["leaving-unreached", "fencing-unknown"]
     never = MemberRequest(former=(MemberRecord(Node("node9", "node9"), 9, MemberState.LISTED, 1.0),))
     assert codes(plan_members(ring_conf(2), never, joined=(1, 2))) == []
 
@@ -139,7 +139,7 @@ def test_former_member_still_in_nodelist_is_not_removed() -> None:
 
 
 def test_running_member_missing_from_cluster_toml_and_nodelist_is_refused() -> None:
-    assert codes(plan_members(ring_conf(2), MemberRequest())) == ["leaving-unknown"]
+    assert codes(plan_members(ring_conf(2), MemberRequest())) == ["leaving-unknown", "fencing-unknown"]
     assert codes(plan_members(ring_conf(2), MemberRequest(), joined=(1, 2))) == []
 
 
@@ -173,7 +173,7 @@ def test_node_id_change_is_not_treated_as_removal(target: bytes, *, named: bool)
 
 def test_removal_as_dead_is_refused_while_node_is_member() -> None:
     dead = MemberRequest(dead=(record("node3", MemberState.DEAD),))
-    assert codes(plan_members(ring_conf(2), dead)) == ["dead-runs"]
+    assert codes(plan_members(ring_conf(2), dead)) == ["dead-runs", "fencing-unknown"]
     plan = plan_members(ring_conf(2), dead, joined=(1, 2))
     assert not plan.refusals
     assert plan.members.dead == ("node3",)
@@ -233,7 +233,7 @@ def test_stopped_node_can_be_skipped_but_running_node_cannot() -> None:
     assert re.search(r"config_version 1\D+2", plan.summary[1])
     ring = plan.expected_ring
     assert (ring.nodes, ring.total_votes, ring.expected_votes, ring.absent) == (NAMES[:2], 2, 3, ("node3",))
-    assert codes(plan_members(RELOADED, MemberRequest(absent=("node3",)))) == ["absent-runs"]
+    assert codes(plan_members(RELOADED, MemberRequest(absent=("node3",)))) == ["absent-runs", "fencing-unknown"]
 
 
 @pytest.mark.parametrize(
@@ -272,13 +272,11 @@ async def leaving_plan(machines: Machines, target: bytes = ring_conf(2)) -> Plan
     return await plan_rollout(Shells(machines), CLUSTER.with_replaced("node3"), target, known, members=THIRD_LEAVES)
 
 
-async def test_removal_with_restart_does_not_use_maintenance_mode(formed: Machines) -> None:
+async def test_removal_with_restart_does_not_use_maintenance_mode(
+    formed: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """In maintenance mode, the removed node would keep its resources."""
-    text = (Path(__file__).parents[1] / "fixtures" / "pacemaker" / "healthy.xml").read_text()
-    for name, machine in formed.items():
-        machine.install("crm_mon", f"cat <<'END'\n{text}\nEND\n")
-        machine.install("crm_node", f"echo {name}\n")
-        await machine.start_pacemaker()
+    await start_fake_pacemaker(formed, tmp_path, monkeypatch)
     plan = await leaving_plan(formed, ring_conf(2, version=2, extra="    link_mode: rr\n"))
     assert set(actions(plan)) == {"restart"}
     assert not plan.kept_resources
@@ -321,8 +319,9 @@ async def test_removed_node_is_deleted_from_pacemaker_by_the_name_that_pacemaker
     deleted = tmp_path / "deleted"
     node = formed["node1"]
     node.install("crm_node", f"case $1 in -l) echo '{members}' ;; -R) echo $2 >{deleted} ;; *) echo node1 ;; esac")
+    plan = await leaving_plan(formed)
     node.install("cibadmin", """printf '<node id="%s" uname="%s"/>\\n' 13 db13 3 db3.example.org""")
-    assert (await formed.apply(await leaving_plan(formed))).status is RolloutStatus.DONE
+    assert (await formed.apply(plan)).status is RolloutStatus.DONE
     assert deleted.read_text() == "db3.example.org\n"
     assert formed.last_run().plan["removed_ids"] == {"node3": 3}, "`recover` needs the ID too"
 

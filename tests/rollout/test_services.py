@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 from dataclasses import replace
+from unittest.mock import AsyncMock, patch
 
 import pytest
 
@@ -25,6 +26,7 @@ from corotui.rollout.plan.services import make_service_plan, plan_service_change
 from corotui.rollout.plan.situation import take_situation
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.fixtures import Machines, at
+from tests.support.rollout.machines import ring_of
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, NAMES, actions, facts, quorum
 from tests.support.rollout.voting_ring import KilledError, commands, kill
 
@@ -167,10 +169,12 @@ async def test_start_is_refused_if_config_version_is_outdated(running: Machines)
 async def test_stop_is_refused_if_quorum_was_regained_after_planning(running: Machines) -> None:
     """The plan needed no override, because the cluster had no quorum to lose."""
     await run_command(running, "stop", "node3")
-    (running["node2"].root / "running").rename(running["node2"].root / "kept")
-    result = await plan(running, "restart", "node1")
+    ring = ring_of(running)
+    alone = tuple(replace(view, quorate=False, members=view.members and (view.name,)) for view in ring.nodes)
+    split = replace(ring, quorate=False, members=(), nodes=alone)
+    with patch.object(ring_query, "query_ring", AsyncMock(return_value=split)):
+        result = await plan(running, "restart", "node1")
     assert result.refusals == ()
-    (running["node2"].root / "kept").rename(running["node2"].root / "running")
     outcome = await running.apply(result)
     assert "quorum" in outcome.problems["node1"]
 
