@@ -1,8 +1,8 @@
 """Compare corotui with Pacemaker's scheduler on a folder of CIBs, such as cts/scheduler/xml of Pacemaker's source.
 
 For each CIB, the interruptions, migrations and fencings that corotui reads from the transition graph are compared with
-the summary that `crm_simulate` prints. With --reasons, the doctor also runs on the state after the transition, and a
-random sample of its reasons is printed for grading.
+the summary that `crm_simulate` prints. With --reasons, the doctor runs on a random sample of the resulting states in
+which a service is down, and its reasons are printed for grading.
 """
 
 from __future__ import annotations
@@ -15,13 +15,15 @@ import random
 import re
 import subprocess
 from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
 from corotui.doctor.from_cib import diagnose_cib
 from corotui.errors import CorotuiError
-from corotui.pacemaker.cib_xml import parse_cib
+from corotui.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.pacemaker.files import CibFile
 from corotui.pacemaker.graph import ActionKind
 from corotui.pacemaker.offline import load_cluster, local_shell
@@ -98,42 +100,52 @@ def _unmatched(effects: set[Effect], others: set[Effect]) -> list[Effect]:
     return sorted(effect for effect in effects - others if effect[0] != "interrupt" or effect[1] not in interrupted)
 
 
-async def examine(path: Path, with_reasons: bool) -> dict[str, object]:
-    shell = local_shell()
+@dataclass
+class Result:
+    """The comparison for one input."""
+
+    skipped: str = ""
+    expected: set[Effect] = field(default_factory=set)
+    predicted: set[Effect] = field(default_factory=set)
+    outage: CibCopy | None = None
+    """The CIB after the transition, if it has quorum and a service is down."""
+
+
+async def compare(path: Path) -> Result:
     cib = parse_cib(await asyncio.to_thread(path.read_bytes))
     if cib is None:
-        return {"skipped": "not a CIB"}
+        return Result("not a CIB")
     recorder = RecordingShell()
-    simulation = await simulate(recorder, cib, Scenario())
+    try:
+        simulation = await simulate(recorder, cib, Scenario())
+    except CorotuiError as error:
+        return Result(error.what)
     expected = await asyncio.to_thread(printed_effects, recorder.inputs, {device.name for device in cib.config.devices})
-    predicted = predicted_effects(simulation)
-    result: dict[str, object] = {
-        "expected": sorted(expected),
-        "missed": _unmatched(expected, predicted),
-        "additional": _unmatched(predicted, expected),
-        "other nodes": sorted(effect for effect in expected ^ predicted if effect[0] == "interrupt"),
-    }
-    if with_reasons and simulation.cib.history.online:
-        cluster = await load_cluster(shell, CibFile(path.stem, simulation.cib))
-        findings = await diagnose_cib(shell, cluster)
-        result["findings"] = [f"{finding.severity}: {finding.code}: {finding.what}" for finding in findings]
-        if cluster.state.quorate and any(service.state is ServiceState.DOWN for service in cluster.state.services):
-            result["reason"] = next((item.what for item in findings if item.code.startswith(_OUTAGE_CODES)), "")
-    return result
+    after = simulation.after
+    is_down = after.quorate and any(service.state is ServiceState.DOWN for service in after.services)
+    outage = CibCopy(simulation.cib.xml) if is_down and simulation.cib.history.online else None
+    return Result("", expected, predicted_effects(simulation), outage)
 
 
-async def examine_all(paths: list[Path], with_reasons: bool) -> dict[str, dict]:
+async def compare_all(paths: list[Path]) -> dict[str, Result]:
     slots = asyncio.Semaphore(os.cpu_count() or 1)
 
-    async def limited(path: Path) -> dict[str, object]:
+    async def limited(path: Path) -> Result:
         async with slots:
-            try:
-                return await examine(path, with_reasons)
-            except CorotuiError as error:
-                return {"skipped": error.what}
+            return await compare(path)
 
     results = await asyncio.gather(*map(limited, paths))
     return {path.stem: result for path, result in zip(paths, results, strict=True)}
+
+
+async def first_reason(name: str, cib: CibCopy) -> str:
+    shell = local_shell()
+    findings = await diagnose_cib(shell, await load_cluster(shell, CibFile(name, cib)))
+    return next((finding.what for finding in findings if finding.code.startswith(_OUTAGE_CODES)), "")
+
+
+def _by_input(results: dict[str, Result], select: Callable[[Result], object]) -> dict[str, object]:
+    return {name: found for name, result in results.items() if (found := select(result))}
 
 
 def main() -> None:
@@ -143,24 +155,21 @@ def main() -> None:
     parser.add_argument("--only", nargs="+", metavar="NAME", help="use only these inputs")
     parser.add_argument("--reasons", type=int, default=0, metavar="COUNT", help="print this many random reasons")
     parser.add_argument("--seed", type=int, default=0)
-    parser.add_argument("--details", type=Path, metavar="FILE", help="write the result of each input to FILE")
     args = parser.parse_args()
     os.environ["PATH"] = path_with_tools(args.pacemaker)
     paths = [path for path in sorted(args.folder.glob("*.xml")) if not args.only or path.stem in args.only]
-    results = asyncio.run(examine_all(paths, bool(args.reasons)))
-    if args.details:
-        args.details.write_text(json.dumps(results, indent=1))
-    reasons = [(name, result["reason"]) for name, result in results.items() if "reason" in result]
+    results = asyncio.run(compare_all(paths))
+    outages = [(name, result.outage) for name, result in results.items() if result.outage is not None]
+    sample = random.Random(args.seed).sample(outages, min(args.reasons, len(outages)))
     summary = {
         "inputs": len(results),
-        "skipped": {name: result["skipped"] for name, result in results.items() if "skipped" in result},
-        "expected": Counter(effect[0] for result in results.values() for effect in result.get("expected", ())),
-        **{
-            key: {name: result[key] for name, result in results.items() if result.get(key)}
-            for key in ("missed", "additional", "other nodes")
-        },
-        "inputs with a service down": len(reasons),
-        "reasons": dict(random.Random(args.seed).sample(reasons, min(args.reasons, len(reasons)))),
+        "skipped": _by_input(results, lambda result: result.skipped),
+        "expected": Counter(effect[0] for result in results.values() for effect in result.expected),
+        "missed": _by_input(results, lambda result: _unmatched(result.expected, result.predicted)),
+        "additional": _by_input(results, lambda result: _unmatched(result.predicted, result.expected)),
+        "different nodes": _by_input(results, lambda result: sorted(result.expected ^ result.predicted)),
+        "inputs with a service down": len(outages),
+        "reasons": {name: asyncio.run(first_reason(name, cib)) for name, cib in sample},
     }
     print(json.dumps(summary, indent=1))
 
