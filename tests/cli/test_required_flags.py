@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -12,6 +13,7 @@ from corotui.doctor import Examination
 from corotui.rollout.approval import required_flags
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact
 from corotui.rollout.model import Plan
+from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.stack.resets import Reset, ResetReason
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
@@ -111,6 +113,8 @@ TABLE = [
 def test_command_requires_exactly_the_allow_flags_that_match_its_impact(
     cluster: Machines, run: CommandLine, monkeypatch: pytest.MonkeyPatch, command: str, conf_file: bytes, prepare, flags
 ) -> None:
+    # The fake machines have no crm_simulate, without which the impact would be unknown.
+    monkeypatch.setattr(Predictor, "predict", AsyncMock(return_value=Prediction()))
     monkeypatch.chdir(cluster.directory.path)
     cluster.directory.write_conf(conf_file)
     if prepare:
