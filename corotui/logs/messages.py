@@ -30,7 +30,6 @@ _Row = EventPattern
 _IDS = r"(?: \d+)+"
 _WORD = r"[^\s:,']+"
 _QUOTED = r"'?(?P<{}>[^\s']+?)'?"
-_ACTION = _QUOTED.format("action")
 _TARGET = _QUOTED.format("target")
 _DEVICE = _QUOTED.format("device")
 _FENCE_ACTION = r"'?(?P<action>reboot|off|poweroff)'?"
@@ -248,7 +247,7 @@ _FENCING = (
     _Row(
         Kind.FENCE_DELAYED,
         "Delaying ",
-        rf"^Delaying {_ACTION} action targeting {_TARGET} (?:using|on) {_DEVICE} for (?P<seconds>\d+)s",
+        rf"^Delaying {_FENCE_ACTION} action targeting {_TARGET} (?:using|on) {_DEVICE} for (?P<seconds>\d+)s",
     ),
     _Row(
         Kind.FENCE_DEVICE_RESULT,
@@ -268,7 +267,7 @@ _FENCING = (
         rf"^Peer (?P<target>\S+) was (?:not )?terminated \({_FENCE_ACTION}\) by (?P<actor>.+?) "
         rf"(?:on behalf of {_CLIENT}(?:@(?P<origin>\S+))?|for \S+): (?P<result>.+?)(?: \(ref=.*)?$",
     ),
-    _Row(Kind.FENCE_NO_DEVICE, "anyone to fence", rf"anyone to fence (?:\(\w+\) )?(?P<target>{_WORD})"),
+    _Row(Kind.FENCE_NO_DEVICE, "anyone to fence", rf"anyone to fence (?!\(on\))(?:\(\w+\) )?(?P<target>{_WORD})"),
     _Row(Kind.FENCE_GAVE_UP, "Too many failures", rf"^Too many failures .*to fence (?P<target>{_WORD})"),
     _Row(Kind.FENCE_WATCHDOG_WAIT, "to self-fence", r"^Waiting (?P<duration>\S+) for (?P<target>\S+) to self-fence"),
     _Row(Kind.FENCE_WATCHDOG_ASSUMED, "assumed complete", r"^Self-fencing \(\w+\) by (?P<target>\S+) for"),

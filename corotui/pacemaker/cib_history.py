@@ -77,7 +77,7 @@ def read_history(root: ET.Element) -> CibHistory:
     attributes: list[NodeAttribute] = []
     operations = set()
     probed: dict[str, set[str]] = {}
-    failures = []
+    failures: list[AgentAction] = []
     pending = []
     locks = {}
     last_change = parse_int(root.get("execution-date")) or 0  # the scheduler's saved inputs have this time

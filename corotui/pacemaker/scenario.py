@@ -27,6 +27,8 @@ _SUCCESS_CODES = ("0", "7", "8")  # running, not running and promoted
 _ELECTED_SCORE = "1000"
 _DEFAULT_INTERVAL = 60_000  # milliseconds
 _LAST_CALL = "1000000000"
+UNFENCED = "#node-unfenced"
+"""The transient attribute that Pacemaker's controller sets after it has unfenced a node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +163,7 @@ def with_unfenced_nodes(cib: CibCopy, actions: Sequence[Action], now: float) -> 
     root = cib.new_tree()
     for state in root.iterfind("status/node_state"):
         if state.get("uname") in unfenced:
-            _set_attribute(state, "#node-unfenced", f"{now:.0f}")
+            _set_attribute(state, UNFENCED, f"{now:.0f}")
             _remove_pairs(state, "#digests-all")  # the parameters of the devices at the previous unfencing
             _remove_pairs(state, "#digests-secure")
     return CibCopy(ET.tostring(root))

@@ -86,7 +86,7 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
         yield Finding(
             Severity.ERROR, "failure-stops-service", consequence, node, remedies=(_manual("allow recovery", advice),)
         )
-    if any(service.fate is Fate.UNKNOWN for service in outcome.services):
+    if evidence.resources and any(service.fate is Fate.UNKNOWN for service in outcome.services):
         what = f"Pacemaker's reaction to a failure of {_subject(failure)} is unknown, because `crm_simulate` failed."
         yield Finding(Severity.ERROR, "review-incomplete", what, node)
 

@@ -10,7 +10,7 @@ from corotui.facts.model import NodeFacts
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.resource import Resource
 from corotui.ring.model import NodeView, Ring
-from corotui.stack.model import Stack
+from corotui.stack.model import Stack, StackQuery
 from corotui.stack.transition import CorosyncSettings
 
 
@@ -58,6 +58,12 @@ class ReviewEvidence:
         """The resources that provide a service now."""
         status = self.stack.status
         return tuple(resource for resource in status.needed_resources if resource.is_serving) if status else ()
+
+    @property
+    def has_unread_resources(self) -> bool:
+        """True if Pacemaker may run resources, but no node has reported them."""
+        failed = {query for node in self.stack.nodes.values() for query in node.unreadable}
+        return self.stack.status is None and bool(failed & {StackQuery.STATUS, StackQuery.SCRIPT})
 
     @property
     def remote_nodes(self) -> tuple[str, ...]:

@@ -30,6 +30,8 @@ from corotui.stack.transition import Stop, Transition
 
 PROXMOX_GUESTS = "HA guests"
 """The name under which all guests of Proxmox HA appear as one service."""
+UNREAD_RESOURCES = "Pacemaker's resources"
+"""The name under which all resources appear if Pacemaker's status could not be read."""
 
 
 def scenario_of(evidence: ReviewEvidence, failure: SingleFailure) -> Scenario | None:
@@ -47,6 +49,8 @@ def evaluate_failure(evidence: ReviewEvidence, failure: SingleFailure, simulatio
     services = [*_proxmox_guests(evidence, failure, resets)]
     if scenario_of(evidence, failure) is not None:
         services += _services(evidence, failure, fencing, resets, simulation)
+    elif evidence.has_unread_resources and (failure.lost or not failure.keeps_quorum):
+        services.append(ServiceOutcome(UNREAD_RESOURCES, Fate.UNKNOWN, part_of=UNREAD_RESOURCES))
     seconds = None
     if any(service.node for service in services):
         seconds = max((lost.latest for lost in fencing), default=0) + ceil(_recovery_seconds(evidence, services))

@@ -324,4 +324,6 @@ def _explain_missing_quorum(report: NodeReport, flags: tuple[str, ...]) -> str:
     section = report.sections.get("quorumtool", MISSING_SECTION)
     if report.quorum is not None or section.exit_code == 127 or NO_PROVIDER in flags:
         return ""
+    if section.exit_code and not section.text.strip():
+        return f"corosync-quorumtool returned {section.exit_code} and printed nothing"
     return one_line(section.text.strip(), limit=_MAX_ERROR_LENGTH)

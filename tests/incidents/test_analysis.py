@@ -410,5 +410,12 @@ def test_guest_of_a_lost_node_does_not_hide_the_cause() -> None:
     assert [fencing.target for fencing in incident.fencings] == ["b", "guest"]
 
 
-def test_unfencing_is_no_incident() -> None:
-    assert analyse(log_set("0 a schedulerd Actions: Fence (on) b 'required by db monitor'")).incidents == ()
+@pytest.mark.parametrize(
+    "line",
+    [
+        "schedulerd Actions: Fence (on) b 'required by db monitor'",
+        "fenced Couldn't find anyone to fence (on) b using any device",
+    ],
+)
+def test_unfencing_is_no_incident(line: str) -> None:
+    assert analyse(log_set(f"0 a {line}")).incidents == ()

@@ -255,3 +255,19 @@ def test_review_reports_the_query_that_failed(section: str, query: StackQuery) -
     result = run(failing(read_only("review {directory} --json"), "stack", section, exits_with_1, "node2"))
     findings = [finding for finding in json.loads(result.stdout)["findings"] if query in finding["why"]]
     assert [(finding["code"], finding["node"]) for finding in findings] == [("review-incomplete", "node2")]
+
+
+def test_review_does_not_call_unread_resources_unaffected() -> None:
+    result = run(failing(read_only("review {directory} --json"), "stack", "pacemaker-status", exits_with_1))
+    outcomes = [item for item in json.loads(result.stdout)["outcomes"] if item["failure"]["lost"]]
+    assert [[service["fate"] for service in outcome["services"]] for outcome in outcomes] == [["unknown"]] * 3
+
+
+def test_review_does_not_call_an_unread_sbd_inactive() -> None:
+    result = run(failing(read_only("review {directory} --json"), "stack", "sbd", exits_with_1, "node2"))
+    assert "sbd-inactive" not in [finding["code"] for finding in json.loads(result.stdout)["findings"]]
+
+
+def test_status_reports_a_quorum_query_that_fails_silently() -> None:
+    result = run(failing(read_only("status {directory} --json"), "ring", "quorumtool", exits_with_1, "node2"))
+    assert [node["name"] for node in json.loads(result.stdout)["nodes"] if node["error"]] == ["node2"]

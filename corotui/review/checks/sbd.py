@@ -14,6 +14,7 @@ from corotui.pacemaker.cib import Cib
 from corotui.review.checks.pacemaker import set_property
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import detection_seconds
+from corotui.stack.model import StackQuery
 from corotui.stack.risks import find_risks
 from corotui.stack.sbd import Sbd
 
@@ -39,7 +40,8 @@ def _coverage(evidence: ReviewEvidence) -> Iterator[Finding]:
     by_node = evidence.stack.sbd
     for name in evidence.ring.members:
         sbd = by_node.get(name)
-        if name in evidence.stack.nodes and (sbd is None or not sbd.is_active or not sbd.is_enabled):
+        is_read = not {StackQuery.SBD, StackQuery.SCRIPT}.intersection(evidence.stack.of(name).unreadable)
+        if name in evidence.stack.nodes and is_read and (sbd is None or not sbd.is_active or not sbd.is_enabled):
             state = "is not enabled" if sbd is not None and sbd.is_active else "is not running"
             yield Finding(
                 Severity.ERROR,

@@ -19,7 +19,7 @@ from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fencing import CoverageGap, fence_coverage
 from corotui.pacemaker.graph import Action, ActionKind
 from corotui.pacemaker.query import fetch_cib
-from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.scenario import UNFENCED, Scenario
 from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.pacemaker.values import PROMOTION_SCORE
@@ -36,9 +36,6 @@ from corotui.ssh.shell import Shell
 from corotui.stack.resets import Reset, ResetReason
 from corotui.stack.risks import StackRisk
 from corotui.stack.unknowns import unknown_impact
-
-_UNFENCED = "#node-unfenced"
-"""The transient attribute that Pacemaker's controller sets after it has unfenced a node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,10 +156,10 @@ class Predictor:
         simulation = await simulate(shell, cib, scenario)
         # Pacemaker unfences a node as soon as it joins. In maintenance mode, that restarts no resource.
         joining = self._named(self.context.pacemaker_starts)
-        unfencing = [action for action in _unfencing(simulation.actions) if action.node in joining]
+        unfencing = [item for item in simulation.actions if item.kind is ActionKind.UNFENCE and item.node in joining]
         if unfencing:
-            scenario = replace(scenario, gains_attributes=_unfenced_attributes(unfencing))
-            simulation = await simulate(shell, cib, scenario)
+            unfenced = tuple(NodeAttribute(action.node, UNFENCED, "1") for action in unfencing)
+            simulation = await simulate(shell, cib, replace(scenario, gains_attributes=unfenced))
         actions = (*unfencing, *simulation.actions)
         awaited = tuple(lost for lost in self._erased(cib.decisive_attributes) if lost.is_from_agent)
         expectation = Expectation(placements_of(simulation.after), outages=simulation.outages, attributes=awaited)
@@ -195,7 +192,6 @@ class Predictor:
         attributes = [attribute for attribute in self._erased(original.history.attributes) if attribute.is_from_agent]
         simulations: list[Simulation] = []
         cib = original
-        unfenced: tuple[NodeAttribute, ...] = ()
         for stage in self.stages:
             starting = self._named(stage.starting)
             # A former primary does not get its high promotion score back if another node has taken over.
@@ -211,11 +207,10 @@ class Predictor:
                 unseen=self._unseen(cib) if stage.is_cold_start else (),
                 quorum=stage.quorum,
                 loses_tickets=stage.is_cold_start,
-                gains_attributes=(*returning, *unfenced),
+                gains_attributes=tuple(returning),
             )
             simulations.append(await simulate(shell, cib, scenario))
             cib = simulations[-1].cib
-            unfenced = _unfenced_attributes(_unfencing(simulations[-1].actions))
         awaited = [lost for lost in self._erased(original.decisive_attributes) if lost.is_from_agent]
         joining = self._named([name for name in self.context.pacemaker_starts if name not in self._running])
         awaited += [NodeAttribute(node, name) for node in joining for name in original.config.rule_attributes]
@@ -261,18 +256,6 @@ class Predictor:
             return False
         # The scheduler requests none without any device, so that gap would only show that the CIB has changed since.
         return fence_coverage(stack.cib, action.node, stack.status).gap not in (None, CoverageGap.NO_DEVICE)
-
-
-def _unfencing(actions: Sequence[Action]) -> list[Action]:
-    return [action for action in actions if action.kind is ActionKind.UNFENCE]
-
-
-def _unfenced_attributes(unfencing: Sequence[Action]) -> tuple[NodeAttribute, ...]:
-    """Return the attributes that record these actions, which `crm_simulate` does not set.
-
-    Without them, the next simulation would unfence the nodes again and restart their resources.
-    """
-    return tuple(NodeAttribute(action.node, _UNFENCED, "1") for action in unfencing)
 
 
 def failed_simulation(node: str, error: WorkError) -> StackRisk:
