@@ -19,7 +19,7 @@ from corotui.incidents.analysis import analyse
 from corotui.logs.files import read_logs
 from corotui.logs.unpack import is_archive
 from corotui.pacemaker.files import CibFile, find_cib, open_input, starts_like_cib
-from corotui.pacemaker.offline import load_cluster, local_shell
+from corotui.pacemaker.offline import load_cluster, local_shell, with_planned_actions
 
 _HEAD = 4096
 _CIB_LIMIT = "A CIB shows neither corosync's votes and links nor the logs of the resource agents."
@@ -42,6 +42,8 @@ async def diagnose_files(paths: Sequence[str]) -> FileDiagnosis:
     with ExitStack() as stack:
         files = {path: stack.enter_context(open_input(path)) for path in paths}
         heads = [file.peek(_HEAD)[:_HEAD] for file in files.values()]
+        if len(files) == 1 and not heads[0]:
+            raise FileError(paths[0], "the file is empty")
         if all(map(is_archive, heads)):
             return await _from_archives(files)
         if len(files) > 1:
@@ -61,7 +63,7 @@ async def diagnose_files(paths: Sequence[str]) -> FileDiagnosis:
 
 async def _from_cib(file: CibFile) -> FileDiagnosis:
     shell = local_shell()
-    cluster = await load_cluster(shell, file)
+    cluster = await with_planned_actions(shell, await load_cluster(shell, file))
     title = f"{file.name}: {cluster.state.summary}"
     return FileDiagnosis(title, await diagnose_cib(shell, cluster), "the CIB", cluster.limits)
 

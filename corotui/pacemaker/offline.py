@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 
 from corotui.cluster.events import Purpose
 from corotui.cluster.model import Node
+from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import lines_of, one_line
 from corotui.errors import FileError, WorkError
 from corotui.pacemaker.agents import connectivity_attribute
@@ -31,24 +32,20 @@ _ASSUMED_START = (
     "The file has no status of running nodes. corotui assumed that all nodes start, that every resource starts, and "
     "that all instances can be promoted."
 )
+_UNKNOWN_ACTIONS = "`crm_simulate` failed, so it is unknown what Pacemaker will do next with this CIB."
 _MAX_REASON = 300  # characters
 _VERSION = RemoteScript(
     "command -v crm_simulate >/dev/null && limit 10 crm_mon --version && limit 10 cibadmin --empty\n"
 )
 _STATUS = RemoteScript(
-    STATUS
-    + ON_COPY
-    + """
-cat >cib.xml
-pacemaker_status 2>/dev/null >status.xml && cat status.xml && exit
-limit 30 crm_verify -x cib.xml -V 2>&1 | head -n 5
-exit 1
-""",
-    timeout=90.0,
-    limit=OUTPUT_LIMIT,
-    name="read-cib",
+    STATUS + ON_COPY + "cat >cib.xml\npacemaker_status 2>/dev/null\n", timeout=90.0, limit=OUTPUT_LIMIT, name="read-cib"
 )
-"""Script that prints the status of the CIB on stdin. If that fails, it prints the errors of `crm_verify`."""
+"""Script that prints the status of the CIB on stdin."""
+_VERIFY = RemoteScript(
+    ON_COPY + "cat >cib.xml\nunset CIB_file\nlimit 30 crm_verify -x cib.xml -V 2>&1 | sed 's/^cib.xml:[0-9]*: //'\n",
+    name="verify-cib",
+)
+"""Script that prints the errors in the CIB on stdin, without line numbers, because the copy has other lines."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +80,7 @@ async def load_cluster(shell: Shell, file: CibFile) -> OfflineCluster:
     if lowered := with_feature_set(cib, feature_set):
         cib = lowered
         limits.append(f"The CIB is from a newer Pacemaker. Pacemaker {version} on this machine may decide differently.")
-    state = await _read_status(shell, file, cib, version)
+    state = await _read_status(shell, file, cib)
     is_assumed = not cib.history.online
     if is_assumed:
         limits.append(_ASSUMED_START)
@@ -94,9 +91,33 @@ async def load_cluster(shell: Shell, file: CibFile) -> OfflineCluster:
         remote = tuple(node.name for node in started.after.nodes if node.is_remote and node.online)
         scores = Scenario(gains_attributes=tuple(_assumed_attributes(cib, remote)))
         cib = (await simulate(shell, started.cib, scores)).cib
-        state = await _read_status(shell, file, cib, version)
+        state = await _read_status(shell, file, cib)
     asked = next((node.name for node in state.members if node.online), "a node")
     return OfflineCluster(file, cib, replace(state, asked=asked), is_assumed, tuple(limits))
+
+
+async def with_planned_actions(shell: Shell, cluster: OfflineCluster) -> OfflineCluster:
+    """Return the cluster after the actions that its configuration calls for, as in a CIB that was edited by hand.
+
+    A CIB that was saved during a failure or a transition is returned as it is, because that state is what it shows.
+    """
+    resources = cluster.state.resources
+    if cluster.is_assumed or cluster.cib.history.pending or any(item.failed_on or item.blocked for item in resources):
+        return cluster
+    try:
+        simulation = await simulate(shell, cluster.cib, Scenario())
+    except WorkError:
+        return replace(cluster, limits=(*cluster.limits, _UNKNOWN_ACTIONS))
+    changed = list(dict.fromkeys(action.resource for action in simulation.actions if action.resource))
+    if simulation.fenced or not changed:
+        return cluster
+    state = await _read_status(shell, cluster.file, simulation.cib)
+    limit = (
+        f"With this CIB, Pacemaker will start, stop or move {format_list(changed, most=6)}. corotui examined the state "
+        "after these actions, and assumed that they succeed."
+    )
+    state = replace(state, asked=cluster.state.asked)
+    return replace(cluster, cib=simulation.cib, state=state, limits=(*cluster.limits, limit))
 
 
 def _assumed_attributes(cib: CibCopy, nodes: tuple[str, ...]) -> Iterator[NodeAttribute]:
@@ -124,15 +145,15 @@ async def _tools_version(shell: Shell) -> tuple[str, str]:
     return version[1], version[2]
 
 
-async def _read_status(shell: Shell, file: CibFile, cib: CibCopy, version: str) -> Pacemaker:
+async def _read_status(shell: Shell, file: CibFile, cib: CibCopy) -> Pacemaker:
     result = await _STATUS.run(shell, data=cib.xml, purpose=Purpose.SECRET)
     state = await asyncio.to_thread(parse_status, result.stdout, time.time(), cib) if result.ok else None
     if state is not None and state.standing is PacemakerStatus.KNOWN:
         return state
-    errors = [] if result.ok else lines_of(result.text)
-    reason = one_line(" ".join(error.strip() for error in errors), limit=_MAX_REASON) or "no reason was given"
+    errors = lines_of((await _VERIFY.run(shell, data=cib.xml, purpose=Purpose.SECRET)).text)
+    reason = one_line(errors[0], limit=_MAX_REASON) if errors else "no reason was given"
     raise FileError(
         file.name,
-        f"Pacemaker {version} on this machine cannot read the CIB ({reason}); a CIB needs tools that are at "
-        "least as new as its cluster",
+        f"Pacemaker's tools on this machine cannot read the CIB ({reason}); check it with `crm_verify -V -x`, using "
+        "tools that are at least as new as its cluster",
     )

@@ -33,6 +33,8 @@ def predict_fencing(
             node, FencingMethod.WATCHDOG, earliest=PROXMOX_FENCING_SECONDS, latest=PROXMOX_FENCING_SECONDS
         )
     is_remote = node in evidence.remote_nodes
+    if cib is None and evidence.stack.of(node).runs_pacemaker:
+        return PredictedFencing(node, FencingMethod.UNKNOWN)
     if cib is None or not cib.agents or not (is_remote or evidence.stack.of(node).runs_pacemaker):
         return PredictedFencing(node, FencingMethod.NOT_USED)
     # The loss of a remote node is noticed by the next monitor action of its connection.

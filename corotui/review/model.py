@@ -53,6 +53,8 @@ class FencingMethod(StrEnum):
     """Pacemaker fences no node while it manages no resource, as in maintenance mode."""
     NOT_USED = "not-used"
     """Nothing runs above corosync that would fence the node."""
+    UNKNOWN = "unknown"
+    """Pacemaker's configuration could not be read."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -98,6 +98,8 @@ def _method(failure: SingleFailure, group: Sequence[PredictedFencing]) -> Iterat
             yield Phrase("disabled", is_bad=True)
         case FencingMethod.POSTPONED:
             yield Phrase("postponed in maintenance mode", is_bad=True)
+        case FencingMethod.UNKNOWN:
+            yield Phrase("unknown", is_bad=True)
         case FencingMethod.NOT_USED:
             pass
 

@@ -154,8 +154,8 @@ def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
     for resources in impact.resources:
         if resources.effect is ResourceEffect.LEFT_RUNNING:
             next_step = (
-                "End maintenance mode first, so that Pacemaker moves the resources, or stop them by hand. To leave "
-                "them running, use --allow-pacemaker."
+                "End maintenance mode or make the resources managed, so that Pacemaker moves them, or stop them by "
+                "hand. To leave them running, use --allow-pacemaker."
             )
             what = describe_resources(resources)
             yield Refusal("pacemaker", what, node=resources.node, next_step=next_step, override=Override.PACEMAKER)

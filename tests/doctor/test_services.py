@@ -200,6 +200,29 @@ async def test_renamed_node_is_reported_as_running_but_not_joined() -> None:
     assert "node2.example.test" in finding.what
 
 
+async def test_old_error_in_the_log_is_not_the_reason_for_a_failed_status_query() -> None:
+    recording = load("opt-in")
+    (request,) = (name for name in recording["details"]["node2"] if name.startswith("daemons"))
+    error = "log 2026-01-01T00:00:00+0000 node2 pacemaker-schedulerd[7]:  error: Resource start-up disabled"
+    recording["details"] = {node: {request: (0, f"unit NRestarts=0\nuptime 900\n{error}")} for node in recorded_nodes()}
+    nodes = recorded_nodes()
+    for node in nodes.values():
+        replay(node, recording)
+        node.pacemaker["status"] = (1, "")
+    codes = {finding.code for finding in await findings(nodes) if finding.code.startswith("pacemaker-")}
+    assert codes == {"pacemaker-unknown"}
+
+
+async def test_failed_service_is_an_error_although_the_cib_cannot_be_read() -> None:
+    recording = load("opt-in")
+    recording["details"] = {}
+    nodes = recorded_nodes()
+    for node in nodes.values():
+        replay(node, {**recording, "cib": ""})
+    found = [finding for finding in await findings(nodes) if finding.code == "resource-failed"]
+    assert [finding.severity for finding in found] == [Severity.ERROR]
+
+
 def test_unit_messages_come_from_the_failed_run_and_not_from_the_recovery() -> None:
     lines = [
         "T n systemd[1]: Starting shop.service...",

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cli import exit_codes
+from corotui.errors import FileError
 from corotui.pacemaker import query
 from corotui.pacemaker.offline import local_shell
 from corotui.pacemaker.services import ServiceState
@@ -22,6 +23,7 @@ from tests.support.cibs import (
     ban,
     bundle,
     cib,
+    edited,
     element,
     pairs,
     prefer,
@@ -151,3 +153,21 @@ def multiplied(text: str, names: list[str]) -> str:
     for number in (2, 3):  # thousands of probe results would make `crm_mon` several times slower
         text = without(text, f"status/node_state[@id='{number}']/lrm")
     return re.sub(pattern, lambda match: "".join(match[0].replace("NAME", name) for name in names), text)
+
+
+def test_edited_cib_is_examined_after_the_actions_that_it_causes(tools: Tools, run: CommandLine) -> None:
+    running = tools.started(cib(primitive("db"), prefer("db", "node1")))
+    path = saved(tools, running.replace("</constraints>", f"{ban('db', *NODES)}</constraints>"))
+    assert errors(run.json("doctor", "--from", path, code=exit_codes.FAILED)) == [("resource-stopped", "db")]
+    assert errors(run.json("review", "--from", path)) == []  # the failure of a node does not stop db
+
+
+def test_review_is_incomplete_while_a_node_awaits_its_fencing(tools: Tools, run: CommandLine) -> None:
+    lost = edited(tools.started(cib(primitive("db"))), ".//node_state[@uname='node3']", crmd="offline")
+    review = run.json("review", "--from", saved(tools, lost), code=exit_codes.FAILED)
+    assert "review-incomplete" in [code for code, _ in errors(review)]
+
+
+async def test_error_for_an_invalid_cib_has_the_reason(tools: Tools) -> None:
+    with pytest.raises(FileError, match="missing-resource"):
+        await tools.load(cib(primitive("db"), element("rsc_order", first="db", then="missing-resource")))

@@ -271,3 +271,9 @@ def test_review_does_not_call_an_unread_sbd_inactive() -> None:
 def test_status_reports_a_quorum_query_that_fails_silently() -> None:
     result = run(failing(read_only("status {directory} --json"), "ring", "quorumtool", exits_with_1, "node2"))
     assert [node["name"] for node in json.loads(result.stdout)["nodes"] if node["error"]] == ["node2"]
+
+
+def test_review_does_not_know_the_fencing_without_the_cib() -> None:
+    result = run(failing(read_only("review {directory} --json"), "stack", "cib", exits_with_1))
+    outcomes = json.loads(result.stdout)["outcomes"]
+    assert {fencing["method"] for outcome in outcomes for fencing in outcome["fencing"]} == {"unknown"}

@@ -14,7 +14,7 @@ from corotui.cli.session import print_note
 from corotui.console.render.review import describe_acknowledged, render_outcomes
 from corotui.errors import FileError
 from corotui.pacemaker.files import find_cib, open_input
-from corotui.pacemaker.offline import load_cluster, local_shell
+from corotui.pacemaker.offline import load_cluster, local_shell, with_planned_actions
 from corotui.review.from_file import review_file
 from corotui.review.model import Review
 
@@ -46,6 +46,6 @@ async def _review_files(paths: Sequence[str], out: Output) -> Review:
     if file is None:
         raise FileError(paths[0], "no CIB was found; save one with `cibadmin --query`, or pass a support archive")
     shell = local_shell()
-    cluster = await load_cluster(shell, file)
+    cluster = await with_planned_actions(shell, await load_cluster(shell, file))
     out.info(f"{file.name}: {cluster.state.summary}")
     return await review_file(shell, cluster, partial(print_note, out))

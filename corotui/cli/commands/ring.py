@@ -30,6 +30,7 @@ from corotui.directory import Directory
 from corotui.directory.hosts import is_destination
 from corotui.directory.known_clusters import known_clusters
 from corotui.errors import UsageError, WorkError
+from corotui.pacemaker.services import ServiceState
 from corotui.ring.event_kinds import EventFields, EventKind
 from corotui.ring.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history
 from corotui.ring.hooks import hooked, read_hooks
@@ -352,9 +353,12 @@ def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     """Print a summary line, followed by the nodes, links and quorum device as the console shows them."""
     state = ""
+    services = ring.pacemaker.services if ring.pacemaker else ()
     lacks_login = not all(node.reachable for node in ring.nodes) and not shows_fault(ring)
     if lacks_login or (ring.is_operational and not ring.is_fully_read):
         state = "not fully checked, "
+    elif ring.is_operational and any(service.state is ServiceState.DOWN for service in services):
+        state = "a service is down, "
     elif ring.any_reachable:
         state = "healthy, " if ring.is_operational else "not healthy, "
     context = out.context(now)

@@ -16,6 +16,7 @@ from corotui.doctor.pacemaker.obstacles import ObstacleKind, failure_obstacle, s
 from corotui.doctor.pacemaker.reasons import lacks_fence_device
 from corotui.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.pacemaker.commands import cleanup_remedy
+from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import PacemakerStatus
 from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
 from corotui.ring.resources import STOPPED, pacemaker_findings
@@ -57,12 +58,14 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
         yield Finding(Severity.INFO, "pacemaker-unknown", what, why="The election usually takes 20 s.")
     yield from _invalid_configuration(context)
     for finding in others:
-        if finding.code == "pacemaker-unknown" and daemons:
+        if finding.code == "pacemaker-unknown" and any(item.certain for item in daemons):
             continue
         if not finding.code.startswith("resource-"):
             yield finding
         elif context.ring.quorate and not context.has_error:
             is_outage = finding.code in ("resource-stopped", "resource-not-promoted")
+            if finding.code == "resource-failed":
+                is_outage = any(service.state is ServiceState.DOWN for service in state.services)
             yield replace(finding, severity=Severity.ERROR) if is_outage else finding
 
 

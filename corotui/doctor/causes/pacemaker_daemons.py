@@ -191,10 +191,15 @@ def _not_joined(
     is_transient = reason is not None and not reason.is_recognized and uptime < _JOIN_TIME
     if is_transient and host.unit.get("NRestarts", "0") == "0" and state.standing is PacemakerStatus.STARTING:
         return
+    # Without a status, nothing shows that the node has not joined, and an error in the log may be long over.
+    is_unread = state.standing is PacemakerStatus.UNKNOWN
+    is_stable = uptime >= _JOIN_TIME and host.unit.get("NRestarts", "0") == "0"
+    if is_unread and is_stable and reason is not None and not reason.is_recognized:
+        return
     if reason is not None:
         what = f"Pacemaker on {node.name} is running but cannot join the cluster because {reason.text}."
-        yield _finding(node, NOT_JOINED, what, reason)
-    elif state.standing is not PacemakerStatus.UNKNOWN:
+        yield replace(_finding(node, NOT_JOINED, what, reason), certain=not (is_unread and reason.may_be_over))
+    elif not is_unread:
         what = f"Pacemaker on {node.name} has not joined the cluster, although it has run for {format_age(uptime)}."
         advice = "Read the log with `journalctl -u pacemaker` on this node and on the DC."
         yield replace(_finding(node, NOT_JOINED, what, DaemonReason("", advice)), certain=False)

@@ -47,7 +47,14 @@ def _current_state(evidence: ReviewEvidence) -> Iterator[Finding]:
         what = f"The review omits what is already down or unknown in these services: {names}."
         yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor)
     cib = evidence.stack.cib
-    if status is None and cib is not None and cib.agents:
+    unclean = [] if status is None else [node.name for node in status.nodes if node.unclean]
+    if unclean:
+        what = (
+            f"Pacemaker is waiting for the fencing of {format_list(unclean, most=4)}, and recovers nothing until then."
+        )
+        why = "The review assumes that this fencing succeeds."
+        yield Finding(Severity.ERROR, "review-incomplete", what, why=why, remedies=doctor)
+    if status is None and cib is not None and cib.agents and not evidence.has_unread_resources:
         what = "Pacemaker is stopped or has no coordinator yet, so the effects on its resources are unknown."
         yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor)
     for name in evidence.ring.members:
