@@ -111,11 +111,14 @@ async def with_planned_actions(shell: Shell, cluster: OfflineCluster) -> Offline
     changed = list(dict.fromkeys(action.resource for action in simulation.actions if action.resource))
     if simulation.fenced or not changed:
         return cluster
+    planned = f"With this CIB, Pacemaker will start, stop or move {format_list(changed, most=6)}."
+    # The state afterwards would hide a removed resource, and show a recovery that has not happened yet.
+    has_orphan = any(item.orphaned for item in resources)
+    is_recovery = any(failure.resource in changed for failure in cluster.state.failures)
+    if (has_orphan or is_recovery) and not simulation.outages:
+        return replace(cluster, limits=(*cluster.limits, planned))
     state = await _read_status(shell, cluster.file, simulation.cib)
-    limit = (
-        f"With this CIB, Pacemaker will start, stop or move {format_list(changed, most=6)}. corotui examined the state "
-        "after these actions, and assumed that they succeed."
-    )
+    limit = f"{planned} corotui examined the state after these actions, and assumed that they succeed."
     state = replace(state, asked=cluster.state.asked)
     return replace(cluster, cib=simulation.cib, state=state, limits=(*cluster.limits, limit))
 

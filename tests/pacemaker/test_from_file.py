@@ -171,3 +171,9 @@ def test_review_is_incomplete_while_a_node_awaits_its_fencing(tools: Tools, run:
 async def test_error_for_an_invalid_cib_has_the_reason(tools: Tools) -> None:
     with pytest.raises(FileError, match="missing-resource"):
         await tools.load(cib(primitive("db"), element("rsc_order", first="db", then="missing-resource")))
+
+
+def test_removed_resource_is_reported_before_it_stops(tools: Tools, run: CommandLine) -> None:
+    text = without(tools.started(cib(primitive("db") + primitive("web"))), ".//primitive[@id='web']")
+    findings = run.json("doctor", "--from", saved(tools, text))["findings"]
+    assert [(finding["code"], finding["place"]) for finding in findings] == [("resource-unmanaged", "web")]
