@@ -9,7 +9,7 @@ from typing import Any
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.facts.pmxcfs import Pmxcfs
-from corotui.pacemaker.status import Pacemaker
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.event_kinds import EventFields, EventKind, EventSource, Wording
 from corotui.ring.event_text import current_wording
 from corotui.ring.json_form import TRANSIENT, json_key, json_schema, to_json_form
@@ -237,6 +237,12 @@ class Ring:
         return self.is_operational and self.is_fully_read
 
     @property
+    def is_healthy_for_programs(self) -> bool:
+        """The value of `healthy` in JSON and metrics. Scripts read it directly after a start, before the election."""
+        is_electing = self.pacemaker is not None and self.pacemaker.standing is PacemakerStatus.STARTING
+        return self.is_operational and (self.is_fully_read or is_electing)
+
+    @property
     def links(self) -> tuple[LinkSummary, ...]:
         """One summary per link number."""
         return tuple(_summarise_links(self.nodes))
@@ -261,7 +267,7 @@ class Ring:
     def to_json(self) -> dict[str, object]:
         """Return the cluster state as a JSON object."""
         return {
-            "healthy": self.is_known_healthy,
+            "healthy": self.is_healthy_for_programs,
             "quorate": self.quorate,
             "expected": self.expected_count,
             "members": list(self.members),

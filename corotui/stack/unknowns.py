@@ -28,6 +28,8 @@ def stack_unknowns(stack: Stack, transition: Transition) -> Iterator[StackRisk]:
     failed: dict[StackQuery, list[str]] = {}
     for name, node in stack.nodes.items():
         for query in node.unreadable:
+            if query is StackQuery.CIB and _is_new(name, transition) and not node.runs_pacemaker:
+                continue  # the stored CIB of a new node is moved aside before Pacemaker starts
             # Without corosync, a remaining pacemakerd manages nothing and cannot answer.
             if name in transition.members or query not in _NEEDS_MEMBERSHIP:
                 failed.setdefault(query, []).append(name)
@@ -49,6 +51,14 @@ def stack_unknowns(stack: Stack, transition: Transition) -> Iterator[StackRisk]:
             "Pacemaker has not elected a designated controller (DC), so it does not know where resources run",
             "Wait until `crm_mon --one-shot` shows a DC, which usually takes 20 s.",
         )
+
+
+def _is_new(name: str, transition: Transition) -> bool:
+    """True if the change adds the node to a running cluster."""
+    before = transition.before
+    if before is None or name in transition.members or not transition.members:
+        return False
+    return name in transition.after.node_ids and name not in before.node_ids
 
 
 def _failed_query(query: StackQuery, names: Sequence[str]) -> StackRisk:

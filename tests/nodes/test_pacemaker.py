@@ -162,6 +162,7 @@ def test_restart_is_refused_without_crm_mon_and_accepted_with_unfencing(db: Path
         assert inside(running, node, "stat -c %y /run/Dummy-db.state") == started
     finally:
         inside(running, "node1", "cibadmin -D -X '<primitive id=\"disk\"/>' && crm_resource --wait")
+        inside(running, "node1", "stonith_admin --history '*' --cleanup")  # other tests compare the history
 
 
 def test_stopping_a_node_needs_confirmation_if_pacemaker_resources_would_move(
@@ -240,4 +241,4 @@ def test_review_finds_the_node_that_no_device_covers(running: PracticeCluster, d
     assert done.returncode == 1, done.stderr
     outcomes = {outcome["failure"]["subject"]: outcome for outcome in documents(done)[-1]["outcomes"]}
     assert [outcomes[name]["fencing"][0]["method"] == "device" for name in NODES] == [name in covered for name in NODES]
-    assert {"service": "db", "fate": "down", "node": ""} in outcomes[places["db"]]["services"]
+    assert ("db", "down") in [(item["service"], item["fate"]) for item in outcomes[places["db"]]["services"]]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -18,6 +19,7 @@ from corotui.rollout.new_nodes import NO_ADDITIONS, ManualStepKind
 from corotui.rollout.node.inventory import CIB_DIRECTORY, DEVICE_DATABASE, PACEMAKER_KEY, PCS_HOSTS
 from corotui.rollout.overrides import Override
 from corotui.rollout.plan.planner import plan_rollout
+from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.plan_builder import FACTS, NAMES, codes, ring_conf, with_device
@@ -250,7 +252,9 @@ async def test_fence_device_that_misses_new_node_is_listed(
     assert all(step.commands[0].command.endswith(command_end) for step in plan.additions.manual_steps)
 
 
-async def test_manual_steps_are_in_plan_journal_and_outcome(cluster: Growing) -> None:
+async def test_manual_steps_are_in_plan_journal_and_outcome(cluster: Growing, monkeypatch: pytest.MonkeyPatch) -> None:
+    # The fake machines have no crm_simulate, without which the impact would be unknown.
+    monkeypatch.setattr(Predictor, "predict", AsyncMock(return_value=Prediction()))
     attribute = '<instance_attributes><nvpair name="site" value="a"/></instance_attributes>'
     nodes = "\n".join(f'<node id="{number}" uname="node{number}">{attribute}</node>' for number in (1, 2))
     cluster.on_peers(CIB, cib('<primitive id="db" class="ocf" provider="acme" type="db"/>', nodes))

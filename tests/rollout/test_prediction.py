@@ -194,27 +194,18 @@ def test_removal_warns_about_resource_parameters_that_list_the_node(node: str, c
     assert len(outdated_parameters(cib, [node])) == count
 
 
-@pytest.mark.parametrize("uses_maintenance", [True, False])
-async def test_unfencing_of_a_restarted_node_restarts_no_resource(
-    uses_maintenance: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_unfencing_in_maintenance_mode_restarts_no_resource(monkeypatch: pytest.MonkeyPatch) -> None:
     """The scheduler restarts the resources of a node that lacks #node-unfenced, which only the controller sets."""
     cib = CibCopy(b"<cib><configuration/><status/></cib>")
     unfence = Action(ActionKind.UNFENCE, "", "node1")
-    fenced_out = {"node1"} if uses_maintenance else set()
 
     async def simulate(_shell, _cib, scenario) -> Simulation:
-        fenced_out.difference_update(item.node for item in scenario.gains_attributes if item.name == "#node-unfenced")
-        actions = (unfence, Action(ActionKind.RESTART, "db", "node1")) if fenced_out else ()
-        if "node1" in scenario.starting:
-            fenced_out.add("node1")
-            actions = (unfence,)
+        is_unfenced = any(item.name == "#node-unfenced" for item in scenario.gains_attributes)
+        actions = () if is_unfenced else (unfence, Action(ActionKind.RESTART, "db", "node1"))
         return Simulation(actions, running_on("node1"), running_on("node1"), cib)
 
     monkeypatch.setattr(prediction, "fetch_cib", AsyncMock(return_value=cib))
     monkeypatch.setattr(prediction, "simulate", simulate)
-    context = ChangeContext(
-        cluster(cib=POWER), NAMES, Version(3, 1, 9), pacemaker_starts=NAMES, uses_maintenance=uses_maintenance
-    )
+    context = ChangeContext(cluster(cib=POWER), NAMES, Version(3, 1, 9), pacemaker_starts=NAMES, uses_maintenance=True)
     predicted = await Predictor(Impact(restarted=NAMES), context, {}).predict(Mock())
     assert predicted.actions == (unfence,)

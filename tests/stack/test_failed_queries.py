@@ -235,7 +235,12 @@ def test_status_is_healthy_if_all_queries_succeed() -> None:
 
 
 @pytest.mark.parametrize(("section", "unread"), [("status", "resource states unknown"), ("cib", "CIB")])
-def test_cluster_list_reports_what_could_not_be_read(section: str, unread: str) -> None:
+def test_cluster_list_reports_what_could_not_be_read(
+    section: str, unread: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The list includes the directories that other tests have opened, and their siblings.
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     healthy = read_only("status --all {directory}")
     assert "healthy" in run(healthy).stdout
     listed = run(failing(healthy, "pacemaker", section, exits_with_1)).stdout

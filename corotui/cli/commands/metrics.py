@@ -147,7 +147,7 @@ def ring_metrics(
 
 
 def _cluster_samples(ring: Ring) -> Iterator[Sample]:
-    yield "healthy", ring.is_known_healthy, ()
+    yield "healthy", ring.is_healthy_for_programs, ()
     yield "nodes", ring.expected_count, ("expected",)
     yield "nodes", len(ring.members), ("member",)
     for labels, count in Counter((finding.code, finding.severity) for finding in ring.findings).items():

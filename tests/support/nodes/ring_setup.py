@@ -50,8 +50,9 @@ def form_ring(practice: PracticeCluster, conf: str = "") -> None:
 
     def prepare(node: str) -> None:
         # Pacemaker retries its start on a new node, and each attempt cancels a pending stop of corosync.
-        inside(practice, node, "systemctl stop pacemaker 2>/dev/null || true")
-        inside(practice, node, "systemctl stop corosync; rm -f /etc/corosync/*.corotui-*")
+        stop = "systemctl stop pacemaker 2>/dev/null; systemctl stop corosync"
+        inside(practice, node, f"{{ {stop}; }} || {{ {stop}; }} || {{ {stop}; }}")
+        inside(practice, node, "rm -f /etc/corosync/*.corotui-*")
         inside(practice, node, f"cat >{CONF}", stdin=conf or conf_text(practice))
         inside(practice, node, write_key, stdin=key)
         inside(practice, node, "systemctl reset-failed corosync 2>/dev/null || true")
