@@ -70,6 +70,15 @@ async def test_failure_without_its_own_history_entry_is_found(tools: Tools) -> N
     assert (await examine(tools, text)).causes == {"db": ("db", {ObstacleKind.FAILURE})}
 
 
+@pytest.mark.parametrize("setting", ["target-role", "maintenance-mode"])
+async def test_failed_stop_is_the_reason_for_a_block_despite_a_setting(tools: Tools, setting: str) -> None:
+    resource = primitive("db", target_role="Started")
+    options = {"stonith-enabled": "false", "maintenance-mode": "false"}
+    text = with_result(tools.started(cib(resource, prefer("db", "node1"), options=options)), "db", "node1", "stop", 1)
+    text = edited(text, f".//nvpair[@name='{setting}']", value="Stopped" if setting == "target-role" else "true")
+    assert (await examine(tools, text)).causes == {"db": ("db", {ObstacleKind.FAILURE})}
+
+
 async def test_known_obstacles_are_kept_if_another_node_is_excluded_for_an_unknown_reason(tools: Tools) -> None:
     only = element("rsc_location", rsc="db", node="node1", score=0, resource_discovery="exclusive")
     findings = await tools.diagnose(tools.started(cib(DB, only, standby="node1")))

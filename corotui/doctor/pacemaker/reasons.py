@@ -112,7 +112,10 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
     if is_connection(resource) and "reconnect_interval" in config.parameters:
         fatal = failures  # Pacemaker connects again only when the failure has expired
     twice = [other for other in view.members(resource.parents[0]) if other.is_active_twice] if resource.parents else []
-    if resource.is_off or (role is not None and resource.nodes and role.value.lower() in UNPROMOTED_ROLES):
+    stops = [failure for failure in active_failures if failure.task == "stop"]
+    if resource.blocked and stops:  # neither a target-role nor maintenance mode blocks a resource
+        yield from (failure_obstacle(view, resource, failure) for failure in stops)
+    elif resource.is_off or (role is not None and resource.nodes and role.value.lower() in UNPROMOTED_ROLES):
         owner = resource.parents[-1] if resource.is_implicit and resource.parents else resource.name
         yield Obstacle(ObstacleKind.DISABLED, "", role.owner if role else owner, role.value if role else "Stopped")
     elif resource.blocked and twice and not active_failures:
@@ -126,7 +129,6 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
     elif unmanaged := unmanaged_obstacle(view, resource):
         yield unmanaged
     elif active_failures or (fatal and not resource.nodes):
-        stops = [failure for failure in active_failures if failure.task == "stop"]
         yield from (failure_obstacle(view, resource, failure) for failure in stops or active_failures or fatal)
     elif is_connection(resource) and (view.attribute(resource.name, "shutdown") or "0") != "0":
         yield Obstacle(ObstacleKind.SHUTTING_DOWN, resource.name)
