@@ -48,6 +48,8 @@ class NodeFollower:
             replica.service_pid = pid
             replica.is_connected = False
             replica.group = frozenset()
+            for other in self._cluster.replicas:  # a restart between two polls must also change the others' group
+                other.group -= {replica}
             replica.is_syncing = False
             replica.connects_at = 0.0
             if pid:
