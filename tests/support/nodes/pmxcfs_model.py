@@ -151,7 +151,8 @@ class Cluster:
         if not replica.is_quorate or replica.corosync is None:
             return False
         members = [other for other in self.replicas if other.node_id in replica.corosync.node_ids]
-        return replica.is_syncing or not all(_same_ring(other, replica) for other in members)
+        is_regrouping = any(other.is_connected and other not in replica.group for other in members)
+        return is_regrouping or replica.is_syncing or not all(_same_ring(other, replica) for other in members)
 
     def read(self, replica: Replica, path: str) -> bytes | None:
         """Return the content of a file, or None for a directory. This works without quorum."""
