@@ -282,3 +282,19 @@ def test_review_does_not_know_the_fencing_without_the_cib() -> None:
     result = run(failing(read_only("review {directory} --json"), "stack", "cib", exits_with_1))
     outcomes = json.loads(result.stdout)["outcomes"]
     assert {fencing["method"] for outcome in outcomes for fencing in outcome["fencing"]} == {"unknown"}
+
+
+def test_status_does_not_print_healthy_while_a_service_is_down() -> None:
+    def stopped(output: str, _section: str) -> str:
+        return re.sub(
+            r'role="Started"(.*?)active="true"([^>]*[^/])>.*?</resource>',
+            r'role="Stopped"\1\2/>',
+            output,
+            flags=re.DOTALL,
+        )
+
+    recorded = read_only("status {directory}")
+    assert "healthy" in run(recorded).stdout.splitlines()[0]
+    result = run(failing(recorded, "pacemaker", "status", stopped))
+    assert "healthy" not in result.stdout.splitlines()[0]
+    assert "down" in result.stdout.splitlines()[0]
