@@ -6,6 +6,7 @@ import re
 import time
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from string import Template
 
@@ -143,6 +144,7 @@ def heal(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> tuple
                 report(Note(text="Booting the node.", node=node_off))
         record = nspawn.start(record, off)
         nspawn.wait_for_ssh(record, off)
+        _parallel(record, [node.name for node in record.machines], _wait_for_boot)
         healed = record.faults
         restarted: set[str] = set()
         for item in reversed(healed):
@@ -162,6 +164,18 @@ def heal(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> tuple
             report(Note(text="Waiting for the cluster membership to recover."))
             _wait_for_ring(record)
         return healed
+
+
+def _wait_for_boot(record: InstanceRecord, node: str) -> None:
+    """Wait until systemd responds on a node. A node that was fenced moments ago may still be booting."""
+    deadline = time.monotonic() + nspawn.SSH_LIMIT
+    while time.monotonic() < deadline:
+        with suppress(RefusedError):  # the node has no init between a reset and the next boot
+            booted = lifecycle.run_in_node(record, node, ["systemctl", "--quiet", "is-active", "basic.target"])
+            if booted.returncode == 0:
+                return
+        time.sleep(0.2)
+    raise WorkError(f"The practice node did not boot within {nspawn.SSH_LIMIT:g} s.", node=node, changed="")
 
 
 def _service(record: InstanceRecord, node: str, action: ServiceCommand) -> None:
