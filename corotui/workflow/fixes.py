@@ -23,7 +23,8 @@ from corotui.errors import (
 from corotui.remedies import run_remedies
 from corotui.rollout.approval import Approved, verify
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
-from corotui.rollout.execute.transaction import UNCHANGED, raise_if_interrupted
+from corotui.rollout.execute.rollback import UNCHANGED
+from corotui.rollout.execute.transaction import raise_if_interrupted
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.model import Outcome, Plan, RolloutStatus

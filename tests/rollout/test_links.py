@@ -15,7 +15,7 @@ from corotui.conf.summary import summarize
 from corotui.directory import Directory
 from corotui.errors import RefusedError
 from corotui.ring.model import LinkView, NodeView, Ring
-from corotui.rollout.execute.transaction import ALL_RESTORED, UNCHANGED
+from corotui.rollout.execute.rollback import ALL_RESTORED, UNCHANGED
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.model import Plan, RolloutStatus

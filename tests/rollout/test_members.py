@@ -16,7 +16,7 @@ from corotui.errors import NodeUnreachableError, WorkError
 from corotui.facts.daemons import Service
 from corotui.facts.gather import PROXMOX
 from corotui.rollout.execute import settling
-from corotui.rollout.execute.transaction import ALL_RESTORED
+from corotui.rollout.execute.rollback import ALL_RESTORED
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json

@@ -12,7 +12,7 @@ from corotui.directory import Directory
 from corotui.errors import FileError, NodeUnreachableError, RefusedError, WorkError
 from corotui.rollout.execute.forget import plan_forget
 from corotui.rollout.execute.recovery import plan_recovery
-from corotui.rollout.execute.transaction import ALL_RESTORED
+from corotui.rollout.execute.rollback import ALL_RESTORED
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.model import PlanOptions, RolloutStatus, ServiceRequest
 from corotui.rollout.overrides import Override

@@ -18,7 +18,7 @@ from corotui.directory import Directory
 from corotui.errors import CommandError, CorotuiError, LockedError, NodeUnreachableError, RefusedError
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
-from corotui.rollout.execute.transaction import UNCHANGED
+from corotui.rollout.execute.rollback import UNCHANGED
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.model import PlanOptions, RolloutStatus

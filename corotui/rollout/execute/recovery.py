@@ -16,6 +16,7 @@ from corotui.rollout.execute.daemons import (
 )
 from corotui.rollout.execute.link_detour import run_detour
 from corotui.rollout.execute.resources import with_resources
+from corotui.rollout.execute.rollback import UNCHANGED, roll_back, roll_back_staging
 from corotui.rollout.execute.run import (
     RolloutRun,
     finished_nodes,
@@ -26,9 +27,6 @@ from corotui.rollout.execute.run import (
 from corotui.rollout.execute.transaction import (
     RUN_DOCTOR,
     RUN_STATUS,
-    UNCHANGED,
-    roll_back,
-    roll_back_staging,
     run_from_commit,
     with_links_out,
 )
