@@ -109,6 +109,15 @@ class GraphReader:
         return new
 
 
+def scheduled_shutdowns(graph: ET.Element) -> set[str]:
+    """Return the nodes on which Pacemaker exits in this transition.
+
+    The scheduler omits the shutdown of a node if it cannot stop a resource there, and logs "Cannot shut down".
+    """
+    events = graph.iterfind("synapse/action_set/crm_event[@operation='do_shutdown']")
+    return {attribute_of(event, "on_node") for event in events}
+
+
 def _operations(graph: ET.Element) -> Iterator[_Operation]:
     for synapse in graph.iterfind("synapse"):
         inputs = synapse.iterfind("inputs/trigger/*[@operation='stonith']")

@@ -14,7 +14,7 @@ from xml.etree import ElementTree as ET
 from corotui.cluster.events import Purpose
 from corotui.errors import WorkError
 from corotui.pacemaker.cib_xml import CibCopy, parse_cib
-from corotui.pacemaker.graph import Action, ActionKind, GraphReader
+from corotui.pacemaker.graph import Action, ActionKind, GraphReader, scheduled_shutdowns
 from corotui.pacemaker.query import OUTPUT_LIMIT, STATUS
 from corotui.pacemaker.scenario import (
     Scenario,
@@ -82,6 +82,11 @@ class Simulation:
     """The nodes on which the state of some resource is still unknown. The simulation assumes that it is stopped."""
     fencing_delays: Mapping[str, int] = field(default_factory=dict)
     """The seconds for which priority-fencing-delay holds back the fencing of a node."""
+    blocked_shutdowns: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The nodes on which Pacemaker cannot finish its shutdown, with the resources that it cannot stop there.
+
+    A block that Pacemaker resolves in a later transition, for example after a promotion, does not count.
+    """
 
     @property
     def fenced(self) -> tuple[str, ...]:
@@ -107,6 +112,7 @@ async def simulate(shell: Shell, cib: CibCopy, scenario: Scenario) -> Simulation
     """Return what Pacemaker would do in the scenario. Takes one round trip for each transition.
 
     Remote nodes and bundles need several transitions, because their resources are placed after the connection is up.
+    So does a shutdown that waits for the result of another action.
     Raises WorkError if the simulation fails, and the errors of `Shell.run`.
     """
     now = time.time()
@@ -119,7 +125,7 @@ async def simulate(shell: Shell, cib: CibCopy, scenario: Scenario) -> Simulation
     reader = GraphReader(before)
     actions = reader.read(transition.graph)
     for _ in range(_MAX_TRANSITIONS - 1):
-        if not actions or not cib.config.remote_nodes:
+        if not actions or not (cib.config.remote_nodes or _blocked_shutdowns(transition)):
             break
         supposed = await asyncio.to_thread(without_fenced_guests, transition.cib, actions)
         supposed = await asyncio.to_thread(with_unfenced_nodes, supposed, actions, now)
@@ -127,7 +133,26 @@ async def simulate(shell: Shell, cib: CibCopy, scenario: Scenario) -> Simulation
         actions = reader.read(transition.graph)
     settled = await asyncio.to_thread(with_unfenced_nodes, transition.cib, actions, now)
     settled = await asyncio.to_thread(with_stopped_nodes, settled, scenario.stopping, reader.locks, now)
-    return Simulation(tuple(reader.actions), before, transition.after, settled, reader.probed, reader.fencing_delays)
+    blocked = _blocked_shutdowns(transition)
+    return Simulation(
+        tuple(reader.actions), before, transition.after, settled, reader.probed, reader.fencing_delays, blocked
+    )
+
+
+def _blocked_shutdowns(transition: _Transition) -> dict[str, tuple[str, ...]]:
+    """Return the nodes that still wait for their shutdown after the transition, with the resources that keep them."""
+    scheduled = scheduled_shutdowns(transition.graph)
+    blocked = {}
+    for node in transition.after.members:
+        if not node.shutting_down or node.unclean or node.name in scheduled:
+            continue
+        active = [resource for resource in transition.after.resources if node.name in resource.nodes]
+        # Pacemaker leaves an unmanaged resource running, unless a failure has blocked it.
+        names = [resource.name for resource in active if resource.blocked]
+        names += [resource.name for resource in active if resource.managed and not resource.blocked]
+        if names:
+            blocked[node.name] = tuple(names)
+    return blocked
 
 
 async def _run_transition(shell: Shell, current: CibCopy | None, supposed: CibCopy, limit: int) -> _Transition:

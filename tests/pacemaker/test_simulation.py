@@ -6,6 +6,8 @@ import pytest
 
 from corotui.cluster.finding import Severity
 from corotui.pacemaker.cib_history import NodeAttribute
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.scenario import Scenario, with_scenario
 from corotui.pacemaker.simulation import Simulation
 from corotui.rollout.impact import Impact
 from corotui.rollout.overrides import impact_refusals
@@ -13,6 +15,8 @@ from corotui.rollout.plan.takeovers import agent_warnings, registration_risks
 from tests.support.cibs import (
     GUEST,
     IN_GUEST,
+    PAF,
+    PAF_CONSTRAINTS,
     REMOTE,
     Tools,
     cib,
@@ -136,3 +140,23 @@ async def test_takeover_by_an_unknown_agent_has_a_warning(tools: Tools) -> None:
     text = tools.started(cib(promotable("ocf:acme:store"), attributes=scores(10, 5, 1)))
     assert len(list(agent_warnings([await tools.simulate(text, stopping=("node1",))]))) == 1
     assert not list(agent_warnings([await tools.simulate(text, stopping=("node3",))]))
+
+
+@pytest.mark.parametrize(("standby_score", "blocked"), [(-1000, {"node1": ("vip",)}), (1000, {})])
+async def test_running_shutdown_is_blocked_after_a_demotion_unless_a_promotion_follows(
+    tools: Tools, standby_score: int, blocked: dict[str, tuple[str, ...]]
+) -> None:
+    text = tools.started(cib(PAF, PAF_CONSTRAINTS, nodes=2, attributes=scores(1001, standby_score)), 2)
+    demoted = CibCopy(with_result(text, "db", "node1", "demote", 0).encode())
+    shutting_down = with_scenario(demoted, Scenario(stopping=("node1",)), 1e9)
+    assert (await tools.simulate(shutting_down)).blocked_shutdowns == blocked
+
+
+async def test_failed_stop_blocks_a_shutdown_but_an_unmanaged_resource_does_not(tools: Tools) -> None:
+    blocks = '<operations><op id="stop" name="stop" interval="0" on-fail="block"/></operations>'
+    resources = primitive("db", inner=blocks) + primitive("web", is_managed="true")
+    text = tools.started(cib(resources, prefer("db", "node1") + prefer("web", "node1"), nodes=2))
+    text = edited(text, ".//nvpair[@name='is-managed']", value="false")
+    assert (await tools.simulate(text, stopping=("node1",))).blocked_shutdowns == {}
+    failed = with_result(text, "db", "node1", "stop", 1)
+    assert (await tools.simulate(failed, stopping=("node1",))).blocked_shutdowns == {"node1": ("db",)}

@@ -100,6 +100,13 @@ POWER = device("power")
 GUEST = primitive("vm", "ocf:heartbeat:VirtualDomain", remote_node="guest", target_role="Started") + primitive("db")
 """A virtual machine that is a guest node, and a resource for it."""
 IN_GUEST = prefer("vm", "node2") + ban("db", *NODES)
+PAF_CONSTRAINTS = (
+    element("rsc_colocation", rsc="vip", with_rsc="db-clone", with_rsc_role="Promoted", score="INFINITY")
+    + element("rsc_order", first="db-clone", first_action="promote", then="vip", then_action="start", symmetrical=0)
+    + element("rsc_order", first="db-clone", first_action="demote", then="vip", then_action="stop", symmetrical=0)
+)
+"""The constraints that the manual of PAF recommends between a database and its address."""
+PAF = promotable("ocf:heartbeat:pgsqlms", notify="true") + primitive("vip", "ocf:heartbeat:IPaddr2")
 
 
 def cib(
