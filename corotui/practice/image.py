@@ -1,4 +1,4 @@
-"""Build the root file system images of practice nodes: plain Debian, or with corosync, Pacemaker or corosync-qnetd.
+"""Build the root file system images of practice nodes: plain Debian, or with cluster software installed.
 
 Each image is built once from the host's apt sources. It is built under a temporary name and renamed when complete.
 Node-specific files are written into the node's root directory before it boots.
@@ -13,7 +13,6 @@ import platform
 import shutil
 import time
 import uuid
-from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -24,7 +23,7 @@ from urllib.parse import unquote, urlsplit
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.cluster.redaction import without_login
 from corotui.errors import CorotuiError, RefusedError, UsageError, WorkError
-from corotui.practice import instances, pacemaker
+from corotui.practice import instances, pacemaker, postgresql
 from corotui.practice.instances import InstanceRecord, place_file
 from corotui.practice.model import QNETD, PracticeNode, Shape
 from corotui.practice.subprocesses import die_with_parent, run, run_streaming
@@ -201,6 +200,8 @@ class Image(StrEnum):
     """The base image with corosync installed."""
     PACEMAKER = "pacemaker"
     """The base image with corosync and Pacemaker installed."""
+    POSTGRESQL = "postgresql"
+    """The base image with corosync, Pacemaker, PostgreSQL and PAF installed, and with a database."""
     QNETD = "qnetd"
     """The base image with corosync-qnetd installed."""
 
@@ -208,6 +209,13 @@ class Image(StrEnum):
 _PACKAGES = {
     Image.INSTALLED: ("corosync",),
     Image.PACEMAKER: ("pacemaker", "pacemaker-cli-utils", "--no-install-recommends"),
+    Image.POSTGRESQL: (
+        "postgresql",
+        "resource-agents-paf",
+        "pacemaker",
+        "pacemaker-cli-utils",
+        "--no-install-recommends",
+    ),
     Image.QNETD: ("corosync-qnetd",),
 }
 _CACHED = ("corosync", "corosync-qdevice", "corosync-qnetd")
@@ -233,9 +241,9 @@ def ensure_image(image: Image, release: str, *, report: EventSink = ignore_event
             )
             _publish_image(_build_base(image_spec, report), base)
         if not target.is_dir():
-            packages = _PACKAGES[image]
-            report(Note(text=f"Building the {packages[0]} image. This is done once and takes a few seconds."))
-            _publish_image(_build_installed(base, packages), target)
+            package = _PACKAGES[image][0]
+            report(Note(text=f"Building the {package} image. This is done once and takes less than a minute."))
+            _publish_image(_build_installed(base, image), target)
     return target
 
 
@@ -244,7 +252,9 @@ def ensure_images(shape: Shape, *, report: EventSink = ignore_event) -> list[tup
 
     The qnetd host, if there is one, comes last.
     """
-    if shape.pacemaker:
+    if shape.postgresql:
+        node_image = Image.POSTGRESQL
+    elif shape.pacemaker:
         node_image = Image.PACEMAKER
     elif shape.installed:
         node_image = Image.INSTALLED
@@ -322,13 +332,17 @@ def _netrc_escaped(url_part: str) -> str:
     return unquote(url_part).replace("\\", r"\\").replace('"', r"\"")
 
 
-def _build_installed(base: Path, packages: Sequence[str]) -> Path:
+def _build_installed(base: Path, image: Image) -> Path:
     building = instances.images() / "building-installed"
     run(["cp", "-a", "--reflink=auto", str(base), str(building)], timeout=_BUILD_LIMIT)
     policy = building / "usr/sbin/policy-rc.d"
     policy.write_text("#!/bin/sh\nexit 101\n")  # prevent packages from starting services
     policy.chmod(0o755)
-    run_in_image(building, ["apt-get", "-q", "-y", "install", *packages], attempts=2)
+    if image is Image.POSTGRESQL:
+        run_in_image(building, ["sh", "-euc", postgresql.BEFORE_INSTALLATION])
+    run_in_image(building, ["apt-get", "-q", "-y", "install", *_PACKAGES[image]], attempts=2)
+    if image is Image.POSTGRESQL:
+        run_in_image(building, ["sh", "-euc", postgresql.AFTER_INSTALLATION])
     policy.unlink()
     return building
 
@@ -417,8 +431,11 @@ def set_up_node(cluster: InstanceRecord, node: PracticeNode, host_key: KeyPair) 
     place_file(root, "/etc/resolv.conf", resolver().encode())
     place_file(root, "/etc/ssh/ssh_host_ed25519_key", host_key.private, 0o600)
     place_file(root, "/etc/ssh/ssh_host_ed25519_key.pub", host_key.public)
-    if shape.pacemaker and node.name != QNETD:
-        pacemaker.set_up_pacemaker(root)
+    if shape.postgresql and node.name != QNETD:
+        pacemaker.set_up_pacemaker(root, postgresql.configuration(cluster))
+        postgresql.set_up_postgresql(cluster, node)
+    elif shape.pacemaker and node.name != QNETD:
+        pacemaker.set_up_pacemaker(root, pacemaker.EXAMPLE_RESOURCES)
     place_file(root, "/etc/ssh/practice_key.pub", Path(f"{cluster.key}.pub").read_bytes())
     settings = _SSHD.format(
         root="prohibit-password" if shape.user == "root" else "no", password="yes" if shape.password_sudo else "no"

@@ -15,7 +15,7 @@ from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.cluster.text import bounded_text, lines_of
 from corotui.conf.constants import BASE_PORT
 from corotui.errors import RefusedError, UsageError, WorkError
-from corotui.practice import faults, instances, lifecycle, network, nspawn
+from corotui.practice import faults, instances, lifecycle, network, nspawn, standbys
 from corotui.practice.faults import FAULTS_BY_NAME, Fault, FaultStep, NodeScope
 from corotui.practice.instances import ActiveFault, Drill, InstanceRecord
 from corotui.practice.model import DEFAULT_NAME, name_flag
@@ -132,7 +132,7 @@ def inject(
 def heal(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> tuple[ActiveFault, ...]:
     """Heal all active faults, newest first, wait until the previous membership is restored, and return the faults.
 
-    Files that were modified while a fault was active are not restored.
+    Files that were modified while a fault was active are not restored. PostgreSQL standbys are repaired.
     """
     with instances.lock(f"instance-{name}", wait=False):
         record = lifecycle.load_running(name)
@@ -163,6 +163,8 @@ def heal(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> tuple
             instances.save(record)
             report(Note(text="Waiting for the cluster membership to recover."))
             _wait_for_ring(record)
+        if record.shape.postgresql:
+            standbys.repair_standbys(record, report)
         return healed
 
 

@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from pathlib import Path
 from types import MappingProxyType
@@ -18,11 +18,22 @@ from types import MappingProxyType
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.directory.files import make_folder, read_optional, write_atomic
 from corotui.errors import RefusedError, UsageError
-from corotui.practice import host_requirements, image, instances, network, nspawn, pacemaker, processes, subprocesses
+from corotui.practice import (
+    host_requirements,
+    image,
+    instances,
+    network,
+    nspawn,
+    pacemaker,
+    processes,
+    subprocesses,
+    writes,
+)
 from corotui.practice.image import KeyPair
 from corotui.practice.instances import ActiveFault, InstanceRecord, NodeResources
 from corotui.practice.model import DEFAULT_NAME, QNETD, PracticeCluster, PracticeNode, Shape, name_flag, validate_name
 from corotui.practice.network import address, veth
+from corotui.practice.writes import ClientResult
 
 _KEY = "practice_key"
 _PASSWORD = "practice_password"  # noqa: S105 - this is a file name
@@ -98,7 +109,7 @@ def add_nodes(record: InstanceRecord, shape: Shape, report: EventSink) -> Instan
     release = ",".join(releases if len(set(releases)) > 1 else releases[:1])
     grown = replace(
         record,
-        shape=replace(record.shape, nodes=shape.nodes, release=release),
+        shape=replace(record.shape, nodes=shape.nodes, release=release).validated(),
         nodes=(*record.nodes, *new),
         things=(*record.things, *resources),
         complete=False,  # if this process is killed, the next `up` removes the whole cluster
@@ -161,6 +172,8 @@ class PracticeStatus:
     """The active faults, oldest first, excluding the hidden fault of a drill."""
     drill_began: float | None = None
     """The Unix time at which the current drill began, or None."""
+    client: ClientResult | None = None
+    """The result of the database client, or None if the cluster has no PostgreSQL or is stale."""
 
     def to_json(self) -> dict[str, object]:
         return {
@@ -169,6 +182,7 @@ class PracticeStatus:
             "state": self.state.value,
             "faults": [{"fault": item.fault, "node": item.node} for item in self.faults],
             "drill_began": self.drill_began,
+            "client": asdict(self.client) if self.client else None,
         }
 
 
@@ -267,7 +281,11 @@ def status(name: str = DEFAULT_NAME) -> PracticeStatus | None:
         state = PracticeState.UP if all(node.running for node in nodes) else PracticeState.PARTLY
     drill = record.drill
     visible_faults = tuple(item for item in record.faults if drill is None or item != drill.fault)
-    return PracticeStatus(record.to_practice(), state, tuple(nodes), visible_faults, drill.began if drill else None)
+    drill_began = drill.began if drill else None
+    client = None
+    if record.shape.postgresql and state is not PracticeState.STALE:
+        client = writes.client_result(record)
+    return PracticeStatus(record.to_practice(), state, tuple(nodes), visible_faults, drill_began, client)
 
 
 def _is_up(record: InstanceRecord) -> bool:
@@ -345,7 +363,10 @@ def _bring_up(record: InstanceRecord, report: EventSink) -> InstanceRecord:
         write_cluster_directory(record, *image.key_pairs([f"{record.name} practice"], Path(folder)))
     if record.shape.pacemaker:
         record = pacemaker.start_fence_device(record)
-    record = replace(_boot(record, record.machines), complete=True)
+    record = _boot(record, record.machines)
+    if record.shape.postgresql:
+        record = writes.start_client(record)
+    record = replace(record, complete=True)
     instances.save(record)
     return record
 
@@ -378,7 +399,7 @@ def _raise_limits(extra_nodes: int = 0) -> None:
 def _take_down(record: InstanceRecord) -> None:
     """Remove all host resources of a practice cluster in dependency order, and then remove the cluster's record."""
     if record.boot == instances.boot_id():
-        processes.kill_all((), record.processes, "")  # the fence device process is not in any node's control group
+        processes.kill_all((), record.processes, "")  # the fence device and the client are in no node's control group
         nspawn.stop(record, [node.name for node in record.machines])
         nspawn.unmount(record)
         network.remove_network(record)

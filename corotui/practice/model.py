@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from corotui.cluster.phrasing import format_count
@@ -60,9 +60,11 @@ class Shape:
     """
     pacemaker: bool = False
     """Whether the cluster runs Pacemaker, with two resources and a fence device."""
+    postgresql: bool = False
+    """Whether the resources are replicated PostgreSQL and its virtual IP, with a client. Implies `pacemaker`."""
 
     def validated(self) -> Shape:
-        """Return this Shape unchanged. Raises UsageError if the requested size or setup is invalid."""
+        """Return this Shape with its implied settings. Raises UsageError if the size or setup is invalid."""
         if not 1 <= self.nodes <= MAX_NODES:
             raise UsageError(f"--nodes must be between 1 and {MAX_NODES}, not {self.nodes}.", changed="")
         if not 1 <= self.links <= MAX_LINKS:
@@ -71,11 +73,22 @@ class Shape:
             raise UsageError(f"Invalid user name {self.user!r}.", changed="")
         if self.user == "root" and self.password_sudo:
             raise UsageError("--password-sudo cannot be used with --user root, which does not use sudo.", changed="")
-        return self
+        if self.postgresql and self.nodes < 2:
+            raise UsageError(
+                "--postgresql requires at least 2 nodes, because a commit waits for a standby.", changed=""
+            )
+        if self.postgresql and len(set(self.release.split(","))) > 1:
+            raise UsageError(
+                "--postgresql requires one --release, because different PostgreSQL versions cannot replicate.",
+                changed="",
+            )
+        return replace(self, pacemaker=self.pacemaker or self.postgresql)
 
     def describe(self) -> str:
         """Return a description of the practice cluster's setup, such as "3 bare nodes, 1 link, user ec2-user"."""
-        if self.pacemaker:
+        if self.postgresql:
+            nodes = format_count(self.nodes, "PostgreSQL node")
+        elif self.pacemaker:
             nodes = format_count(self.nodes, "Pacemaker node")
         elif self.installed:
             nodes = f"{format_count(self.nodes, 'node')} with corosync"

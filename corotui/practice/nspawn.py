@@ -18,14 +18,30 @@ from corotui.practice.processes import GatedProcess, cgroup_pids, is_alive, join
 from corotui.practice.subprocesses import run
 
 _NSPAWN = Path("/run/systemd/nspawn")
+# Removes all addresses except those listed in "$own". The network namespace outlives a node, but a real machine loses
+# its virtual IPs when it loses power. A node that a fault has renumbered keeps its new address.
+_DROP_ADDRESSES = """\
+[ -n "$(ip address show to "${own%% *}")" ] ||
+    own="$own $(ip -4 -oneline address show dev eth0 | sed -n '1s|.* inet \\([0-9.]*\\).*|\\1|p')"
+ip -oneline address show scope global | while read -r _ device _ address _; do
+    case " $own " in
+        *" ${address%/*} "*) ;;
+        *) ip address delete "$address" dev "$device" ;;
+    esac
+done
+"""
 # Boots a node, and boots it again after a reboot (exit code 133) or if the fence device has created the file "$1".
 # Recent systemd releases require the unified cgroup hierarchy.
-_SUPERVISE = """\
+_SUPERVISE = f"""\
 reset=$1
-shift
+own=$2
+shift 2
 [ -e /sys/fs/cgroup/cgroup.controllers ] || mount -t cgroup2 cgroup2 /sys/fs/cgroup || exit
-until "$@"; do
-    [ $? = 133 ] || rm "$reset" 2>&- || exit
+while :; do
+    "$@"
+    code=$?
+    {_DROP_ADDRESSES}
+    [ $code = 133 ] || rm "$reset" 2>&- || exit
 done
 """
 SSH_LIMIT = 60.0  # seconds; a node boots in about 1 s, or longer on a busy machine
@@ -88,6 +104,7 @@ def start(cluster: InstanceRecord, names: Iterable[str]) -> InstanceRecord:
         if has_lost_supervisor(cluster, name):  # a second init in the same namespaces would conflict with the first
             stop(cluster, [name])
             _remove_nspawn_leftovers(resources)
+        _drop_addresses(cluster, resources)  # the supervisor may have been killed before it could do this
         network.switch_links(resources, "up")
         gated = GatedProcess(name, _arguments(cluster, resources), Path(resources.console))
         cluster = cluster.with_process(gated.process)
@@ -105,6 +122,17 @@ def stop(cluster: InstanceRecord, names: Iterable[str]) -> None:
         kill_all(resources.cgroups, own, resources.namespace)
         remove_cgroups(resources.cgroups)
         network.switch_links(resources, "down")
+        _drop_addresses(cluster, resources)
+
+
+def _drop_addresses(cluster: InstanceRecord, resources: NodeResources) -> None:
+    """Remove the virtual IPs of a stopped node. Its namespace may be missing if `up` was interrupted."""
+    words = ["nsenter", f"--net=/run/netns/{resources.namespace}", "--", "sh", "-c", _DROP_ADDRESSES]
+    run(words, check=False, environment={"own": _own_addresses(cluster, resources)})
+
+
+def _own_addresses(cluster: InstanceRecord, resources: NodeResources) -> str:
+    return " ".join(cluster.to_practice().node(resources.node).addresses)
 
 
 def is_running(cluster: InstanceRecord, name: str) -> bool:
@@ -152,6 +180,7 @@ def _arguments(cluster: InstanceRecord, resources: NodeResources) -> list[str]:
         "--",
         *("unshare", "--mount", "--propagation", "slave", "--"),
         *("sh", "-c", _SUPERVISE, "supervisor", str(fence_device / f"{resources.node}.reset")),
+        _own_addresses(cluster, resources),
         "systemd-nspawn",
         "--quiet",
         "--boot",

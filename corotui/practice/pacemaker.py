@@ -68,7 +68,7 @@ while read -r action node reply <&3; do
 done
 """
 
-_RESOURCES = """\
+EXAMPLE_RESOURCES = """\
 <resources>
   <primitive id="db" class="ocf" provider="pacemaker" type="Dummy">
     <operations><op id="db-monitor" name="monitor" interval="10s"/></operations>
@@ -76,13 +76,16 @@ _RESOURCES = """\
   <primitive id="vip" class="ocf" provider="pacemaker" type="Dummy">
     <operations><op id="vip-monitor" name="monitor" interval="10s"/></operations>
   </primitive>
+</resources>
+"""
+
+_FENCING = """\
   <primitive id="power" class="stonith" type="fence_practice">
     <instance_attributes id="power-options">
       <nvpair id="power-host-check" name="pcmk_host_check" value="none"/>
     </instance_attributes>
     <operations><op id="power-monitor" name="monitor" interval="60s"/></operations>
   </primitive>
-</resources>
 """
 
 # Debian's corosync package starts a single-node cluster on the loopback address, so wait for a real cluster before
@@ -91,7 +94,7 @@ _RESOURCES = """\
 # place when a node joins or leaves.
 _FIRST_START = """\
 [Unit]
-Description=Enable Pacemaker with two resources and a fence device when the cluster is quorate
+Description=Enable Pacemaker with its resources and a fence device when the cluster is quorate
 ConditionPathExists=!/etc/systemd/system/multi-user.target.wants/pacemaker.service
 
 [Service]
@@ -101,16 +104,20 @@ ExecStart=/bin/sh -c 'until corosync-quorumtool -s | grep -q "^Quorate: *Yes" \\
     && ! corosync-cmapctl nodelist.node.0.ring0_addr | grep -q 127.0.0.1; do sleep 1; done; \\
     systemctl enable --now pacemaker; \\
     until crm_mon -1 | grep -q "partition with quorum"; do sleep 1; done; \\
-    cibadmin --modify --allow-create --scope resources --xml-file /usr/share/practice-resources.xml; \\
+    cibadmin --modify --allow-create --scope configuration --xml-file /usr/share/practice-resources.xml; \\
     crm_attribute -t rsc_defaults -n resource-stickiness -v 1'
 """
 _UNITS = "/etc/systemd/system"
 
 
-def set_up_pacemaker(root: Path) -> None:
-    """Write the files that Pacemaker needs for its first start. The packages are already in the image."""
+def set_up_pacemaker(root: Path, services: str) -> None:
+    """Write the files that Pacemaker needs for its first start. The packages are already in the image.
+
+    `services` contains the CIB section `resources` without the fence device, and optionally `constraints`.
+    """
+    sections = services.replace("</resources>", f"{_FENCING}</resources>")
     place_file(root, "/usr/sbin/fence_practice", _AGENT.encode(), 0o755)
-    place_file(root, "/usr/share/practice-resources.xml", _RESOURCES.encode())
+    place_file(root, "/usr/share/practice-resources.xml", f"<configuration>\n{sections}</configuration>\n".encode())
     place_file(root, f"{_UNITS}/practice-pacemaker.service", _FIRST_START.encode())
     wanted = root / _UNITS.lstrip("/") / "multi-user.target.wants"
     with suppress(FileNotFoundError):

@@ -68,10 +68,12 @@ def practice_factory(possible: None) -> Iterator[PracticeFactory]:
         qnetd: bool = False,
         release: str = "",
         pacemaker: bool = False,
+        postgresql: bool = False,
     ) -> PracticeCluster:
         name = f"t{os.getpid()}-{len(names) + 1}"
         names.append(name)
-        made = practice_clusters.up(name, Shape(nodes, links, not bare, user, password_sudo, qnetd, release, pacemaker))
+        shape = Shape(nodes, links, not bare, user, password_sudo, qnetd, release, pacemaker, postgresql)
+        made = practice_clusters.up(name, shape)
         return made if bare or release else lighten(made)
 
     try:

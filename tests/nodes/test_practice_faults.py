@@ -34,6 +34,7 @@ def test_heal_removes_several_active_faults(ring: PracticeCluster) -> None:
     practice_clusters.inject("conf-differs", VICTIM, name=ring.name)
     practice_clusters.inject("conf-refused", VICTIM, name=ring.name)
     practice_clusters.inject("host-firewall", "node1", name=ring.name)
+    inside(ring, "node3", "ip address add 192.0.2.1/32 dev eth0")  # a virtual IP, which the power loss must remove
     practice_clusters.inject("node-off", "node3", name=ring.name)
     status = practice_clusters.status(ring.name)
     assert status is not None

@@ -15,6 +15,7 @@ from tests.support.nodes.ring_setup import form_ring, inside
 pytestmark = pytest.mark.nodes
 
 INIT_STARTED = "cut -d' ' -f22 /proc/1/stat"
+ADDRESSES = "ip -4 -brief address"
 
 
 def test_isolated_node_is_fenced_and_its_resources_move(practice_factory: PracticeFactory) -> None:
@@ -27,11 +28,14 @@ def test_isolated_node_is_fenced_and_its_resources_move(practice_factory: Practi
     others = all_nodes - {victim}
     watcher = min(others)
     booted = inside(practice, victim, INIT_STARTED)
+    addresses = inside(practice, victim, ADDRESSES)
+    inside(practice, victim, "ip address add 192.0.2.1/32 dev eth0")
 
     practice_clusters.inject("security-group", victim, name=practice.name)
     assert running_resources(practice, watcher, others)["db"] in others
     assert "reboot" in inside(practice, watcher, f"stonith_admin --history {victim}")
     assert inside(practice, victim, INIT_STARTED) != booted
+    assert inside(practice, victim, ADDRESSES) == addresses
 
     practice_clusters.heal(name=practice.name)
     running_resources(practice, watcher, all_nodes)

@@ -91,6 +91,7 @@ def fake(monkeypatch: pytest.MonkeyPatch) -> FakeLifecycle:
         ("--qnetd --nodes 2", "practice", Shape(nodes=2, qnetd=True), None),
         ("--password-sudo --yes", "practice", Shape(password_sudo=True), None),
         ("--pacemaker --release trixie,forky", "practice", Shape(pacemaker=True, release="trixie,forky"), None),
+        ("--postgresql", "practice", Shape(postgresql=True), None),
     ],
 )
 def test_practice_up_converts_command_line_options_to_cluster_shape(
@@ -98,6 +99,11 @@ def test_practice_up_converts_command_line_options_to_cluster_shape(
 ) -> None:
     assert main(["practice", "up", *words.split()]) == 0
     assert fake.calls == [("up", name, shape, directory)]
+
+
+def test_postgresql_on_bare_nodes_is_usage_error(fake: FakeLifecycle) -> None:
+    assert main(["practice", "up", "--postgresql", "--bare"]) == 2
+    assert not fake.calls
 
 
 def test_practice_up_with_json_flag_prints_one_json_document(

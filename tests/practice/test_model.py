@@ -28,11 +28,17 @@ def test_validate_name_rejects_invalid_names(name: str) -> None:
         (Shape(user="a b"), "'a b'"),
         (Shape(user="x:y"), "'x:y'"),
         (Shape(user="root", password_sudo=True), "--password-sudo"),
+        (Shape(nodes=1, postgresql=True), "--postgresql .* 2 nodes"),
+        (Shape(release="bookworm,trixie", postgresql=True), "--postgresql .* --release"),
     ],
 )
 def test_shape_validation_rejects_invalid_values(shape: Shape, pattern: str) -> None:
     with pytest.raises(UsageError, match=pattern):
         shape.validated()
+
+
+def test_postgresql_implies_pacemaker() -> None:
+    assert Shape(postgresql=True).validated() == Shape(pacemaker=True, postgresql=True)
 
 
 def test_shape_description_includes_all_settings() -> None:

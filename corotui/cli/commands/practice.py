@@ -28,8 +28,9 @@ from corotui.practice.injection import heal, inject
 from corotui.practice.instances import ActiveFault, Drill
 from corotui.practice.lifecycle import NodeActivity, PracticeState
 from corotui.practice.model import PracticeCluster, Shape, name_flag
+from corotui.practice.writes import ClientResult
 
-_SHAPE = ("nodes", "links", "installed", "user", "password_sudo", "qnetd", "release", "pacemaker")
+_SHAPE = ("nodes", "links", "installed", "user", "password_sudo", "qnetd", "release", "pacemaker", "postgresql")
 """The command-line arguments that correspond to fields of Shape.
 
 Arguments that were not given are absent from the argparse namespace.
@@ -59,6 +60,8 @@ def _up(args: argparse.Namespace, out: Output) -> int:
 
 def _start_cluster(args: argparse.Namespace, out: Output) -> PracticeCluster:
     given = vars(args)
+    if "postgresql" in given and "bare" in given:
+        raise UsageError("--postgresql cannot be used with --bare, because it preinstalls corosync.", changed="")
     shape = Shape(**{key: given[key] for key in _SHAPE if key in given})
 
     def confirm(question: str) -> bool:
@@ -80,11 +83,31 @@ def _status(args: argparse.Namespace, out: Output) -> int:
     for activity in status.nodes:
         node = activity.node
         out.data(f"  {node.name:8} {node.user}@{node.host:15} {node.release:8} {_node_state(activity, flag)}")
+    if status.client is not None:
+        out.lines([f"  client   {line}" for line in _client_lines(status.client)])
     for item in status.faults:
         out.data(f"  fault    {item.fault} on {item.node}")
     if status.drill_began is not None:
         out.data(f"  A drill is in progress. Run `corotui practice drill{flag}` to see the question.")
     return 0
+
+
+def _client_lines(client: ClientResult) -> list[str]:
+    if not client.running:
+        lines = ["The client has exited. Create the practice cluster again to restart it."]
+    elif not client.acknowledged:
+        return [f"Waiting for PostgreSQL at {client.address}. It starts after you have set up the cluster."]
+    elif client.failing_since is not None:
+        lines = [f"Writes to {client.address} have been failing for {format_age(time.time() - client.failing_since)}."]
+    else:
+        lines = [f"Writing to {client.address}."]
+    lost = "unknown (no primary responds)" if client.lost is None else str(client.lost)
+    return [
+        *lines,
+        f"{format_count(client.acknowledged, 'write')} acknowledged, {client.failed} failed",
+        f"Longest time without a write: {client.longest_outage_s:.1f} s",
+        f"Acknowledged writes lost: {lost}",
+    ]
 
 
 def _node_state(activity: NodeActivity, flag: str) -> str:

@@ -52,6 +52,7 @@ running, a larger --nodes value starts additional nodes, which you can then add 
         examples={
             "corotui practice up --nodes 3": "Start three nodes without corosync",
             "corotui practice up --pacemaker --release bookworm": "Start Debian 12 nodes with Pacemaker",
+            "corotui practice up --postgresql": "Start nodes with replicated PostgreSQL and a client",
         },
     )
     _add_shape_options(up)
@@ -62,7 +63,8 @@ def _status(parser: Parser) -> Parser:
     return parser.add_subcommand(
         "status",
         summary="Show the nodes and the active faults",
-        description="Shows the cluster directory, the address and state of each node, and the injected faults.",
+        description="""Shows the cluster directory, the address and state of each node, and the injected faults. With
+PostgreSQL, it also shows the client's acknowledged, failed and lost writes, and its longest outage.""",
         examples={"corotui practice status": "Show the default practice cluster"},
     )
 
@@ -150,6 +152,11 @@ def _add_shape_options(parser: Parser) -> None:
         "--pacemaker",
         default=argparse.SUPPRESS,
         help="also preinstall Pacemaker; it starts with the cluster, runs two resources and can fence nodes",
+    )
+    add(
+        "--postgresql",
+        action="store_true",
+        help="like --pacemaker, but run replicated PostgreSQL with a virtual IP, and a client that writes to it",
     )
     add("--release", metavar="RELEASE", help="Debian release, or a list to alternate between, such as trixie,bookworm")
     add("--user", metavar="USER", help="SSH user (default: ec2-user); every user except root uses sudo")

@@ -65,6 +65,7 @@ class PracticeFactory(Protocol):
         qnetd: bool = False,
         release: str = "",
         pacemaker: bool = False,
+        postgresql: bool = False,
     ) -> PracticeCluster: ...
 
 
