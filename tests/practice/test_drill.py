@@ -20,7 +20,8 @@ HIDDEN_FAULT = ActiveFault("authkey-differs", "node2")
 
 
 @pytest.fixture
-def running(sample_record: InstanceRecord, tmp_path: Path) -> InstanceRecord:
+def running(sample_record: InstanceRecord, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> InstanceRecord:
+    monkeypatch.setattr(injection, "_wait_for_boot", lambda record, node: None)
     nodes = tuple(PracticeNode(f"node{number}", (f"10.77.3.{number}",), "root") for number in (1, 2))
     directory = tmp_path / "my cluster"
     directory.mkdir()
