@@ -13,10 +13,11 @@ from typing import Generic
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output, has_terminal
-from corotui.cli.prompts import confirm
+from corotui.cli.prompts import confirm, confirm_outage
 from corotui.cli.session import exit_code, open_workflow, print_outcome, report_steps, stop_on_signals
 from corotui.errors import CorotuiError, PlanChangedError, RefusedError, is_known_error, known_errors
 from corotui.rollout.approval import Approved, P, all_overrides, approve, raise_refusals, refusals_of
+from corotui.rollout.impact_text import describe_outages
 from corotui.rollout.model import KeyChoice, Outcome, PlanOptions, RolloutStatus
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
 from corotui.workflow.workflow import Workflow
@@ -112,9 +113,12 @@ class Gate:
                 self._out.important(refusal.sentence)
             declined = f"{refusals[0].what} {refusals[0].next_step}"
             await confirm(self._out, "Continue anyway?", yes=False, refusal=declined)
-        if change.question:
+        outages = describe_outages(plan.impact)
+        if outages:
+            await confirm_outage(self._out, outages)
+        elif change.question:
             await confirm(self._out, change.question, yes=False, refusal="The plan was not approved.")
-        return approve(plan, overrides | all_overrides(plan), prompted=bool(pending or change.question))
+        return approve(plan, overrides | all_overrides(plan), prompted=bool(pending or outages or change.question))
 
     def _catch_signals(self) -> None:
         if not self._is_catching:

@@ -7,7 +7,10 @@ from collections.abc import Sequence
 from corotui.cli.output import Output
 from corotui.cluster.text import lines_of
 from corotui.rollout.approval import gate_json, refusals_of
+from corotui.rollout.impact import Impact
+from corotui.rollout.impact_text import describe_outages
 from corotui.rollout.model import Plan, PlanStep
+from corotui.rollout.overrides import NO_OVERRIDES, Overrides
 from corotui.rollout.plan.report import diffs_by_content
 from corotui.rollout.qdevice.plan import QdeviceStep
 from corotui.workflow.fix_plan import FixPlan
@@ -18,16 +21,29 @@ def as_fix_plan(plan: Plan) -> FixPlan:
     return FixPlan(rollout=plan, summary=() if plan.is_empty else plan.summary)
 
 
-def print_plan(out: Output, plan: FixPlan, *, verbose: bool = False) -> None:
-    """Print refusals, drift, steps, commands, the proposed file or the diffs, and the impact on stdout.
+def outage_lines(out: Output, impact: Impact) -> list[str]:
+    """Return the first lines of a printed plan, which name its lasting outages."""
+    return [f"{out.mark('error')} {sentence}" for sentence in describe_outages(impact)]
 
-    `verbose` adds how each setting is applied, and the command, risk and rollback of each step. Sentences are not
-    wrapped, because programs search the output.
+
+def print_plan(
+    out: Output,
+    plan: FixPlan,
+    *,
+    heading: Sequence[str] = (),
+    allowed: Overrides = NO_OVERRIDES,
+    verbose: bool = False,
+    shows_outages: bool = True,
+) -> None:
+    """Print outages, the heading, refusals, drift, steps, commands, the file or the diffs, and the impact on stdout.
+
+    Refusals that `allowed` overrides are omitted. `verbose` adds how each setting is applied, and the command, risk and
+    rollback of each step. Sentences are not wrapped, because programs search the output.
     """
     warning = out.mark("warning")
-    sentences = [
-        f"{out.mark('error')} {refusal.sentence} {refusal.next_step}".rstrip() for refusal in refusals_of(plan)
-    ]
+    refusals = [refusal for refusal in refusals_of(plan) if not allowed.covers(refusal)]
+    sentences = list(heading)
+    sentences += [f"{out.mark('error')} {refusal.sentence} {refusal.next_step}".rstrip() for refusal in refusals]
     files: dict[str, str] = {}
     details: list[Sequence[str]] = []
     rollout = plan.rollout
@@ -42,6 +58,7 @@ def print_plan(out: Output, plan: FixPlan, *, verbose: bool = False) -> None:
     if plan.proposed_conf is not None:
         files = {"Proposed corosync.conf:": plan.proposed_conf.decode("utf-8", "replace")}
     out.lines(
+        outage_lines(out, plan.impact) if shows_outages else (),
         sentences,
         [f"{node:10} $ {command}" for node, command in plan.commands],
         *([title, *(line.expandtabs(4) for line in lines_of(text))] for title, text in files.items()),

@@ -124,6 +124,11 @@ def pacemaker_enabled(text: str) -> str:
     return _values(text, 1).get("UnitFileState", "")
 
 
+def pacemaker_can_start(text: str) -> bool:
+    """Return True if Pacemaker has run on the node before, is still installed, and is not masked."""
+    return _values(text, 1).get("LoadState") == "loaded"
+
+
 def pacemaker_follows(text: str) -> bool:
     """Return True if Pacemaker should be started together with corosync.
 

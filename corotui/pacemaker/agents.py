@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from corotui.pacemaker.values import is_true, parse_score
+from corotui.pacemaker.values import PROMOTION_SCORE, is_true, parse_score
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,6 +113,17 @@ AGENT_PARAMETERS = frozenset({"AUTOMATED_REGISTER", "rep_mode", "adjust_master_s
 def traits_of(agent: str) -> AgentTraits:
     """Return the traits of an agent such as "ocf:heartbeat:pgsql"."""
     return _AGENTS.get(agent.rpartition(":")[2], _UNKNOWN) if agent.startswith("ocf:") else _UNKNOWN
+
+
+def is_agent_state(attribute: str, agents: Mapping[str, str]) -> bool:
+    """True for a node attribute in which an agent ranks its instance for promotion. `agents` are by resource."""
+    if attribute.startswith(PROMOTION_SCORE):
+        return True
+    for resource, agent in agents.items():
+        election = traits_of(agent).election
+        if election is not None and attribute == election.attribute.format(resource):
+            return True
+    return False
 
 
 def connectivity_attribute(agent: str, parameters: Mapping[str, str]) -> str:

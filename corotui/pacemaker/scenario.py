@@ -27,6 +27,7 @@ _SUCCESS_CODES = ("0", "7", "8")  # running, not running and promoted
 _ELECTED_SCORE = "1000"
 _DEFAULT_INTERVAL = 60_000  # milliseconds
 _LAST_CALL = "1000000000"
+_EXPECTS_SUCCESS = "1:1:0:00000000-0000-0000-0000-000000000000"  # action, transition, expected exit code and DC
 UNFENCED = "#node-unfenced"
 """The transient attribute that Pacemaker's controller sets after it has unfenced a node."""
 
@@ -43,6 +44,8 @@ class Scenario:
     """Nodes that join. They get the transient attributes that all online nodes share, such as pingd."""
     unseen: tuple[str, ...] = ()
     """Nodes that have not been a member since Pacemaker started. Startup fencing applies to them."""
+    demoted: tuple[tuple[str, str], ...] = ()
+    """The resource and node of each demotion that has already succeeded."""
     quorum: bool | None = None
     """Whether the remaining nodes have quorum, or None if that does not change."""
     ends_maintenance: bool = False
@@ -81,6 +84,8 @@ def with_scenario(cib: CibCopy, scenario: Scenario, now: float) -> CibCopy:
             _lose_connection(root, name, now)
         else:
             _node_state(root, name).attrib.update(_LOST)
+    for resource, name in scenario.demoted:
+        _add_demotion(_node_state(root, name), resource, now)
     for name in scenario.unseen:
         status.remove(_node_state(root, name))
     if scenario.quorum is not None:
@@ -256,6 +261,27 @@ def _add_failed_monitor(history: ET.Element, model: ET.Element, now: float) -> N
     }
     _remove(history, lambda operation: operation.get("id") == failure["id"])
     ET.SubElement(history, "lrm_rsc_op", model.attrib | failure)
+
+
+def _add_demotion(state: ET.Element, resource: str, now: float) -> None:
+    for history in state.iter("lrm_resource"):
+        name = history.get("id", "")
+        if resource_id(name) != resource or not len(history):
+            continue
+        demotion = history[0].attrib | {
+            "id": f"{name}_last_0",
+            "operation": "demote",
+            "operation_key": f"{name}_demote_0",
+            "interval": "0",
+            "call-id": _LAST_CALL,
+            "rc-code": "0",
+            "op-status": "0",
+            "transition-key": _EXPECTS_SUCCESS,
+            "transition-magic": f"0:0;{_EXPECTS_SUCCESS}",
+            "last-rc-change": f"{now:.0f}",
+        }
+        history[:] = [operation for operation in history if operation.get("id") != demotion["id"]]
+        ET.SubElement(history, "lrm_rsc_op", demotion)
 
 
 def _child(parent: ET.Element, tag: str, **attributes: str) -> ET.Element:

@@ -87,10 +87,15 @@ def install_service(facts: NodeFacts, name: str = "corosync") -> tuple[str, ...]
 def install_command_to_type(facts: NodeFacts, package: str) -> str:
     """Return one command that an operator can type to install a cluster package, or "" if none is known.
 
+    It omits the options that only an unattended installation needs.
     For dnf and yum it names the distribution's usual repository, because the command that searches for the repository
     is too long to show in a sentence.
     """
     tool = facts.os.package_tool
+    if tool == "apt":
+        return command("apt-get", "install", "--no-install-recommends", package)
+    if tool == "zypper":
+        return command("zypper", "install", "--no-recommends", package)
     if tool not in ("dnf", "yum"):
         return "".join(install_packages(facts, (package,))[-1:])
     major = facts.os.version.partition(".")[0]

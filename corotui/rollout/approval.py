@@ -26,6 +26,9 @@ Fingerprint = Mapping[str, object]
 The keys are the names that an operator sees for the changed parts, such as "corosync.conf" or "node1".
 """
 
+OUTAGE_WORD = "outage"
+"""The word that an operator types, instead of answering yes, to approve a plan with a lasting outage."""
+
 
 class ChangePlan(Protocol):
     """The attributes that a plan needs in order to be approved."""
@@ -83,6 +86,11 @@ def all_overrides(plan: ChangePlan) -> Overrides:
 def required_flags(plan: ChangePlan) -> tuple[str, ...]:
     """Return the command-line flags that the plan needs in addition to --yes."""
     return tuple(dict.fromkeys(refusal.flag for refusal in refusals_of(plan) if refusal.flag))
+
+
+def accepts_outage(answer: str) -> bool:
+    """True if the operator's answer is OUTAGE_WORD."""
+    return answer.strip().lower() == OUTAGE_WORD
 
 
 def gate_json(plan: ChangePlan) -> dict[str, object]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import StrEnum
 
@@ -101,7 +102,63 @@ class ResourceImpact:
     resources: tuple[str, ...]
     effect: ResourceEffect
     downtime: float = field(default=0.0, compare=False)
-    """The last recorded stop and start time of the slowest resource, in seconds, or 0 if Pacemaker has no record."""
+    """The last recorded stop and start time of the slowest resource, in seconds, or 0 if Pacemaker has no record.
+
+    It is 0 for a node with a primary. Plans do not print it, because clients wait for more than one resource.
+    """
+
+
+class ServiceEffect(StrEnum):
+    """What a change does to a service, from worst to best. The values appear in JSON."""
+
+    STAYS_DOWN = "stays-down"
+    """The service works now, and is down when the change has finished."""
+    UNKNOWN = "unknown"
+    INTERRUPTED = "interrupted"
+    """No node provides the service during a part of the change."""
+    SWITCHES_OVER = "switches-over"
+    """The service stops or is demoted, and another node takes over immediately."""
+    RESTARTS = "restarts"
+    """The service stops or is demoted, and returns on the same node immediately."""
+    STARTS = "starts"
+    ALREADY_DOWN = "already-down"
+    """The service is down before and after the change."""
+    KEEPS_RUNNING = "keeps-running"
+    """Clients can use the service throughout. It may migrate live, or lose instances that it does not need."""
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceImpact:
+    """The outcome of a change for one service."""
+
+    service: str
+    effect: ServiceEffect
+    nodes: tuple[str, ...] = ()
+    """Where the service runs or is promoted afterwards, by Pacemaker name. Empty if it is untouched or down."""
+    until: tuple[str, ...] = ()
+    """The nodes whose return ends the outage. Empty if there is no outage, or if no node's return ends it."""
+    lacks_primary: bool = False
+    """True if the service stays down although instances keep running, because none can be promoted."""
+
+
+def worst_impacts(impacts: Iterable[ServiceImpact]) -> tuple[ServiceImpact, ...]:
+    """Return the worst of these outcomes for each service."""
+    ranks = list(ServiceEffect)
+    worst: dict[str, ServiceImpact] = {}
+    for impact in impacts:
+        known = worst.setdefault(impact.service, impact)
+        if ranks.index(impact.effect) < ranks.index(known.effect):
+            worst[impact.service] = impact
+    return tuple(worst.values())
+
+
+@dataclass(frozen=True, slots=True)
+class BlockedShutdown:
+    """A node on which Pacemaker would not finish its shutdown."""
+
+    node: str
+    resources: tuple[str, ...]
+    """The resources that Pacemaker cannot stop on the node."""
 
 
 class Rollback(StrEnum):
@@ -145,6 +202,9 @@ class Impact:
     """What Pacemaker will do, in order, according to its own simulation. Nodes have their Pacemaker names."""
     down_services: tuple[str, ...] = ()
     """The services that work now and are down after the change, according to the simulation."""
+    services: tuple[ServiceImpact, ...] = ()
+    """The outcome for each of Pacemaker's services that is not disabled."""
+    blocked_shutdowns: tuple[BlockedShutdown, ...] = ()
     is_simulated: bool = False
     """True if `actions` is complete. False if Pacemaker is not affected, or if it could not be simulated."""
     has_exact_nodes: bool = True
@@ -159,6 +219,11 @@ class Impact:
     def is_unknown(self) -> bool:
         """True if something that the prediction of resets and resources needs could not be read."""
         return any(risk.code == IMPACT_UNKNOWN for risk in self.risks)
+
+    @property
+    def lasting_outages(self) -> tuple[ServiceImpact, ...]:
+        """The services that the change takes down and does not bring back."""
+        return tuple(service for service in self.services if service.effect is ServiceEffect.STAYS_DOWN)
 
 
 NO_IMPACT = Impact()

@@ -5,16 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_count, format_duration, format_list
+from corotui.cluster.phrasing import format_count, format_list
 from corotui.pacemaker.graph import Action, ActionKind
-from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact, Rollback
+from corotui.rollout.impact import (
+    Impact,
+    QuorumEffect,
+    QuorumImpact,
+    ResourceEffect,
+    ResourceImpact,
+    Rollback,
+    ServiceEffect,
+    ServiceImpact,
+)
 from corotui.stack.reset_text import describe_layers, describe_resets, group_resets
 
 _MAX_NAMES = 8
 _MAX_PHRASES = 16
-_FULL_RESTART = "about 30 s"
-"""Downtime of resources when Pacemaker restarts on all nodes. It was measured as 26 and 33 s on three nodes, of which
-Pacemaker spends 20 s waiting for a coordinator (dc-deadtime)."""
+_MAX_PLACES = 3
 
 _QUORUM = {
     QuorumEffect.UNAFFECTED: "not affected",
@@ -68,11 +75,8 @@ def describe_resources(impact: ResourceImpact) -> str:
             "maintenance mode ends, Pacemaker can start a second copy on another node."
         )
     if impact.effect is ResourceEffect.STOPPED:
-        return f"Pacemaker will stop on all nodes, which stops {names}. Restarting Pacemaker takes {_FULL_RESTART}."
-    sentence = f"Pacemaker will move {names} to another node, or stop any resource that cannot move."
-    if impact.downtime:
-        return f"{sentence} The last stop and start took {format_duration(impact.downtime)}."
-    return sentence
+        return f"Pacemaker will stop on all nodes, which stops {names}."
+    return f"Pacemaker will move {names} to another node, or stop any resource that cannot move."
 
 
 def describe_actions(actions: Sequence[Action]) -> str:
@@ -114,11 +118,55 @@ def _resource_rows(impact: Impact) -> Iterator[str]:
     sentences = [f"Pacemaker will {describe_actions(impact.actions)}."]
     if not impact.has_exact_nodes:
         sentences.append("It may choose other nodes, and start resources that depend on node attributes.")
-    if impact.restarted and any(entry.effect is ResourceEffect.STOPPED for entry in affected):
-        sentences.append(f"Restarting Pacemaker takes {_FULL_RESTART}.")
-    elif downtime := max((entry.downtime for entry in affected), default=0.0):
-        sentences.append(f"The last stop and start took {format_duration(downtime)}.")
     yield " ".join(sentences)
+
+
+def describe_outages(impact: Impact) -> tuple[str, ...]:
+    """Return the sentences about lasting outages, with which every display of a plan begins."""
+    return tuple(f"Outage: {sentence}" for sentence in _service_sentences(impact.lasting_outages, impact))
+
+
+def _service_sentences(services: Sequence[ServiceImpact], impact: Impact) -> Iterator[str]:
+    """Yield one sentence for each group of services with the same outcome, worst first."""
+    for effect in ServiceEffect:
+        affected = [service for service in services if service.effect is effect]
+        shows_nodes = impact.has_exact_nodes and len({service.nodes for service in affected}) <= _MAX_PLACES
+        groups: dict[str, list[str]] = {}
+        for service in affected:
+            outcome = _describe_outcome(service, impact, service.nodes if shows_nodes else ())
+            groups.setdefault(outcome, []).append(service.service)
+        for outcome, names in groups.items():
+            yield outcome.replace("{}", format_list(names, most=_MAX_NAMES), 1)
+
+
+def _describe_outcome(service: ServiceImpact, impact: Impact, nodes: Sequence[str]) -> str:
+    """Return a sentence in which the first {} stands for the services."""
+    place = format_list(nodes, most=_MAX_NAMES)
+    on_place = f" on {place}" if place else ""
+    awaited = format_list(service.until, most=_MAX_NAMES)
+    until = f"until {awaited} {'returns' if len(service.until) == 1 else 'return'}"
+    match service.effect:
+        case ServiceEffect.STAYS_DOWN:
+            state = "have no primary" if service.lacks_primary else "be down"
+            if awaited:
+                return f"{{}} will {state} {until}."
+            reason = ", because no remaining node can take over" if impact.removed else ""
+            return f"{{}} will {state} after the change{reason}."
+        case ServiceEffect.UNKNOWN:
+            return "The outcome for {} is unknown."
+        case ServiceEffect.INTERRUPTED:
+            return f"{{}} will be down during the change, {until}." if awaited else "{} will be down during the change."
+        case ServiceEffect.SWITCHES_OVER:
+            target = f" to {place}" if place and not impact.restarted else ""  # a rolling restart can move it twice
+            return f"{{}} will switch over{target}, which interrupts clients."
+        case ServiceEffect.RESTARTS:
+            return f"{{}} will restart{on_place}, which interrupts clients."
+        case ServiceEffect.STARTS:
+            return f"{{}} will start{on_place}."
+        case ServiceEffect.ALREADY_DOWN:
+            return "{} will still be down."
+        case ServiceEffect.KEEPS_RUNNING:
+            return "{} will keep running."
 
 
 def describe_rollback(rollback: Rollback) -> str:
@@ -131,10 +179,10 @@ def impact_rows(impact: Impact) -> Iterator[tuple[str, str]]:
     yield "Quorum", describe_quorum(impact.quorum)
     if nodes := "; ".join(_node_phrases(impact)):
         yield "Nodes", nodes
+    for sentence in _service_sentences(impact.services, impact):
+        yield "Services", sentence
     for sentence in _resource_rows(impact):
         yield "Resources", sentence
-    if impact.down_services:
-        yield "Services", f"{format_list(impact.down_services, most=_MAX_NAMES)} will be down after the change."
     for group in group_resets(impact.resets):
         yield "Fencing", describe_resets(group)
     if impact.is_unknown:
@@ -144,7 +192,8 @@ def impact_rows(impact: Impact) -> Iterator[tuple[str, str]]:
     for risk in impact.risks:
         yield "Risk", risk.message if risk.severity is Severity.ERROR else f"{risk.message} {risk.advice}"
     if impact.duration is not None:
-        yield "Duration", f"about {impact.duration} to restart corosync"
+        more = ", plus the time for Pacemaker's actions" if impact.actions else ""
+        yield "Duration", f"about {impact.duration} to restart corosync{more}"
     restart = (
         "; it may restart all nodes simultaneously, which interrupts quorum" if impact.rollback_restarts_all else ""
     )

@@ -15,6 +15,8 @@ from corotui.stack.resets import ResetReason
 
 QUORUM_LOSS = "quorum"
 """The refusal code that is used when a plan would make the cluster lose quorum."""
+SHUTDOWN_BLOCKED = "shutdown-blocked"
+"""The code of the refusal, and of the risk, that Pacemaker cannot stop a resource on a node that shuts down."""
 
 
 class Override(StrEnum):
@@ -127,6 +129,15 @@ NO_OVERRIDES = Overrides()
 def impact_refusals(impact: Impact) -> Iterator[Refusal]:
     """Yield the refusals that a plan's impact causes, such as for a loss of quorum. All commands use these rules."""
     yield from _reset_refusals(impact)
+    for blocked in impact.blocked_shutdowns:
+        yield Refusal(
+            SHUTDOWN_BLOCKED,
+            f"Pacemaker could not shut down, because it cannot stop {format_list(blocked.resources, most=6)}. The "
+            "change would not finish.",
+            node=blocked.node,
+            next_step="If a stop has failed, fix its cause and run `crm_resource --cleanup`. Otherwise check for an "
+            "order constraint that makes the stop wait for an unmanaged resource or for a demotion.",
+        )
     for risk in impact.risks:
         if risk.severity is Severity.ERROR:
             next_step = f"{risk.advice} To accept the risk, use --allow-finding {risk.code}."
@@ -165,6 +176,9 @@ def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
     move_first = (
         "Move the resources first (`pcs node standby` or `crm node standby`), or use --allow-pacemaker to proceed."
     )
+    if outages := [outage.service for outage in impact.lasting_outages]:
+        proceed = f"Use --allow-pacemaker to accept the outage of {format_list(outages, most=6)}."
+        move_first = proceed  # no other node can take over
     if actions := [action for action in impact.actions if action.interrupts and action.resource]:
         yield Refusal(
             "pacemaker",

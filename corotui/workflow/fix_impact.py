@@ -17,7 +17,9 @@ from corotui.rollout.impact import Impact
 from corotui.rollout.plan.forecast import quorum_during_stops
 from corotui.rollout.plan.prediction import Predictor, failed_simulation
 from corotui.rollout.plan.resets import ChangeContext, with_resets
+from corotui.rollout.plan.service_impacts import simulated_impacts
 from corotui.rollout.plan.situation import Situation
+from corotui.rollout.plan.stages import Stage
 from corotui.rollout.plan.votes import is_quorate_with
 from corotui.ssh.fanout import Shells
 
@@ -47,7 +49,8 @@ async def predict_remedies(
         risks = tuple(dict.fromkeys((*prediction.risks, failed_simulation(predictor.source, error))))
         return predictor.impact_with(replace(prediction, risks=risks, expectation=None)), prediction.warnings
     actions = tuple(dict.fromkeys((*prediction.actions, *simulation.actions)))
-    impact = predictor.impact_with(replace(prediction, actions=actions))
+    services = (*(prediction.services or ()), *simulated_impacts([Stage()], [simulation]))
+    impact = predictor.impact_with(replace(prediction, actions=actions, services=services))
     return replace(impact, is_simulated=not impact.is_unknown), prediction.warnings
 
 

@@ -12,7 +12,7 @@ from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerCha
 from corotui.cluster.model import InstallMethod
 from corotui.errors import RefusedError
 from corotui.rollout.approval import Fingerprint
-from corotui.rollout.impact import NO_IMPACT, Duration, Impact, QuorumEffect, QuorumImpact, Rollback
+from corotui.rollout.impact import NO_IMPACT, Duration, Impact, QuorumEffect, QuorumImpact, Rollback, worst_impacts
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.model import Plan, Repair, ServiceRequest
 from corotui.rollout.overrides import Refusal
@@ -182,6 +182,7 @@ def combined_impact(first: Impact, second: Impact) -> Impact:
         if isinstance(getattr(first, name), tuple):
             added = [value for value in getattr(second, name) if value not in getattr(first, name)]
             lists[name] = (*getattr(first, name), *added)
+    lists["services"] = worst_impacts(lists["services"])
     is_incomplete = any(impact.resources and not impact.is_simulated for impact in (first, second))
     duration = first.duration or second.duration
     if first.duration and second.duration:

@@ -8,13 +8,25 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from corotui.cli import gate, prompts
+from corotui.cli.output import Output
 from corotui.cluster.finding import Finding, Remedy, Risk, RollOut, Severity
 from corotui.doctor import Examination
-from corotui.rollout.approval import required_flags
-from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact
-from corotui.rollout.model import Plan
+from corotui.rollout.approval import OUTAGE_WORD, required_flags
+from corotui.rollout.impact import (
+    Impact,
+    QuorumEffect,
+    QuorumImpact,
+    ResourceEffect,
+    ResourceImpact,
+    ServiceEffect,
+    ServiceImpact,
+)
+from corotui.rollout.model import Outcome, Plan, RolloutStatus
 from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.stack.resets import Reset, ResetReason
+from corotui.workflow.fixes import Fixes
+from corotui.workflow.rollout import Rollout
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.rollout.fixtures import Machines
@@ -144,3 +156,45 @@ def test_restore_that_restarts_all_nodes_requires_allow_quorum_loss(cluster: Mac
 def test_plan_lists_required_flag_and_exits_zero(cluster: Machines, run: CommandLine) -> None:
     cluster.directory.write_conf(STOPPED)
     assert run.json("plan", cluster.directory.path)["required_flags"] == [QUORUM]
+
+
+def skip_execution(monkeypatch: pytest.MonkeyPatch) -> AsyncMock:
+    execute = AsyncMock(return_value=Outcome(RolloutStatus.DONE, "Done."))
+    monkeypatch.setattr(Fixes, "execute", execute)
+    monkeypatch.setattr(Rollout, "execute", execute)
+    return execute
+
+
+@pytest.mark.parametrize("command", ["stop node3", "member remove node3", "apply", "doctor --fix restart"])
+def test_lasting_outage_leads_the_plan_and_needs_the_typed_word(
+    cluster: Machines, run: CommandLine, monkeypatch: pytest.MonkeyPatch, command: str
+) -> None:
+    outage = Prediction(services=(ServiceImpact("shopdb", ServiceEffect.STAYS_DOWN),))
+    monkeypatch.setattr(Predictor, "predict", AsyncMock(return_value=outage))
+    for module in (gate, prompts):
+        monkeypatch.setattr(module, "has_terminal", lambda: True)
+    monkeypatch.chdir(cluster.directory.path)
+    cluster.directory.write_conf(ROLLED if command == "apply" else CONF)
+    monkeypatch.setattr(Output, "prompt", AsyncMock(return_value="yes"))
+    assert "shopdb" in run(*command.split(), PACEMAKER, code=4).out.splitlines()[0]
+    assert [commands(machine) for machine in cluster.values()] == [[], [], []]
+    monkeypatch.setattr(Output, "prompt", AsyncMock(return_value=OUTAGE_WORD))
+    execute = skip_execution(monkeypatch)
+    run(*command.split(), PACEMAKER, code=1 if "--fix" in command else 0)  # the finding remains
+    execute.assert_awaited_once()
+
+
+@pytest.mark.parametrize("command", ["apply", "member remove node3", "restore"])
+def test_yes_prints_the_same_plan_as_a_dry_run(
+    cluster: Machines, run: CommandLine, monkeypatch: pytest.MonkeyPatch, command: str
+) -> None:
+    monkeypatch.chdir(cluster.directory.path)
+    cluster.directory.write_conf(RELOADED)
+    if command == "restore":
+        run("apply", "--yes")
+        cluster.directory.write_conf(ROLLED)
+        run("apply", "--yes")
+    skip_execution(monkeypatch)
+    plan = run(*command.split(), "--dry-run").out
+    assert plan
+    assert run(*command.split(), "--yes").out.startswith(plan)

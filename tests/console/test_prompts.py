@@ -10,7 +10,10 @@ import pytest
 from textual import events
 
 from corotui.console.dialogs import base as dialogs
+from corotui.console.dialogs.confirm import confirmation_dialog
 from corotui.console.dialogs.prompter import ConsolePrompter
+from corotui.rollout.approval import OUTAGE_WORD
+from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
 from tests.support import console_states, states
 from tests.support.console_scenes import FINGERPRINT
 from tests.support.open_console import console
@@ -189,3 +192,17 @@ async def test_closing_the_screen_declines_the_open_prompt() -> None:
         pending = await ui.open_prompt(ui.prompter.password("node1", "Password:"))
         ui.app.detach()
         assert await pending is None
+
+
+async def test_lasting_outage_comes_first_and_needs_the_typed_word() -> None:
+    impact = Impact(services=(ServiceImpact("shopdb", ServiceEffect.STAYS_DOWN, until=("node1",)),))
+    answers: list[str | None] = []
+    async with console(console_states.fresh(), (80, 24)) as ui:
+        dialog = confirmation_dialog("Stop", "\n".join(["A step."] * 40), (), 3, impact=impact)
+        await ui.app.push_screen(dialog, answers.append)
+        await ui.settle()
+        assert ui.text.index("shopdb") < ui.text.index("A step.")
+        await ui.press("y", "enter")
+        assert answers == []
+        await ui.press("backspace", *OUTAGE_WORD, "enter")
+        assert answers == ["y"]

@@ -255,7 +255,8 @@ async def test_fence_device_that_misses_new_node_is_listed(
 async def test_manual_steps_are_in_plan_journal_and_outcome(cluster: Growing, monkeypatch: pytest.MonkeyPatch) -> None:
     # The fake machines have no crm_simulate, without which the impact would be unknown.
     monkeypatch.setattr(Predictor, "predict", AsyncMock(return_value=Prediction()))
-    attribute = '<instance_attributes><nvpair name="site" value="a"/></instance_attributes>'
+    pairs = '<nvpair name="site" value="a"/><nvpair name="master-db" value="1000"/>'
+    attribute = f"<instance_attributes>{pairs}</instance_attributes>"
     nodes = "\n".join(f'<node id="{number}" uname="node{number}">{attribute}</node>' for number in (1, 2))
     cluster.on_peers(CIB, cib('<primitive id="db" class="ocf" provider="acme" type="db"/>', nodes))
     cluster.on_peers("/usr/lib/ocf/resource.d/acme/db", mode=0o755)
@@ -264,6 +265,7 @@ async def test_manual_steps_are_in_plan_journal_and_outcome(cluster: Growing, mo
     cluster.use_unit("lvmlockd", "lvm")
     plan = await cluster.plan()
     assert kinds(plan) == ["agents", "node-attributes", "pacemaker-options", "service", "pcs-auth"]
+    assert [line.command.split()[4] for line in plan.additions.manual_steps[1].commands] == ["site"]
     assert plan.additions.manual_steps[-1].commands[-1].command == "pcs host auth node3 addr=node3 -u hacluster"
     assert plan_from_json(json.loads(json.dumps(plan_to_json(plan))), THREE).additions == plan.additions
     outcome = await cluster.machines.apply(plan)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields, replace
 from pathlib import Path
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -12,11 +12,14 @@ from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerCha
 from corotui.directory import Directory
 from corotui.doctor.remedies import reload_remedy
 from corotui.errors import NodeUnreachableError, PlanChangedError, RefusedError, WorkError
+from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.graph import Action, ActionKind
+from corotui.pacemaker.simulation import Simulation
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
 from corotui.rollout.approval import all_overrides, approve, refusals_of, required_flags
 from corotui.rollout.impact import (
+    BlockedShutdown,
     Duration,
     Impact,
     QuorumEffect,
@@ -24,6 +27,8 @@ from corotui.rollout.impact import (
     ResourceEffect,
     ResourceImpact,
     Rollback,
+    ServiceEffect,
+    ServiceImpact,
 )
 from corotui.rollout.model import RolloutStatus, ServiceRequest
 from corotui.rollout.node import service, snapshot
@@ -38,13 +43,15 @@ from corotui.workflow.workflow import Workflow
 from tests.support import stacks
 from tests.support.fake_dependencies import FakeConnections, gatherer
 from tests.support.open_workflow import fixed, opened
-from tests.support.rollout.fake_pacemaker import start_fake_pacemaker
+from tests.support.rollout.fake_pacemaker import running_on, start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines, at, conf, formed
 from tests.support.rollout.plan_builder import CONF, RELOADED, ROLLED, addressed_facts, ring_conf, with_device
 from tests.support.rollout.voting_ring import KilledError, commands, kill, running
 from tests.support.stacks import PAIR, POWER, WATCHDOG
 
 __all__ = ["conf", "formed", "running"]
+
+DB_DOWN = ServiceImpact("db", ServiceEffect.STAYS_DOWN)
 
 DISKLESS = {"sbd": Sbd(), "cib": WATCHDOG}
 FENCED = {"cib": POWER}
@@ -191,12 +198,13 @@ async def test_fix_is_refused_if_its_simulation_fails(scene: Scene) -> None:
 
 async def test_fix_keeps_the_risks_and_down_services_of_its_prediction(scene: Scene) -> None:
     workflow = await scene.show(stacks.cluster(**FENCED))
-    predicted = Prediction(risks=(StackRisk("fencing-unknown", Severity.ERROR, "x", "y"),), down_services=("db",))
+    predicted = Prediction(risks=(StackRisk("fencing-unknown", Severity.ERROR, "x", "y"),), services=(DB_DOWN,))
     scene.monkeypatch.setattr(Predictor, "predict", AsyncMock(return_value=predicted))
     scene.monkeypatch.setattr(fix_impact, "fetch_cib", AsyncMock())
-    scene.monkeypatch.setattr(fix_impact, "simulate", AsyncMock(return_value=Mock(actions=())))
+    unchanged = Simulation((), running_on("node1"), running_on("node1"), CibCopy(b""))
+    scene.monkeypatch.setattr(fix_impact, "simulate", AsyncMock(return_value=unchanged))
     fix = await workflow.fixes.plan(findings_of(END_STANDBY))
-    assert (fix.impact.risks, fix.impact.down_services) == (predicted.risks, predicted.down_services)
+    assert (fix.impact.risks, fix.impact.down_services) == (predicted.risks, ("db",))
 
 
 async def test_unreachable_member_of_a_partition_without_quorum_stops_a_start(scene: Scene) -> None:
@@ -249,6 +257,8 @@ def test_combined_impact_keeps_every_field_of_both_impacts() -> None:
         resources=(ResourceImpact("node1", ("db",), ResourceEffect.MOVED),),
         actions=(Action(ActionKind.STOP, "db", "node1"),),
         down_services=("db",),
+        services=(DB_DOWN,),
+        blocked_shutdowns=(BlockedShutdown("node1", ("db",)),),
         is_simulated=True,
         has_exact_nodes=False,
         duration=Duration(1, 2),
@@ -259,6 +269,8 @@ def test_combined_impact_keeps_every_field_of_both_impacts() -> None:
     reload = Impact(QuorumImpact(QuorumEffect.KEPT), rollback=Rollback.AUTOMATIC)
     assert combined_impact(full, reload) == combined_impact(reload, full) == full
     assert combined_impact(full, full) == replace(full, duration=Duration(2, 4))
+    harmless = replace(reload, services=(ServiceImpact("db", ServiceEffect.KEEPS_RUNNING),))
+    assert combined_impact(full, harmless).services == combined_impact(harmless, full).services == (DB_DOWN,)
 
 
 async def stop(machines: Machines, *names: str) -> None:

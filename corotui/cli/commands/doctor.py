@@ -10,10 +10,10 @@ from dataclasses import replace
 from pathlib import Path
 
 from corotui.cli import exit_codes
-from corotui.cli.gate import Change, Gate, options_from
+from corotui.cli.gate import Change, Gate, options_from, overrides_from
 from corotui.cli.host import offer_to_save, open_cluster
 from corotui.cli.output import Output
-from corotui.cli.plan_output import print_plan
+from corotui.cli.plan_output import outage_lines, print_plan
 from corotui.cli.session import exit_code
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, RollOut, Severity
 from corotui.cluster.phrasing import format_count, format_datetime, parse_past
@@ -140,9 +140,11 @@ async def _fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> tup
         if plans:  # the previous plan is out of date, and so may be the diagnosis
             await workflow.doctor.diagnose()
         chosen = _fixable_findings(workflow.state.doctor or (), args)
-        out.findings([replace(finding, remedies=finding.chosen_remedies) for finding in chosen], certainty=True)
         plans.append(await workflow.fixes.plan(chosen))
-        print_plan(out, replace(plans[-1], commands=()))  # the findings above list the commands
+        out.lines(outage_lines(out, plans[-1].impact))
+        out.findings([replace(finding, remedies=finding.chosen_remedies) for finding in chosen], certainty=True)
+        # The findings above list the commands.
+        print_plan(out, replace(plans[-1], commands=()), allowed=overrides_from(args), shows_outages=False)
         return Change(plans[-1], workflow.fixes.execute)
 
     async def run(gate: Gate) -> None:

@@ -60,9 +60,6 @@ async def _change(
     async def prepare(workflow: Workflow) -> Change[FixPlan]:
         await propose(workflow)
         workflow.require_reachable()
-        edit = workflow.state.member_edit
-        if edit is not None and not args.yes:
-            out.lines(edit.notes)
         return await prepare_setup(workflow, args, out)
 
     async def work(gate: Gate) -> Outcome:

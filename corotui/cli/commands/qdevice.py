@@ -11,7 +11,7 @@ from corotui.cli.commands.clusters import parse_node
 from corotui.cli.gate import PROCEED, Change, run_command
 from corotui.cli.output import Output
 from corotui.cli.parser import is_cluster
-from corotui.cli.plan_output import step_lines
+from corotui.cli.plan_output import outage_lines, step_lines
 from corotui.cli.session import open_workflow
 from corotui.cluster.finding import Finding
 from corotui.conf.document import cluster_name, parse
@@ -74,7 +74,8 @@ def print_plan(out: Output, plan: QdevicePlan) -> None:
         out.data("Nothing to change.")
     else:
         notes = [f"{out.mark('warning')} {note}" for note in plan.notes]
-        out.lines([*describe_device(plan), *notes, *step_lines(plan.steps)], impact_lines(plan.impact))
+        description = [*describe_device(plan), *notes, *step_lines(plan.steps)]
+        out.lines(outage_lines(out, plan.impact), description, impact_lines(plan.impact))
 
 
 def print_status(

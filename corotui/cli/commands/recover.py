@@ -9,6 +9,7 @@ from functools import partial
 from corotui.cli.commands.qdevice import prepare_device
 from corotui.cli.gate import PROCEED, Change, Gate, run_command
 from corotui.cli.output import Output
+from corotui.cli.plan_output import outage_lines
 from corotui.rollout.execute.forget import ForgetPlan
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.model import Outcome
@@ -28,16 +29,16 @@ async def recover(args: argparse.Namespace, out: Output) -> int:
         workflow.require_reachable()
         device = workflow.recovery.device_request(undo=args.undo)
         if device is None or workflow.state.interrupted:
-            outcome = await gate.run(partial(_prepare_recovery, gate, args, out))
+            outcome = await gate.run(partial(_prepare_recovery, workflow, args, out))
             if device is None or workflow.state.error:
                 return outcome
-        return await gate.run(partial(_prepare_device, gate, args, out, device))
+        return await gate.run(partial(_prepare_device, workflow, args, out, device))
 
     return await run_command(args, out, work)
 
 
-async def _prepare_recovery(gate: Gate, args: argparse.Namespace, out: Output) -> Change[RecoveryPlan]:
-    recovery = gate.workflow.recovery
+async def _prepare_recovery(workflow: Workflow, args: argparse.Namespace, out: Output) -> Change[RecoveryPlan]:
+    recovery = workflow.recovery
     plan = await recovery.plan(undo=args.undo)
     if args.dry_run:
         out.document({"event": "plan", **plan.to_json()})
@@ -45,15 +46,14 @@ async def _prepare_recovery(gate: Gate, args: argparse.Namespace, out: Output) -
         if args.dry_run:
             out.data("Nothing to recover.")
         return Change(plan, recovery.execute, "")
-    if gate.can_prompt or args.dry_run:
-        out.lines(plan.summary, impact_lines(plan.impact))
+    out.lines(outage_lines(out, plan.impact), plan.summary, impact_lines(plan.impact))
     return Change(plan, recovery.execute, PROCEED, plan.inherited, needs_yes=False)
 
 
 async def _prepare_device(
-    gate: Gate, args: argparse.Namespace, out: Output, request: DeviceRequest
+    workflow: Workflow, args: argparse.Namespace, out: Output, request: DeviceRequest
 ) -> Change[QdevicePlan]:
-    change = await prepare_device(gate.workflow, out, request, show=gate.can_prompt or args.dry_run)
+    change = await prepare_device(workflow, out, request, show=args.dry_run or not out.json)
     return replace(change, needs_yes=False)
 
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from corotui.cli import exit_codes
-from corotui.cli.gate import PROCEED, Change, Gate, options_from, run_command
+from corotui.cli.gate import PROCEED, Change, Gate, options_from, overrides_from, run_command
 from corotui.cli.output import Output, has_terminal
 from corotui.cli.plan_output import as_fix_plan, plan_document, print_plan
 from corotui.cli.prompts import confirm
@@ -63,7 +63,8 @@ async def prepare_setup(workflow: Workflow, args: argparse.Namespace, out: Outpu
     """Plan and print all steps of `apply`."""
     await workflow.connect_all()
     setup = await workflow.fixes.plan_setup()
-    _show(args, out, setup)
+    edit = workflow.state.member_edit
+    _show(args, out, setup, edit.notes if edit else ())
     return Change(setup, partial(workflow.fixes.execute, refresh=False), "" if setup.is_empty else PROCEED)
 
 
@@ -73,17 +74,19 @@ async def prepare_conf(
     """Plan and print the rollout of a file that replaces the directory's corosync.conf."""
     rollout = await workflow.rollout.plan_request(request)
     workflow.require_reachable()
-    _show(args, out, as_fix_plan(rollout))
+    _show(args, out, as_fix_plan(rollout), [f"{request.title}:"])
     question = PROCEED if always_prompt or not rollout.is_empty else ""
     return Change(rollout, partial(workflow.rollout.execute, refresh=False), question)
 
 
-def _show(args: argparse.Namespace, out: Output, shown: FixPlan) -> None:
+def _show(args: argparse.Namespace, out: Output, shown: FixPlan, heading: Sequence[str]) -> None:
     if args.dry_run:
         out.document(plan_document(shown))
-    if args.dry_run or not (args.yes or shown.is_empty):
-        print_plan(out, shown)
-    elif shown.rollout is not None and shown.rollout.proxmox is not None and not shown.is_empty:
+    if args.dry_run or not shown.is_empty:
+        print_plan(out, shown, heading=heading, allowed=overrides_from(args))
+    else:
+        out.lines(heading)
+    if out.json and not args.dry_run and shown.rollout is not None and shown.rollout.proxmox is not None:
         for warning in shown.rollout.warnings:  # these can mean that /etc/pve hangs or nodes are reset later
             out.info(f"{out.mark('warning')} {warning}")
 
@@ -132,8 +135,6 @@ async def restore(args: argparse.Namespace, out: Output) -> int:
     async def prepare(workflow: Workflow) -> Change[Plan]:
         request = workflow.rollout.generation(generation)
         await workflow.connect_all()
-        if not args.yes:
-            out.data(f"{request.title}:")
         return await prepare_conf(workflow, args, out, request, always_prompt=True)
 
     return await run_command(args, out, lambda gate: gate.run(partial(prepare, gate.workflow)))

@@ -16,7 +16,7 @@ from corotui.console.activity_log import LogEntry, render_log
 from corotui.console.dialogs.base import Sheet
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane, why_not_interrupted
-from corotui.console.render.impact import render_impact
+from corotui.console.render.impact import render_impact, render_outages
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.progress import render_progress
 from corotui.rollout.history.journal import COMMIT, LEAVE, UNDO, RunState
@@ -119,7 +119,7 @@ def render_plan(plan: Plan, context: RenderContext) -> list[Row]:
         steps += context.text(f"{step.command}  on {', '.join(step.nodes)}", first=f"{number}. ", indent=3)
         steps += context.note(f"risk: {step.risk}; rollback: {step.undo}", first="   ")
     nodes = _render_nodes(plan.nodes, context) if plan.nodes else []
-    return sections(rows, impact, nodes, context.note(*report.settings), steps)
+    return sections(render_outages(plan.impact, context), rows, impact, nodes, context.note(*report.settings), steps)
 
 
 def _render_nodes(nodes: Sequence[NodePlan], context: RenderContext) -> list[Row]:

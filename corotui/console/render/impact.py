@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from corotui.console.render.layout import RenderContext, Row, StyledLine
+from corotui.console.render.layout import RenderContext, Row, StyledLine, mark
 from corotui.rollout.impact import Impact
-from corotui.rollout.impact_text import impact_rows
+from corotui.rollout.impact_text import describe_outages, impact_rows
 
 _GAP = 2  # cells between a label and its text
 
@@ -20,3 +20,8 @@ def render_impact(impact: Impact, context: RenderContext) -> list[Row]:
         rows += context.text(text, first=StyledLine((shown.ljust(width), "strong")))
         previous = label
     return rows
+
+
+def render_outages(impact: Impact, context: RenderContext) -> list[Row]:
+    """Return the first rows of a plan, which name its lasting outages."""
+    return context.text(*describe_outages(impact), first=mark("failed"), style="broken")

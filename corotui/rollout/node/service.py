@@ -102,12 +102,14 @@ class PacemakerState:
     running: bool = False
     follows: bool = False
     """True if Pacemaker has run on the node before, so it has to be started together with corosync."""
+    can_start: bool = False
+    """True if Pacemaker has run on the node before, is still installed, and is not masked."""
     resources: tuple[str, ...] = ()
     """The resources that Pacemaker runs on this node, excluding fence devices."""
     unmanaged: tuple[str, ...] = ()
     """Those of `resources` that Pacemaker does not manage. In maintenance mode, these are all."""
     seconds: float = 0.0
-    """The duration of the slowest resource's last stop and start, or 0 if unknown."""
+    """The duration of the slowest resource's last stop and start, or 0 if unknown or if a primary runs here."""
     can_detach: bool = False
     """True if the resources can keep running in maintenance mode while corosync restarts."""
 
@@ -115,11 +117,13 @@ class PacemakerState:
 def parse_pacemaker(sections: Mapping[str, OutputSection], stack: NodeStack) -> PacemakerState:
     """Return the state of Pacemaker, given the sections of a script and the stack that was parsed from them."""
     local = stack.resources
+    has_primary = any(stack.pacemaker_name in resource.promoted for resource in local)
     return PacemakerState(
         running=stack.runs_pacemaker,
         follows=daemons.pacemaker_follows(text_of(sections, "service")) or "pacemaker-disabled" in sections,
+        can_start=daemons.pacemaker_can_start(text_of(sections, "service")),
         resources=tuple(resource.name for resource in local),
-        seconds=max((resource.seconds for resource in local), default=0.0),
+        seconds=0.0 if has_primary else max((resource.seconds for resource in local), default=0.0),
         unmanaged=tuple(resource.name for resource in local if not resource.managed),
         can_detach=stack.status is not None and stack.status.can_detach,
     )

@@ -6,10 +6,11 @@ from collections.abc import Sequence
 
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.agents import traits_of
+from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.model import STOPS, NodePlan, ServiceAction, StartOrder
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.resets import stack_of
-from corotui.stack.model import Stack
+from corotui.stack.model import Stack, is_dlm_agent
 
 
 def granted_tickets(stack: Stack) -> tuple[str, ...]:
@@ -37,7 +38,25 @@ def maintenance_obstacle(inputs: PlanInputs, nodes: Sequence[NodePlan], order: S
             f"Restarting Pacemaker on all nodes erases the ticket {format_list(tickets)}, so corotui does not use "
             "maintenance mode. The dependent resources stay stopped until booth or an operator grants the ticket again."
         )
+    status = stack.status
+    is_wanted = bool(resources) and not inputs.options.move_resources
+    if is_wanted and status is not None and not status.maintenance and not status.can_detach:
+        return f"corotui does not use maintenance mode, because {_detach_obstacle(status)}."
     return ""
+
+
+def _detach_obstacle(status: Pacemaker) -> str:
+    """Return a clause that says why `Pacemaker.can_detach` is false."""
+    if remote := [node.name for node in status.nodes if node.is_remote]:
+        names = format_list(remote, most=4)
+        return f"the connection to a remote or guest node ({names}) does not survive a restart of Pacemaker"
+    if any(is_dlm_agent(resource.agent) for resource in status.service_resources):
+        return "DLM gets a node fenced if corosync stops while DLM is running"
+    if not status.quorate:
+        return "Pacemaker has no quorum"
+    if offline := [node.name for node in status.members if not node.online]:
+        return f"Pacemaker is not online on {format_list(offline, most=4)}"
+    return "Pacemaker is busy. Try again when it is idle"
 
 
 def kept_resources(inputs: PlanInputs, nodes: Sequence[NodePlan], order: StartOrder) -> tuple[str, ...]:

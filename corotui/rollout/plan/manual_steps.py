@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
+from corotui.pacemaker.agents import is_agent_state
 from corotui.pacemaker.cib import FenceDevice
 from corotui.pacemaker.fencing import CoverageKind, fence_coverage, levels_for
 from corotui.prerequisites.packages import install_command_to_type
@@ -159,7 +160,9 @@ def _node_attributes(node: Newcomer) -> Iterator[ManualStep]:
     cib = node.peers.stack.cib
     attributes = cib.permanent_attributes if cib else {}
     common = set.intersection(*(set(attributes.get(name, ())) for name in _pacemaker_names(node)))
-    missing = sorted(common.difference(attributes.get(node.name, ()), _STATE_ATTRIBUTES))[:_MAX_LISTED]
+    lacking = common.difference(attributes.get(node.name, ()), _STATE_ATTRIBUTES)
+    # A promotion score that is set by hand can get an instance without current data promoted.
+    missing = sorted(name for name in lacking if not is_agent_state(name, cib.agents if cib else {}))[:_MAX_LISTED]
     if missing:
         what = (
             f"All other nodes have node attributes that {node.name} lacks: {format_list(missing)}. Set those that no "

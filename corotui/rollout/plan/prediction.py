@@ -20,17 +20,23 @@ from corotui.pacemaker.fencing import CoverageGap, fence_coverage
 from corotui.pacemaker.graph import Action, ActionKind
 from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import UNFENCED, Scenario
-from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.pacemaker.values import PROMOTION_SCORE
 from corotui.rollout.expectation import Expectation, placements_of
-from corotui.rollout.impact import Impact, QuorumEffect
+from corotui.rollout.impact import BlockedShutdown, Impact, QuorumEffect, ServiceEffect, ServiceImpact, worst_impacts
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import Plan
 from corotui.rollout.plan.maintenance import granted_tickets
 from corotui.rollout.plan.resets import ChangeContext, covers_all_nodes, stack_of
+from corotui.rollout.plan.service_impacts import simulated_impacts, untouched_impacts
 from corotui.rollout.plan.stages import Stage, stages_of
-from corotui.rollout.plan.takeovers import agent_warnings, has_election, registration_risks
+from corotui.rollout.plan.takeovers import (
+    agent_warnings,
+    final_demotions,
+    has_election,
+    late_block_risk,
+    registration_risks,
+)
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
 from corotui.stack.resets import Reset, ResetReason
@@ -47,7 +53,9 @@ class Prediction:
     """The state to verify afterwards, or None if it cannot be predicted."""
     warnings: tuple[str, ...] = ()
     risks: tuple[StackRisk, ...] = ()
-    down_services: tuple[str, ...] = ()
+    services: tuple[ServiceImpact, ...] | None = None
+    """The outcome for each service, or None if nothing was simulated."""
+    blocked_shutdowns: tuple[BlockedShutdown, ...] = ()
 
 
 @dataclass(frozen=True)  # no slots: cached properties
@@ -138,7 +146,8 @@ class Predictor:
             cib = await fetch_cib(shell, live_only=True)
             simulation = await simulate(shell, cib, Scenario(ends_maintenance=True))
             if not simulation.probed and not cib.history.has_pending_operations:
-                return Prediction(simulation.actions, Expectation(placements_of(simulation.after)))
+                services = simulated_impacts([Stage()], [simulation])
+                return Prediction(simulation.actions, Expectation(placements_of(simulation.after)), services=services)
         return Prediction()
 
     def _erased(self, attributes: Sequence[NodeAttribute]) -> tuple[NodeAttribute, ...]:
@@ -164,7 +173,7 @@ class Predictor:
         awaited = tuple(lost for lost in self._erased(cib.decisive_attributes) if lost.is_from_agent)
         expectation = Expectation(placements_of(simulation.after), outages=simulation.outages, attributes=awaited)
         warnings = await self._warn_of_lost_state(shell, cib, simulation.actions, _WILL_WAIT)
-        return Prediction(actions, expectation, warnings)
+        return Prediction(actions, expectation, warnings, services=simulated_impacts([Stage()], [simulation]))
 
     async def _warn_of_lost_state(
         self, shell: Shell, cib: CibCopy, announced: Sequence[Action], advice: str
@@ -191,6 +200,7 @@ class Predictor:
         """Simulate each stage on the result of the previous one."""
         attributes = [attribute for attribute in self._erased(original.history.attributes) if attribute.is_from_agent]
         simulations: list[Simulation] = []
+        risks: list[StackRisk] = []
         cib = original
         for stage in self.stages:
             starting = self._named(stage.starting)
@@ -210,6 +220,7 @@ class Predictor:
                 gains_attributes=tuple(returning),
             )
             simulations.append(await simulate(shell, cib, scenario))
+            risks += await _late_block_risks(shell, cib, scenario, simulations[-1])
             cib = simulations[-1].cib
         awaited = [lost for lost in self._erased(original.decisive_attributes) if lost.is_from_agent]
         joining = self._named([name for name in self.context.pacemaker_starts if name not in self._running])
@@ -219,8 +230,24 @@ class Predictor:
             *outdated_parameters(original, self._named(self.impact.removed)),
             *agent_warnings(simulations),
         )
-        risks = tuple(registration_risks(original.config, simulations))
-        return replace(prediction, warnings=warnings, risks=risks)
+        risks += registration_risks(original.config, simulations)
+        return replace(
+            prediction,
+            warnings=warnings,
+            risks=tuple(dict.fromkeys(risks)),
+            services=simulated_impacts(self.stages, simulations, () if self.impact.removed else self.impact.stopped),
+            blocked_shutdowns=self._blocked_shutdowns(simulations),
+        )
+
+    def _blocked_shutdowns(self, simulations: Sequence[Simulation]) -> tuple[BlockedShutdown, ...]:
+        """Return the shutdowns that the change waits for in vain. Pacemaker exits if its corosync is killed."""
+        blocked = []
+        for stage, simulation in zip(self.stages, simulations, strict=True):
+            for name, pacemaker_name in zip(stage.stopping, self._named(stage.stopping), strict=True):
+                resources = simulation.blocked_shutdowns.get(pacemaker_name)
+                if resources and name not in self.context.killed:
+                    blocked.append(BlockedShutdown(name, resources))
+        return tuple(blocked)
 
     def _unseen(self, cib: CibCopy) -> tuple[str, ...]:
         """Return the nodes in Pacemaker's configuration that will not be corosync members."""
@@ -238,16 +265,36 @@ class Predictor:
         added = [Reset(name, ResetReason.SCHEDULED) for name in dict.fromkeys(fenced) if name not in known]
         resets = (*self.impact.resets, *added)
         involved = {*self.context.members, *self.impact.started}
-        return replace(
+        impact = replace(
             self.impact,
             actions=actions,
-            down_services=prediction.down_services,
+            blocked_shutdowns=prediction.blocked_shutdowns,
             risks=(*self.impact.risks, *prediction.risks),
             resets=resets,
             resets_all=self.impact.resets_all or covers_all_nodes(resets, involved),
             is_simulated=prediction.expectation is not None,
             has_exact_nodes=prediction.expectation is None or prediction.expectation.is_exact,
         )
+        impact = replace(impact, services=self._services(impact, prediction.services))
+        return replace(impact, down_services=tuple(outage.service for outage in impact.lasting_outages))
+
+    def _services(self, impact: Impact, simulated: Sequence[ServiceImpact] | None) -> tuple[ServiceImpact, ...]:
+        """Return the outcome for each service. Only a lasting outage is still certain if the simulation lacks facts."""
+        stack = stack_of(self.context.snapshots)
+        status = stack.status
+        services = list(simulated or ())
+        if simulated is None and status is not None:
+            services += untouched_impacts(status)
+        is_unsimulated = simulated is None and bool(self.stages) and not (status and status.maintenance)
+        # The scheduler does not know that a watchdog will reset a node, or that DLM will have it fenced.
+        fenced = {action.node for action in impact.actions if action.kind is ActionKind.FENCE}
+        has_other_resets = not fenced.issuperset(self._named([reset.node for reset in impact.resets]))
+        if impact.is_unknown or is_unsimulated or has_other_resets:
+            names = [service.service for service in services]
+            if simulated is None and status is None and stack.cib is not None:
+                names = list(stack.cib.agents)
+            services += [ServiceImpact(name, ServiceEffect.UNKNOWN) for name in names]
+        return worst_impacts(services)
 
     def _cannot_fence(self, action: Action) -> bool:
         """The scheduler requests a fencing even if no device can do it, which the plan reports as a risk."""
@@ -256,6 +303,23 @@ class Predictor:
             return False
         # The scheduler requests none without any device, so that gap would only show that the CIB has changed since.
         return fence_coverage(stack.cib, action.node, stack.status).gap not in (None, CoverageGap.NO_DEVICE)
+
+
+async def _late_block_risks(shell: Shell, cib: CibCopy, scenario: Scenario, simulation: Simulation) -> list[StackRisk]:
+    """Return the shutdowns of a stage that are blocked if Pacemaker interrupts its transition after a demotion.
+
+    With the order "demote, then stop the address" and symmetrical=false, the scheduler of Pacemaker 2.1 and 3.0 stops
+    the address only in a transition that begins with a primary.
+    """
+    demoted = final_demotions(simulation)
+    if not scenario.stopping or not demoted or simulation.blocked_shutdowns:
+        return []
+    resumed = await simulate(shell, cib, replace(scenario, demoted=demoted))
+    risks = []
+    for node, resources in resumed.blocked_shutdowns.items():
+        primaries = [resource for resource, _ in demoted]
+        risks.append(late_block_risk(node, resources, list(dict.fromkeys(primaries))))
+    return risks
 
 
 def failed_simulation(node: str, error: WorkError) -> StackRisk:
@@ -308,10 +372,7 @@ def evaluate_stages(
         outages=tuple(dict.fromkeys(name for simulation in simulations for name in simulation.outages)),
         attributes=tuple(attributes),
     )
-    working = {service.name for service in before.services if service.is_working}
-    down = [service.name for service in simulations[-1].after.services if service.state is ServiceState.DOWN]
-    down_services = tuple(name for name in down if name in working)
-    return Prediction(actions, None if unclean else expectation, down_services=down_services)
+    return Prediction(actions, None if unclean else expectation)
 
 
 async def with_prediction(plan: Plan, shells: Shells, context: ChangeContext) -> Plan:

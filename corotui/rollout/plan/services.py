@@ -42,6 +42,7 @@ from corotui.rollout.plan.inputs import (
     running_diff,
     running_links,
 )
+from corotui.rollout.plan.pacemaker_start import with_pacemaker_starts
 from corotui.rollout.plan.planner import build_plan
 from corotui.rollout.plan.prediction import with_prediction
 from corotui.rollout.plan.refusals import refuse_unready
@@ -99,6 +100,9 @@ def make_service_plan(situation: Situation, chosen: Sequence[str], request: Serv
     plan = build_plan(inputs, ServiceActions(actions, order))
     if request.repairs:
         plan = with_repairs(plan, situation, request)
+    elif action is not ServiceAction.STOP:
+        stopped = [name for name in chosen if name not in running]
+        plan = with_pacemaker_starts(plan, inputs, chosen if action is ServiceAction.START else stopped)
 
     present = _members_after(situation, action, affected)
     quorum, quorate = _quorum_impact(situation, plan, action, present)

@@ -8,8 +8,10 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.graph import ActionKind
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.simulation import Simulation
+from corotui.rollout.overrides import SHUTDOWN_BLOCKED
 from corotui.stack.risks import StackRisk
 
 NEEDS_REGISTRATION = "needs-registration"
@@ -60,3 +62,23 @@ def registration_risks(cib: Cib, simulations: Sequence[Simulation]) -> Iterator[
             message += " The second takeover of this plan is therefore impossible."
             advice = "Change one node at a time, and register the former primary in between."
             yield StackRisk(NEEDS_REGISTRATION, Severity.ERROR, message, advice)
+
+
+def final_demotions(simulation: Simulation) -> tuple[tuple[str, str], ...]:
+    """Return the resource and node of each demotion after which the resource has no primary."""
+    promoted = {resource.name for resource in simulation.after.service_resources if resource.promoted}
+    demotions = [action for action in simulation.actions if action.kind is ActionKind.DEMOTE]
+    return tuple((action.resource, action.node) for action in demotions if action.resource not in promoted)
+
+
+def late_block_risk(node: str, resources: Sequence[str], demoted: Sequence[str]) -> StackRisk:
+    """Return the risk for a shutdown that is blocked if Pacemaker calculates a new transition after a demotion."""
+    names = format_list(resources, most=6)
+    primaries = format_list(demoted, most=6)
+    return StackRisk(
+        SHUTDOWN_BLOCKED,
+        Severity.WARNING,
+        f"Pacemaker may be unable to shut down on {node}. If anything changes while it demotes {primaries}, it cannot "
+        f"stop {names} until a node is promoted again.",
+        f'To prevent this, set kind=Optional on the order constraint "demote {primaries}, then stop {names}".',
+    )
