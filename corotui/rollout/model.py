@@ -201,6 +201,8 @@ class NodePlan:
     """The sha256 of the current corosync.conf, or ABSENT."""
     key_sha256_before: str = ABSENT
     """The sha256 of the current authkey, or ABSENT."""
+    unapplied_before: tuple[str, ...] = ()
+    """The settings in which the running daemon already differed from the node's corosync.conf."""
     missing_directories: tuple[str, ...] = ()
     """Directories that corosync needs and that the rollout has to create."""
     diff: str = ""
@@ -548,7 +550,7 @@ class Plan:
         # A member that was started manually is restored through the service manager, the only way to start it.
         was_active = node.was_in_ring or (node.was_running and not node.replaces_unmanaged)
         if node.service_action is ServiceAction.NONE:
-            action = ServiceAction.NONE
+            action = ServiceAction.START if node.was_in_ring else ServiceAction.NONE  # it may have exited meanwhile
         elif not was_active:
             action = ServiceAction.STOP
         elif self.service_change is not None and node.packages is None:

@@ -48,6 +48,21 @@ class NodeResults(Generic[T]):
         raise_all(self.errors.values())
 
 
+def all_errors(steps: Iterable[NodeResults[str]]) -> NodeResults[str]:
+    """Return one error for each node that failed in any of these steps. It describes all failures of that node."""
+    by_node: dict[str, list[CorotuiError]] = {}
+    for step in steps:
+        for node, error in step.errors.items():
+            by_node.setdefault(node, []).append(error)
+    merged: dict[str, CorotuiError] = {}
+    for node, errors in by_node.items():
+        error = errors[0].for_node(node)
+        error.what = ". ".join(dict.fromkeys(failure.what.rstrip(".") for failure in errors))
+        error.next_step = " ".join(dict.fromkeys(failure.next_step for failure in errors if failure.next_step))
+        merged[node] = error
+    return NodeResults[str](merged)
+
+
 @dataclass(frozen=True)
 class Shells(NodeResults[Shell]):
     """The shell or the connection error of each node."""

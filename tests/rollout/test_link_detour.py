@@ -12,6 +12,7 @@ from corotui.cluster.events import ProgressState
 from corotui.conf.check import refusals
 from corotui.conf.constants import AUTHKEY_PATH, DEFAULT_RELEASE
 from corotui.conf.document import conf_nodes, config_version, parse
+from corotui.facts.pmxcfs import PmxcfsState
 from corotui.ring import query as ring_query
 from corotui.ring.model import LinkView, Ring
 from corotui.rollout.execute import link_detour
@@ -19,7 +20,11 @@ from corotui.rollout.impact import QuorumEffect
 from corotui.rollout.link_detour import DetourStage, LinkDetour, stage_conf
 from corotui.rollout.model import Plan, PlanOptions, RolloutStatus
 from corotui.rollout.node.snapshot import take_snapshots
+from corotui.rollout.proxmox.faults import describe_fault
+from corotui.rollout.proxmox.steps import ProxmoxSteps
 from corotui.ssh.fanout import Shells
+from corotui.ssh.file_scripts import sha256_of
+from tests.support.rollout.fake_pmxcfs import FakePmxcfs
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.machines import ring_of
 from tests.support.rollout.plan_builder import CONF, NAMES, actions, codes, everywhere, on_node, planned, ring_conf
@@ -161,3 +166,15 @@ async def test_recover_continues_or_reverts_a_killed_move(stage: int, undo: bool
     assert outcome.status is (RolloutStatus.UNDONE if undo else RolloutStatus.DONE)
     assert network.links == {0: OLD if undo else NEW}
     assert not network.machines.interrupted
+
+
+async def test_move_is_rolled_back_through_other_nodes_if_pmxcfs_dies(pmxcfs: FakePmxcfs, network: Network) -> None:
+    steps = ProxmoxSteps(NAMES, (sha256_of(CONF),), config_version=5)
+    plan = replace(await network.plan(), publisher="node1", proxmox=steps)
+    outcome = await network.machines.apply(plan, after_reloads(lambda: pmxcfs.kill_when_locked("node1")))
+    stopped = describe_fault(PmxcfsState.STOPPED)
+    assert (outcome.status, outcome.problems) == (RolloutStatus.FAILED, {"node1": stopped})
+    assert outcome.what.startswith(f"node1: {stopped}")
+    assert network.links == networks(pmxcfs.conf) == {0: OLD}
+    assert not pmxcfs.lock.exists()
+    assert network.machines.interrupted

@@ -347,12 +347,12 @@ async def test_removal_is_rolled_back_if_node_cannot_be_disabled(formed: Machine
     before = formed.files()
     plan = await leaving_plan(formed)
     gone = formed["node3"]
-    gone.install("systemctl", "[ $1 = disable ] && exit 1\nexit 0\n")
-    (gone.root / "proc" / "7" / "comm").write_text("other\n")
+    gone.install("systemctl", "[ $1 = disable ] && exit 1\n" + (gone.root / "bin/systemctl").read_text())
     with pytest.raises(WorkError) as failure:
         await formed.apply(plan)
     assert failure.value.node == "node3"
     assert failure.value.changed == ALL_RESTORED
+    assert gone.running
     assert formed.files() == before
     assert not any(formed[name].log for name in NAMES[:2])
 

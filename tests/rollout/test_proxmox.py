@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
 import shutil
-from collections.abc import AsyncIterator
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -22,45 +19,21 @@ from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.model import NodePlan, Plan, PlanOptions, RolloutStatus
 from corotui.rollout.proxmox import ha as proxmox_ha
-from corotui.rollout.proxmox import publishing, shared_conf
+from corotui.rollout.proxmox import health, publishing
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod, ProxmoxSteps
 from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.shell import Shell
 from corotui.stack.proxmox import ArmState, ProxmoxHa
+from tests.support.rollout.fake_pmxcfs import FakePmxcfs
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.plan_builder import CONF, NAMES, ring_conf
 from tests.support.rollout.voting_ring import KilledError, kill
 
 
 @pytest.fixture
-async def pve(running: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Path]:
-    """The directory that all machines share as /etc/pve. A task copies its corosync.conf as pmxcfs does."""
-    monkeypatch.setattr(publishing, "COPY_LIMIT", 200.0)
-    shared = tmp_path / "pve"
-    (shared / "priv").mkdir(parents=True)
-    (shared / "corosync.conf").write_bytes(CONF)
-    for machine in running.values():
-        (machine.root / "etc/pve").symlink_to(shared)
-
-    async def copy() -> None:
-        while True:
-            with suppress(FileNotFoundError):
-                data = (shared / "corosync.conf").read_bytes()
-                for machine in running.values():
-                    own = machine.etc / "corosync.conf"
-                    present = own.read_bytes()
-                    is_older = (config_version(parse(data)) or 0) < (config_version(parse(present)) or 0)
-                    receives = (
-                        machine.running and not (machine.root / "no-copy").exists()
-                    )  # pmxcfs needs quorum to copy
-                    if data != present and not is_older and receives:
-                        (machine.root / "new").write_bytes(data)
-                        (machine.root / "new").rename(own)
-            await asyncio.sleep(0.05)
-
-    task = asyncio.create_task(copy())
-    yield shared
-    task.cancel()
+def pve(pmxcfs: FakePmxcfs) -> Path:
+    """The directory that all machines share as /etc/pve."""
+    return pmxcfs.folder
 
 
 CHANGED = ring_conf(version=2, extra="    token: 4321\n")
@@ -94,7 +67,7 @@ async def test_conf_written_to_etc_pve_reaches_every_node(running: Machines, pve
     assert running.confs == {CHANGED}
     left = {path.name for machine in running.values() for path in machine.etc.iterdir()}
     assert left == {"corosync.conf", "authkey", "corosync.conf.corotui-previous"}
-    assert names_in(pve) == ["corosync.conf", "priv"]
+    assert names_in(pve) == [".members", "corosync.conf", "priv"]
     assert names_in(pve / "priv/lock") == []
 
 
@@ -157,7 +130,10 @@ async def test_rollback_writes_file_on_stopped_node_unless_file_was_modified(
     with pytest.raises(WorkError):
         await running.apply(plan)
     assert own.read_bytes() == (foreign or (pve / "corosync.conf").read_bytes())
-    assert bool(running.interrupted) == bool(foreign)
+    assert running.interrupted, "corosync is still stopped on node3"
+    if not foreign:
+        assert (await running.recover()).status is RolloutStatus.UNDONE
+        assert stopped.running
 
 
 async def test_rollout_does_not_overwrite_modified_pve_conf(running: Machines, pve: Path) -> None:
@@ -210,7 +186,7 @@ async def test_running_file_is_published(running: Machines, pve: Path) -> None:
 async def test_rollback_without_quorum_writes_the_nodes_first_and_etc_pve_later(
     returns: bool, running: Machines, pve: Path, directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(shared_conf, "RECONNECT_LIMIT", 0.0)
+    monkeypatch.setattr(health, "RECONNECT_LIMIT", 0.0)
     plan = await change(running)
     running["node1"].write("refuses", "4321\n")
     lose = at(partial(set_read_only, pve, is_read_only=True), "start")

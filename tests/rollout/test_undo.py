@@ -80,7 +80,7 @@ async def test_rollback_skips_node_whose_restart_would_lose_quorum(formed: Machi
     outcome = await formed.apply(plan)
     assert outcome.status is RolloutStatus.FAILED
     assert exit_code(outcome) == 1
-    assert "node1 (Refused" in outcome.what
+    assert "node1: Refused" in outcome.what
     assert "1 of 3 nodes" in outcome.what
     assert running_conf(formed["node1"]) == plan.conf
     assert formed.confs == {CONF}
@@ -115,7 +115,7 @@ async def test_rollback_does_not_restart_node_that_was_never_stopped(
     assert plan.keeps_quorum
     outcome = await running.apply(plan, lose)
     assert outcome.status is RolloutStatus.FAILED
-    assert "node3 (the connection was lost)" in outcome.what
+    assert "node3: the connection was lost" in outcome.what
     assert "quorum" in outcome.problems["node1"]
 
     running["node3"].lost = False

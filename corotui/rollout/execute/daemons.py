@@ -29,7 +29,7 @@ from corotui.rollout.members import REMOVED_SUFFIX, LeavingNode
 from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node import service, snapshot
 from corotui.rollout.plan.inputs import has_outdated_pings, unapplied_settings
-from corotui.rollout.proxmox.shared_conf import wait_until_writable
+from corotui.rollout.proxmox.supervision import halt_if_pmxcfs_fails, raise_if_pmxcfs_is_down, wait_until_reconnected
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, attempts, on_each
 from corotui.ssh.remote_script import RemoteScript
@@ -327,6 +327,8 @@ async def _change_daemons(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeRes
     left = [node for node in others if node.name not in finished or node.service_action is ServiceAction.STOP]
     rolling = [node for node in left if node in run.plan.rolling_nodes]
     together = [node for node in left if node not in rolling]
+    if await _halts_before_stop(run, together):
+        return NodeResults()
     results = await _change_together(run, together)
     if results.failed or not rolling:
         return await finish_start(run, START, [node for node in others if node not in rolling], results)
@@ -338,10 +340,21 @@ async def _change_daemons(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeRes
     return results if results.failed or run.stop.requested else await finish_start(run, START, others, results)
 
 
+async def _halts_before_stop(run: RolloutRun, nodes: Sequence[NodePlan]) -> bool:
+    """True if pmxcfs has stopped the run. A cluster without quorum has nothing to lose, and may need the restart."""
+    is_stopping = any(node.was_in_ring and node.service_action in STOPS for node in nodes)
+    if run.plan.proxmox is None or not is_stopping or run.is_rolling_back:
+        return False
+    ring = await query_cluster(run)
+    return ring.quorate and await halt_if_pmxcfs_fails(run, ring)
+
+
 async def _restart_one_at_a_time(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
     """Restart corosync on each node in turn, until a failure, a refused stop or a stop request."""
     results = NodeResults[str]()
     async for node, before in _one_at_a_time(run, nodes):
+        if node.name in before.members and await halt_if_pmxcfs_fails(run, before):
+            break
         refusal = refuse_stop(run.plan, before, [node.name])
         if refusal is None and node is not nodes[0]:
             refusal = await refuse_unplanned_stop(run, node)
@@ -395,8 +408,7 @@ async def _restart_and_rejoin(run: RolloutRun, before: Ring, node: NodePlan, she
     try:
         done = await service.change_corosync(node, shell)
         (await start_pacemakers(run, UNDO if run.is_rolling_back else START, [node])).raise_first()
-        if (await wait_until_rejoined(run, before, [node.name])).quorate:
-            await wait_until_writable(run, node.name)
+        await wait_until_reconnected(run, await wait_until_rejoined(run, before, [node.name]), node.name)
     except CorotuiError as error:
         if node.packages is None or node.is_rollback:
             raise
@@ -553,6 +565,8 @@ def nodes_to_restore(entries: Iterable[JournalEntry]) -> frozenset[str]:
             names.add(entry.node)
         elif entry.step == UNDO and entry.state is ProgressState.DONE:
             names.discard(entry.node)
+        elif entry.step == UNDO and entry.state is ProgressState.FAILED and entry.node:
+            names.add(entry.node)
     return frozenset(names)
 
 
@@ -579,6 +593,7 @@ async def _restore_and_rejoin(
     """
     if current.quorate and run.plan.keeps_quorum and (refusal := refuse_stop(run.plan, current, [node.name])):
         raise WorkError(refusal.what, node=node.name, changed="")
+    await raise_if_pmxcfs_is_down(run, current, node.name)
     (await release_corosync(run, UNDO if run.is_rolling_back else START, [node])).raise_first()
     return await _restart_and_rejoin(run, joined or current, node, shell)
 

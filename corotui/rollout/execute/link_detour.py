@@ -16,6 +16,7 @@ from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.ring.model import Ring
 from corotui.rollout.execute import files
 from corotui.rollout.execute.daemons import confirm_ring, problems_by_node, query_cluster, start_daemons
+from corotui.rollout.execute.rollback import describe_rollback, rollback_advice, verify_rollback
 from corotui.rollout.execute.run import RolloutRun, read_sum
 from corotui.rollout.history.generations import GenerationNote
 from corotui.rollout.history.journal import COMMIT, LINKS, UNDO, RunState
@@ -28,10 +29,10 @@ from corotui.rollout.link_detour import (
     stage_conf,
 )
 from corotui.rollout.model import ConfAction, Outcome, Plan, RolloutStatus, ServiceAction
-from corotui.rollout.proxmox.publishing import publish_now
-from corotui.rollout.proxmox.shared_conf import wait_until_writable
+from corotui.rollout.proxmox.health import wait_for_pmxcfs
+from corotui.rollout.proxmox.publishing import publish_anywhere
 from corotui.rollout.qdevice.vote import device_problems, with_device_problems
-from corotui.ssh.fanout import StopRequest, attempts
+from corotui.ssh.fanout import NodeResults, StopRequest, attempts
 from corotui.ssh.file_scripts import sha256_of
 
 _PAUSE = 1.0
@@ -188,8 +189,16 @@ class _Move:
             run.end(RunState.OPEN)
             where = f" on {error.node}" if error.node else ""
             return Outcome(RolloutStatus.FAILED, f"The rollback failed{where}: {error.what}.", next_step=_RECOVER)
+        restored = self._conf(DetourStage.PREVIOUS, is_rollback=True)
+        sums = {name: {CONF_PATH: sha256_of(restored)} for name in run.plan.names}
+        remaining = await verify_rollback(run, sums, restored if run.plan.publisher else None, NodeResults())
         ring = await query_cluster(run)
-        run.generations.add(self._conf(DetourStage.PREVIOUS, is_rollback=True), GenerationNote.ROLLED_BACK)
+        if remaining.failed:
+            run.end(RunState.OPEN)
+            problems = {name: error.what for name, error in remaining.errors.items()}
+            what = describe_rollback(remaining)
+            return Outcome(RolloutStatus.FAILED, what, ring, problems, next_step=rollback_advice(remaining))
+        run.generations.add(restored, GenerationNote.ROLLED_BACK)
         run.end(RunState.UNDONE)
         return Outcome(RolloutStatus.UNDONE, "The link move was rolled back, and the previous links are in use.", ring)
 
@@ -203,8 +212,9 @@ class _Move:
             required_links(self._detour, self._previous, DetourStage.PREVIOUS, is_rollback=True)[0]
         )
         if part.plan.publisher:
-            await wait_until_writable(part, part.plan.publisher)
-            await publish_now(part, is_undone=False)
+            await wait_for_pmxcfs(part, part.plan.names, quorate=part.plan.names)
+            if error := await publish_anywhere(part, None, ()):
+                raise error
 
 
 def connection_problem(ring: Ring, links: Collection[int]) -> str:

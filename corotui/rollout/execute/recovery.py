@@ -16,7 +16,7 @@ from corotui.rollout.execute.daemons import (
 )
 from corotui.rollout.execute.link_detour import run_detour
 from corotui.rollout.execute.resources import with_resources
-from corotui.rollout.execute.rollback import UNCHANGED, roll_back, roll_back_staging
+from corotui.rollout.execute.rollback import UNCHANGED, roll_back, roll_back_staging, rollback_advice
 from corotui.rollout.execute.run import (
     RolloutRun,
     finished_nodes,
@@ -235,12 +235,10 @@ async def _run_recovery(run: RolloutRun, title: str, *, is_rollback: bool) -> Ou
         return await run_from_commit(run)
     run.note(f"Rolling back the interrupted change ({title}).")
     undone, remaining = await roll_back(run)
+    advice = f"{rollback_advice(remaining)} If the problem cannot be fixed, run `corotui recover --forget`."
     for error in remaining.errors.values():
         error.changed = undone.what
-        error.next_step = (
-            "Fix the problem, then run `corotui recover --undo` again. "
-            "If it cannot be fixed, run `corotui recover --forget`."
-        )
+        error.next_step = advice
     remaining.raise_all()
     if not undone.problems:
         return undone

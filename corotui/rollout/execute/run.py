@@ -129,6 +129,8 @@ class RolloutRun(JournaledRun):
 
     A second reload corrects the timers.
     """
+    pmxcfs_faults: tuple[CorotuiError, ...] = ()
+    """The failures of pmxcfs that stopped the run before it took a node down."""
     start_began: float = 0.0
     """The time.monotonic() value when corosync was first started, restarted or reloaded, or 0 until then."""
 

@@ -54,6 +54,7 @@ from corotui.rollout.execute.rollback import (
     roll_back,
     roll_back_commit,
     roll_back_staging,
+    rollback_advice,
 )
 from corotui.rollout.execute.run import (
     Diagnose,
@@ -283,7 +284,7 @@ async def _roll_back_failure(run: RolloutRun, failed: Outcome) -> Outcome:
             failed,
             what=f"{failed.what} {undone.what}",
             ring=undone.ring,
-            next_step=f"Run `corotui recover --undo` to retry the rollback. {RUN_DOCTOR}",
+            next_step=rollback_advice(remaining),
         )
     is_apply = not run.plan.title
     if is_apply and not undone.problems:
@@ -550,7 +551,7 @@ async def _end_failed_commit(run: RolloutRun, failures: NodeResults[str]) -> Non
         for error in failures.errors.values():
             error.changed = describe_rollback(remaining)
             if remaining.failed:
-                error.next_step = "When all nodes are reachable, run `corotui recover --undo` to retry the rollback."
+                error.next_step = rollback_advice(remaining)
     failures.raise_all()
 
 

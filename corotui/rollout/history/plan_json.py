@@ -67,6 +67,7 @@ _PARSERS: Mapping[str, Callable[[Any], object]] = {
         change and ServiceChange(**{**change, "nodes": tuple(change["nodes"]), "present": tuple(change["present"])})
     ),
     "service_manager": ServiceManager,
+    "unapplied_before": tuple,
 }
 """The parser for each plan field that needs conversion when it is read from JSON."""
 

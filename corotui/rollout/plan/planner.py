@@ -39,6 +39,7 @@ from corotui.rollout.plan.inputs import (
     ServiceActions,
     choose_service_actions,
     is_unmanaged,
+    unapplied_settings,
 )
 from corotui.rollout.plan.key_refusals import find_key_refusals
 from corotui.rollout.plan.link_detour import choose_detour, detour_actions
@@ -217,6 +218,7 @@ def _plan_node(
         conf_owner=replace(snapshot.conf_owner or ROOT_READABLE, mode=file_mode(inputs.conf, present_mode)),
         conf_sha256_before=snapshot.sha256_of(CONF_PATH),
         key_sha256_before=snapshot.sha256_of(target.key_path),
+        unapplied_before=unapplied_settings(snapshot.conf or b"", snapshot.cmap, inputs.target_release),
         missing_directories=snapshot.missing_directories,
         diff=diff(snapshot.conf, inputs.conf) if conf_action is ConfAction.WRITE else "",
         service_manager=facts.service_manager,

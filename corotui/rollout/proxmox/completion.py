@@ -1,12 +1,15 @@
-"""Completes a change on Proxmox VE: waits for pmxcfs, publishes a file that had to wait for quorum, and resumes HA.
+"""Completes a change or its rollback on Proxmox VE: publishes a file that had to wait, and resumes HA.
 
-The run stays unfinished until the file is published and HA is resumed, so that `recover` catches up on both.
+The run stays unfinished until pmxcfs works, the file is published, Proxmox's lock is released and HA is resumed, so
+that `recover` catches up on all of these.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_list
@@ -15,82 +18,163 @@ from corotui.ring.model import Ring
 from corotui.rollout.execute.daemons import query_cluster
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.generations import GenerationNote
-from corotui.rollout.history.journal import COMMIT, HA, PROXMOX, START, RunState
+from corotui.rollout.history.journal import COMMIT, HA, PROXMOX, RunState
 from corotui.rollout.model import STARTS, Outcome, RolloutStatus
 from corotui.rollout.proxmox import publishing
+from corotui.rollout.proxmox.conf_lock import release_abandoned_lock
+from corotui.rollout.proxmox.faults import DOWN_STATES
 from corotui.rollout.proxmox.ha import planned_pause, resume_ha
+from corotui.rollout.proxmox.health import pmxcfs_error, supervised_nodes, wait_for_pmxcfs, wait_for_states
 from corotui.rollout.proxmox.refusals import PVE_CONF
-from corotui.rollout.proxmox.shared_conf import release_abandoned_lock, wait_until_writable
+from corotui.rollout.proxmox.shared_conf import read_published_sums
 from corotui.rollout.proxmox.steps import HaPause
-from corotui.ssh.fanout import NodeResults, on_each
+from corotui.ssh.fanout import NodeResults, all_errors, on_each
+from corotui.ssh.file_scripts import sha256_of
 
-_RECOVER = "Run `corotui doctor` to find the cause, then run `corotui recover` to complete the change."
+_RUN_DOCTOR = "Run `corotui doctor` to find the cause."
 
 
 async def with_proxmox(run: RolloutRun, work: Awaitable[Outcome]) -> Outcome:
     """Await `work`, then complete the Proxmox VE steps of the run, whether or not `work` succeeded."""
-    if run.plan.proxmox is None and not run.plan.publisher:
+    if not _is_proxmox(run):
         return await work
     run.journal.add_entries(run.run_id, PROXMOX, ProgressState.RUNNING, ("",))
     try:
         outcome = await work
     except (CorotuiError, ExceptionGroup) as failure:
-        problem, _ = await _complete(run)
+        problems = await _complete(run)
         for error in known_errors(failure):
-            error.changed = _joined(error.changed, problem, _pause_notice(run))
-            error.next_step = _RECOVER if problem else error.next_step
+            error.changed = _joined(error.changed, _describe(problems), _pause_notice(run))
+            error.next_step = _advice(run, problems, error.next_step) if problems else error.next_step
         raise
-    problem, unwritable = await _complete(run)
-    outcome = replace(outcome, what=_joined(outcome.what, problem, _pause_notice(run)))
-    if not problem and not unwritable.failed:
-        return outcome
+    problems = await _complete(run)
+    if not problems:
+        return replace(outcome, what=_joined(outcome.what, _pause_notice(run)))
+    if outcome.status is RolloutStatus.DONE:
+        what = _joined(_describe(problems), "corosync was changed as planned, but the change is not finished.")
+    elif run.pmxcfs_faults:
+        what = _joined(_describe(problems), outcome.what)
+    else:
+        what = _joined(outcome.what, _describe(problems))
+    by_node = {error.node: error.what for error in problems if error.node}
     return replace(
         outcome,
         status=RolloutStatus.FAILED,
-        problems={**{name: error.what for name, error in unwritable.errors.items()}, **outcome.problems},
-        next_step=_RECOVER if problem else "Run `corotui doctor` to find out why /etc/pve is not writable.",
+        what=_joined(what, _pause_notice(run)),
+        problems={**by_node, **outcome.problems},
+        next_step=_advice(run, problems, outcome.next_step),
     )
 
 
-async def _complete(run: RolloutRun) -> tuple[str, NodeResults[None]]:
-    """Run the steps that are due, and close the run if they succeed.
+def _is_proxmox(run: RolloutRun) -> bool:
+    return run.plan.proxmox is not None or bool(run.plan.publisher)
 
-    Returns a sentence about the step that failed, or "", and the errors of members that cannot write to /etc/pve.
-    """
+
+def _describe(problems: Sequence[CorotuiError]) -> str:
+    return " ".join(f"{error.node}: {error.what}." if error.node else f"{error.what}." for error in problems)
+
+
+def _advice(run: RolloutRun, problems: Sequence[CorotuiError], own: str) -> str:
+    """Return what to do about these problems. `own` is the advice that the work itself ended with."""
+    steps = _joined(*dict.fromkeys(error.next_step for error in problems)) or _RUN_DOCTOR
+    if run.ends_as is RunState.OPEN and own:
+        return f"{steps} {own}"
+    if run.journal.run(run.run_id).is_unfinished:
+        return f"{steps} Then run `corotui recover` to complete the change."
+    return steps
+
+
+async def _complete(run: RolloutRun) -> list[CorotuiError]:
+    """Run the steps that are due, and return their errors. The run is closed unless `recover` has work left."""
     state = run.ends_as
-    unwritable = NodeResults[None]()
+    left: list[CorotuiError] = []
+    # `complete_rollback` has released the lock, or reported it.
+    if run.plan.publisher and not run.is_rolling_back and run.journal.step_began(run.run_id, COMMIT):
+        left += (await release_abandoned_lock(run)).errors.values()
     if state is None or state is RunState.OPEN:
-        return "", unwritable
+        return [*(run.pmxcfs_faults or await _unreported_faults(run)), *left]
     is_undone = state is RunState.UNDONE
     pause = _due_resume(run, state)
-    is_publishing = publishing.is_publication_due(run, is_undone=is_undone)
-    restored = None
-    if pause is not None or is_publishing or _has_started_daemons(run):
+    faults: list[CorotuiError] = []
+    if is_undone and pause is None:
+        faults += await _unreported_faults(run)
+    else:
         ring = await query_cluster(run)
-        members = [name for name in publishing.proxmox_steps(run.plan).nodes if ring.quorate and name in ring.members]
-        unwritable = await on_each(members, lambda name: wait_until_writable(run, name))
-        try:
-            if is_publishing:
-                restored = await publishing.publish_now(run, is_undone=is_undone)
-        except CorotuiError as error:
-            return f"{PVE_CONF} still differs from the file on the nodes ({error.what}).", unwritable
-        try:
-            if pause is not None:
-                _raise_if_node_is_missing(run, ring, list(unwritable.ok))
-                await resume_ha(run, pause, members)
-        except CorotuiError as error:
-            return f"Could not resume Proxmox HA ({error.what}).", unwritable
-    if is_undone and run.plan.publisher and run.journal.step_began(run.run_id, COMMIT):
-        await run.run_on_nodes_quietly(run.plan.nodes, lambda _, shell: release_abandoned_lock(run, shell))
+        pmxcfs = await _check_pmxcfs(run, ring)
+        faults += pmxcfs.errors.values()
+        is_publishing = not is_undone and run.plan.publisher and publishing.proxmox_steps(run.plan).publishes_last
+        if is_publishing and (error := await publishing.publish_anywhere(run, None, ())):
+            left.append(_not_published(error))
+        if pause is not None and not left:
+            writable = [name for name in _quorate_nodes(run, ring) if name in pmxcfs.ok]
+            try:
+                _raise_if_node_is_missing(run, ring, writable)
+                await resume_ha(run, pause, writable)
+            except CorotuiError as error:
+                left.append(WorkError(f"Could not resume Proxmox HA ({error.what})", changed=""))
+    if left or (faults and state is RunState.DONE):
+        return [*faults, *left]
     run.journal.add_entries(run.run_id, PROXMOX, ProgressState.DONE, ("",))
-    if restored is not None:
-        run.generations.add(restored, GenerationNote.ROLLED_BACK)
+    if is_undone and publishing.is_restoring(run):
+        with suppress(CorotuiError):  # only the history lacks the file then
+            run.generations.add(await publishing.restored_conf(run), GenerationNote.ROLLED_BACK)
     run.end(state)
-    return "", unwritable
+    return faults
 
 
-def _has_started_daemons(run: RolloutRun) -> bool:
-    return run.journal.step_began(run.run_id, START) and any(node.service_action in STARTS for node in run.plan.nodes)
+async def _unreported_faults(run: RolloutRun) -> list[CorotuiError]:
+    """Return an error for each node whose pmxcfs is dead or hung, unless the rollback has checked that."""
+    if run.is_rolling_back:
+        return []
+    states = await wait_for_states(run, supervised_nodes(run), quorate=())
+    return [pmxcfs_error(name, state) for name, state in states.ok.items() if state in DOWN_STATES]
+
+
+async def complete_rollback(run: RolloutRun, restored: bytes | None) -> NodeResults[str]:
+    """Bring /etc/pve in line with the restored nodes. Return an error for each node on which that is not verified.
+
+    `restored` is the file that /etc/pve must have, or None if the run has not changed it. Does nothing on other
+    clusters.
+    """
+    if not _is_proxmox(run):
+        return NodeResults()
+    ring = await query_cluster(run)
+    pmxcfs = await _check_pmxcfs(run, ring)
+    steps: list[NodeResults[str]] = [NodeResults(pmxcfs.errors)]
+    if restored is not None:
+        error = await publishing.publish_anywhere(run, restored, (run.plan.conf_sha256,))
+        if error is not None:
+            steps.append(NodeResults({error.node or run.plan.publisher: _not_published(error)}))
+        else:
+            writable = [name for name in _quorate_nodes(run, ring) if name in pmxcfs.ok]
+            steps.append(await on_each(writable, partial(_verify_published, run, sha256_of(restored))))
+    if run.plan.publisher:
+        steps.append(await release_abandoned_lock(run))
+    return all_errors(steps)
+
+
+async def _verify_published(run: RolloutRun, digest: str, name: str) -> str:
+    if (await read_published_sums(await run.shell(name))).get(PVE_CONF) != digest:
+        raise WorkError(f"{PVE_CONF} is not the restored file", node=name, changed="")
+    return ""
+
+
+def _not_published(error: CorotuiError) -> WorkError:
+    what = f"{PVE_CONF} still differs from the file on the nodes ({error.what})"
+    return WorkError(what, node=error.node, changed="", next_step=error.next_step)
+
+
+def _quorate_nodes(run: RolloutRun, ring: Ring) -> list[str]:
+    """Return the nodes that must be able to write to /etc/pve."""
+    return [name for name in publishing.proxmox_steps(run.plan).nodes if ring.quorate and name in ring.members]
+
+
+async def _check_pmxcfs(run: RolloutRun, ring: Ring) -> NodeResults[None]:
+    """Check pmxcfs on the nodes where it worked when the change began. It is read-only outside the quorate cluster."""
+    quorate = _quorate_nodes(run, ring)
+    reachable = [view.name for view in ring.nodes if view.reachable]
+    names = [name for name in publishing.proxmox_steps(run.plan).nodes if name in quorate or name in reachable]
+    return await wait_for_pmxcfs(run, names, quorate=quorate)
 
 
 def _due_resume(run: RolloutRun, state: RunState) -> HaPause | None:

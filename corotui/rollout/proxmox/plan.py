@@ -7,10 +7,10 @@ from dataclasses import replace
 
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import config_version, parse
-from corotui.facts.pmxcfs import PmxcfsState
 from corotui.rollout.model import Plan, PlanStep, ServiceAction
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.votes import is_quorate_now
+from corotui.rollout.proxmox.faults import DOWN_STATES
 from corotui.rollout.proxmox.refusals import PVE_CONF, PVE_STAGED, is_proxmox, pmxcfs_of
 from corotui.rollout.proxmox.steps import HA_MANAGER, HaPause, PauseMethod, ProxmoxSteps
 from corotui.stack.proxmox import ArmState
@@ -47,11 +47,11 @@ def with_ha_steps(plan: Plan, inputs: PlanInputs) -> Plan:
     if not managed:
         return plan
     states = {name: ha for name in managed if (ha := inputs.snapshots[name].stack.proxmox)}
-    stopped = [name for name, ha in states.items() if ha.pmxcfs and ha.pmxcfs.state is PmxcfsState.STOPPED]
+    down = [name for name, ha in states.items() if ha.pmxcfs and ha.pmxcfs.state in DOWN_STATES]
     pause = _choose_pause(plan, inputs) if inputs.options.pause_ha else None
     steps = replace(
         plan.proxmox or ProxmoxSteps(),
-        nodes=tuple(name for name in managed if name not in stopped),
+        nodes=tuple(name for name in managed if name not in down),
         ha_pause=pause,
         is_disarmed=any(ha.arm_state is not ArmState.ARMED for ha in states.values()),
         in_maintenance=tuple(name for name, ha in states.items() if ha.is_in_maintenance),

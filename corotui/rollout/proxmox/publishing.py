@@ -19,8 +19,10 @@ from corotui.errors import CorotuiError, WorkError
 from corotui.rollout.execute.run import RolloutRun, read_sum
 from corotui.rollout.history.journal import COMMIT, PROXMOX, UNDO, Journal, RunState
 from corotui.rollout.model import ABSENT, ConfAction, NodePlan, Plan
+from corotui.rollout.proxmox.conf_lock import release_abandoned_lock
+from corotui.rollout.proxmox.health import responding_nodes, unless_down, wait_until_writable
 from corotui.rollout.proxmox.refusals import PVE_CONF, PVE_STAGED
-from corotui.rollout.proxmox.shared_conf import read_published_sums, replace_published, wait_until_writable
+from corotui.rollout.proxmox.shared_conf import read_published_sums, replace_published
 from corotui.rollout.proxmox.steps import ProxmoxSteps
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, attempts, on_each
@@ -64,6 +66,8 @@ async def publish(run: RolloutRun, commit_locally: LocalStep) -> NodeResults[str
     steps = proxmox_steps(plan)
     if steps.publishes_last:
         return await commit_locally(run)
+    if run.is_rolling_back:
+        return await _publish_earlier_stage(run, commit_locally)
     receivers = _receivers(plan)
     direct = _without_conf(run, receivers)
     if direct.changed_nodes and (results := await commit_locally(direct)).failed:
@@ -83,17 +87,26 @@ async def publish(run: RolloutRun, commit_locally: LocalStep) -> NodeResults[str
         return published
 
     async def wait_for_copy(node: NodePlan, shell: Shell) -> str:
-        await _wait_for_copy(run, node, shell, plan.conf_sha256)
+        await unless_down(shell, _wait_for_copy(run, node, shell, plan.conf_sha256))
         return "received the new file from Proxmox VE"
 
     return await run.run_on_nodes(COMMIT, receivers, wait_for_copy, limit=COPY_LIMIT)
+
+
+async def _publish_earlier_stage(run: RolloutRun, commit_locally: LocalStep) -> NodeResults[str]:
+    """Commit a stage of a link move's rollback, which must not depend on the pmxcfs of any single node."""
+    # The nodes get the file first, because pmxcfs reloads all daemons one second after the file is published.
+    results = await commit_locally(run)
+    if not results.failed and (error := await publish_anywhere(run, None, ())):
+        return NodeResults({error.node or run.plan.publisher: error})
+    return results
 
 
 async def publish_previous(run: RolloutRun, restore_locally: LocalStep) -> NodeResults[str]:
     """Restore the previous authkey and corosync.conf on all nodes.
 
     If the new file has reached /etc/pve, the previous content gets a higher config_version. Without quorum, it is
-    written to each node directly, and `complete_publication` updates /etc/pve after the daemons were rolled back.
+    written to each node directly, and `complete_rollback` updates /etc/pve after the daemons were rolled back.
     """
     # The restored file may match neither checksum in the plan, so `recover` has to know that a rollback began.
     run.journal.add_entries(run.run_id, UNDO, ProgressState.RUNNING, ("",))
@@ -129,7 +142,7 @@ async def _may_be_published(run: RolloutRun) -> bool:
     async def read(name: str) -> dict[str, str]:
         return await read_published_sums(await run.shell(name))
 
-    answers = (await on_each(plan.names, read)).ok.values()
+    answers = (await on_each(await responding_nodes(run), read)).ok.values()
     readable = [sums for sums in answers if sums.get(PVE_CONF, ABSENT) != ABSENT]
     if not readable:
         return True
@@ -185,8 +198,9 @@ async def publish_anywhere(run: RolloutRun, conf: bytes | None, replaceable: Seq
     """
     digest = run.plan.conf_sha256 if conf is None else file_scripts.sha256_of(conf)
     before = (*replaceable, *proxmox_steps(run.plan).published_before)
+    await release_abandoned_lock(run)
     failures = []
-    for name in dict.fromkeys((run.plan.publisher, *run.plan.names)):
+    for name in await responding_nodes(run):
         try:
             shell = await run.shell(name)
             if conf is not None:
@@ -197,22 +211,25 @@ async def publish_anywhere(run: RolloutRun, conf: bytes | None, replaceable: Seq
             failures.append(error)
         else:
             return None
-    return failures[0]
+    return failures[0] if failures else WorkError("pmxcfs is not working on any node", changed="")
 
 
-def is_publication_due(run: RolloutRun, *, is_undone: bool) -> bool:
-    """True if the nodes may have received their final file directly, so that /etc/pve may still have another one."""
-    if not run.plan.publisher:
-        return False
-    return is_restoring(run) if is_undone else proxmox_steps(run.plan).publishes_last
+def restored_sums(run: RolloutRun, restored: bytes | None) -> dict[str, dict[str, str]]:
+    """Return the checksum that each file of the rollout must have after a rollback, by node and path.
 
-
-async def publish_now(run: RolloutRun, *, is_undone: bool) -> bytes | None:
-    """Publish the file that the nodes ended up with. Return the restored file after a rollback, otherwise None."""
-    restored = await restored_conf(run) if is_undone else None
-    if error := await publish_anywhere(run, restored, (run.plan.conf_sha256,)):
-        raise error
-    return restored
+    `restored` is the result of `restored_conf` if the rollback publishes that file, otherwise None.
+    """
+    plan = run.plan
+    sums = {node.name: {file.path: file.before for file in plan.changed_files(node)} for node in plan.nodes}
+    if not plan.publisher:
+        return sums
+    if restored is not None:
+        digest = file_scripts.sha256_of(restored)
+        return {name: {**files, CONF_PATH: digest} for name, files in sums.items()}
+    # Nothing was published, so any new file on these nodes is another process's change.
+    for node in _receivers(plan):
+        del sums[node.name][CONF_PATH]
+    return sums
 
 
 def completed_steps(journal: Journal) -> list[ProxmoxSteps]:

@@ -7,61 +7,49 @@ src/pmxcfs/dcdb.c, dcdb_sync_corosync_conf).
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import Sequence
-from enum import IntEnum
+from contextlib import suppress
 
 from corotui.conf.constants import CONF_PATH
-from corotui.errors import CommandTimeoutError, WorkError
+from corotui.errors import CommandTimeoutError, CorotuiError, WorkError
+from corotui.facts.pmxcfs import PmxcfsState
 from corotui.rollout.execute.run import RolloutRun
+from corotui.rollout.model import ABSENT
+from corotui.rollout.proxmox.conf_lock import LOCK, LOCK_FUNCTIONS, LockExit
+from corotui.rollout.proxmox.health import pmxcfs_error, raise_if_down, unless_down
 from corotui.rollout.proxmox.refusals import PVE_CONF, PVE_STAGED
 from corotui.ssh import file_scripts
-from corotui.ssh.fanout import attempts
 from corotui.ssh.file_scripts import PREAMBLE
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
-LOCK = "/etc/pve/priv/lock/file-corosync_conf"
-"""The lock that pvecm and the web interface take. PVE::Cluster::cfs_lock_file replaces the dot in the file name."""
 _QUERY_LIMIT = 10.0  # seconds; a blocked mount never responds
-RECONNECT_LIMIT = 40.0
-"""The timeout for pmxcfs to accept writes after corosync has started, in seconds. It reconnects every 6 s."""
-_PAUSE = 0.5
+_EXIT_UNREADABLE = 8
+_ATTEMPT = "/run/corotui/pve-attempt"
+"""Holds the ID of the attempt that may replace the file. A script that hangs in pmxcfs can outlive its attempt."""
 
-
-class _Exit(IntEnum):
-    READ_ONLY = 6
-    LOCKED = 7
-
-
-# `taken` records the modification time of the lock, which tells a lock that an earlier attempt could not release from
-# the lock of another process. Setting the time to 0 makes pmxcfs remove a lock that is older than 120 s.
 _PUBLISH = RemoteScript(
     PREAMBLE
+    + LOCK_FUNCTIONS
     + f"""\
-token=$1 source=$2 own=$3 after=$4
-shift 4
+token=$1 attempt=$2 source=$3 own=$4 after=$5
+shift 5
 is_held "$token" || exit {file_scripts.EXIT_NOT_HELD}
-pve={PVE_CONF} staged={PVE_STAGED} lock={LOCK} taken=/run/corotui/pve-lock
-release() {{ rm -f "$staged" && rmdir "$lock" && rm -f "$taken"; }}
-if [ -s "$taken" ] && [ "$(stat -c %Y "$lock" 2>/dev/null)" = "$(cat "$taken")" ]; then release; fi
-now=$(sum_of "$pve") || exit
+echo "$attempt" >{_ATTEMPT} || exit 1
+is_wanted() {{ is_held "$token" && [ "$(cat {_ATTEMPT})" = "$attempt" ] || exit {file_scripts.EXIT_NOT_HELD}; }}
+pve={PVE_CONF}
+# A dead pmxcfs shows no files, which must not look like another process's edit.
+read_published() {{
+  now=$(sum_of "$pve") || exit
+  case $now in {ABSENT} | unreadable) exit {_EXIT_UNREADABLE} ;; esac
+  is_wanted
+}}
+release_lock
+read_published
 [ "$now" != "$after" ] || exit 0
-[ -n "$source" ] || exit 0
-mkdir -p "${{lock%/*}}" 2>/dev/null || exit {_Exit.READ_ONLY}
-tries=0 refused=0
-until mkdir "$lock" 2>/dev/null; do
-  # If mkdir fails and no directory exists, there is no quorum. Retry, in case the lock was just released.
-  [ -d "$lock" ] || refused=$((refused + 1))
-  [ $refused -lt 3 ] || exit {_Exit.READ_ONLY}
-  tries=$((tries + 1))
-  [ $tries -lt 20 ] || exit {_Exit.LOCKED}
-  touch -c -d @0 "$lock" 2>/dev/null
-  sleep 0.5
-done
-trap release EXIT
-trap 'exit 1' HUP INT PIPE TERM
-stat -c %Y "$lock" >"$taken"
-now=$(sum_of "$pve") || exit
+take_lock
+read_published
 case " $* " in *" $now "*) ;; *)
   printf 'strange %s %s\\n' "$pve" "$now"
   exit {file_scripts.EXIT_FOREIGN_FILE} ;;
@@ -72,23 +60,19 @@ if [ -n "$own" ] && [ "$(sum_of "$own")" != "$after" ]; then
 fi
 cat "$source" >"$staged" || exit 1
 [ "$(sum_of "$staged")" = "$after" ] || exit 1
-# A write can block for minutes. The rollout may have been given up since then.
-is_held "$token" || exit {file_scripts.EXIT_NOT_HELD}
+is_wanted
 mv -f "$staged" "$pve"
 """,
     timeout=file_scripts.TIMEOUT + 15.0,
     name="publish",
 )
-"""`publish ID TOKEN SOURCE OWN AFTER BEFORE …` replaces /etc/pve/corosync.conf, which must have one of the checksums
-BEFORE, with the file SOURCE. If SOURCE does not exist, the node's own corosync.conf is published. The content must have
-the checksum AFTER. Unless OWN is "", a backup of that file is made first. TOKEN is the node's lock token.
+"""`publish ID TOKEN ATTEMPT SOURCE OWN AFTER BEFORE …` replaces /etc/pve/corosync.conf, which must have one of the
+checksums BEFORE, with the file SOURCE. If SOURCE does not exist, the node's own corosync.conf is published. The content
+must have the checksum AFTER. Unless OWN is "", a backup of that file is made first. TOKEN is the node's lock token.
 
-If the file already has the checksum AFTER, or if SOURCE is "", the script only releases a lock that it left behind."""
+If the file already has the checksum AFTER, the script only releases a lock that it left behind."""
 
-_PROBE = RemoteScript(
-    'probe=/etc/pve/priv/lock/corotui-$2\nmkdir -p "$probe" && rmdir "$probe"\n', timeout=_QUERY_LIMIT, name="probe"
-)
-"""`probe ID` creates and removes a directory in /etc/pve. Only a write shows that pmxcfs is not blocked."""
+_GIVE_UP = RemoteScript(f"rm -f {_ATTEMPT}\n", timeout=_QUERY_LIMIT, name="pve-give-up", reuse_shell=True)
 
 
 async def replace_published(
@@ -96,16 +80,30 @@ async def replace_published(
 ) -> None:
     """Replace /etc/pve/corosync.conf with the file that is staged on the node, or else with the node's own file.
 
-    `before` lists the checksums that the file may have now. Raises WorkError if the file was not replaced.
+    `before` lists the checksums that the file may have now. Raises WorkError if the file may not have been replaced.
     """
     own = CONF_PATH if back_up else ""
+    arguments = (run.file_id, run.lock.token, secrets.token_hex(8), run.staged_path(CONF_PATH), own, after, *before)
     try:
-        result = await _PUBLISH.run(shell, run.file_id, run.lock.token, run.staged_path(CONF_PATH), own, after, *before)
-    except CommandTimeoutError:
-        raise _blocked(shell) from None
-    if result.exit_code == _Exit.READ_ONLY:
-        raise _read_only(shell)
-    if result.exit_code == _Exit.LOCKED:
+        result = await unless_down(shell, _PUBLISH.run(shell, *arguments))
+    except WorkError as error:
+        with suppress(CorotuiError):
+            await _GIVE_UP.run(shell)
+        if isinstance(error, CommandTimeoutError):
+            raise pmxcfs_error(shell.node, PmxcfsState.BLOCKED) from None
+        raise
+    if result.ok:
+        return
+    await raise_if_down(shell)
+    if result.exit_code == _EXIT_UNREADABLE:
+        raise WorkError(
+            f"{PVE_CONF} could not be read, as happens while pmxcfs restarts",
+            node=shell.node,
+            next_step=f"Run `journalctl -u pve-cluster` on {shell.node} for details.",
+        )
+    if result.exit_code == LockExit.READ_ONLY:
+        raise pmxcfs_error(shell.node, PmxcfsState.READ_ONLY)
+    if result.exit_code == LockExit.LOCKED:
         raise WorkError(
             f"Another process, such as pvecm, holds the lock {LOCK}",
             node=shell.node,
@@ -114,48 +112,10 @@ async def replace_published(
     file_scripts.expect_done(result)
 
 
-async def release_abandoned_lock(run: RolloutRun, shell: Shell) -> None:
-    """Release the lock on /etc/pve/corosync.conf if an interrupted attempt on this node left it behind."""
-    await _PUBLISH.run(shell, run.file_id, run.lock.token, "", "", "", timeout=_QUERY_LIMIT)
-
-
 async def read_published_sums(shell: Shell) -> dict[str, str]:
     """Return the sha256 of /etc/pve/corosync.conf and of its staged replacement, by path."""
     try:
-        result = await file_scripts.SUMS.run(shell, "", PVE_CONF, PVE_STAGED, timeout=_QUERY_LIMIT)
+        result = await unless_down(shell, file_scripts.SUMS.run(shell, "", PVE_CONF, PVE_STAGED, timeout=_QUERY_LIMIT))
     except CommandTimeoutError:
-        raise _blocked(shell) from None
+        raise pmxcfs_error(shell.node, PmxcfsState.FROZEN) from None
     return file_scripts.parse_sums(result.expect().text)
-
-
-async def wait_until_writable(run: RolloutRun, name: str) -> None:
-    """Wait until a write to /etc/pve succeeds on a node. Does nothing if the node does not run pmxcfs.
-
-    Raises WorkError on timeout.
-    """
-    if run.plan.proxmox is None or name not in run.plan.proxmox.nodes:
-        return
-    shell = await run.shell(name)
-    async for _ in attempts(RECONNECT_LIMIT, _PAUSE):
-        try:
-            if (await _PROBE.run(shell, f"{run.file_id}-{run.plan.names.index(name)}")).ok:
-                return
-            failure = _read_only(shell)
-        except CommandTimeoutError:
-            failure = _blocked(shell)
-    failure.changed = ""
-    raise failure
-
-
-def _read_only(shell: Shell) -> WorkError:
-    return WorkError(
-        "/etc/pve is read-only, because the node has no quorum or pve-cluster is not running",
-        node=shell.node,
-        next_step="Run `corotui doctor` to find the cause.",
-    )
-
-
-def _blocked(shell: Shell) -> WorkError:
-    return WorkError(
-        "/etc/pve does not respond", node=shell.node, next_step="Run `corotui doctor` to find the node that blocks it."
-    )

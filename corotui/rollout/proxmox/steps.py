@@ -64,7 +64,7 @@ class ProxmoxSteps:
     """What a change does to pmxcfs and HA, in addition to `Plan.publisher`."""
 
     nodes: tuple[str, ...] = ()
-    """The nodes that run pmxcfs. The change is complete only when those with quorum can write to /etc/pve."""
+    """The nodes whose pmxcfs responds. The change is complete only when those with quorum can write to /etc/pve."""
     published_before: tuple[str, ...] = ()
     """The sha256 of /etc/pve/corosync.conf when the plan was made. Partitions can have different files."""
     publishes_last: bool = False

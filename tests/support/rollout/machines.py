@@ -188,6 +188,7 @@ class Machine(FakeShell):
             "/run/corotui",
         ):
             text = text.replace(top, f"{self.root}{top}")
+        text = text.replace("$PROC/mounts", f"{self.root}/mounts")  # the stubs delete `proc` when corosync stops
         return text.replace("PROC=/proc", f"PROC={self.root}/proc")
 
     def _raise_if_lost(self) -> None:
