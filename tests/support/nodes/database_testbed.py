@@ -1,0 +1,170 @@
+"""A PostgreSQL practice cluster on which changes run one after another, each from a healthy state."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from enum import StrEnum
+from pathlib import Path
+from tempfile import mkdtemp
+from typing import Any
+
+from corotui import practice as practice_clusters
+from corotui.conf.document import parse
+from corotui.conf.edit import set_key
+from corotui.errors import WorkError
+from corotui.practice import PracticeCluster, Shape
+from corotui.practice.lifecycle import cluster_toml, load_running
+from tests.support.nodes.cli_runner import on_all
+from tests.support.nodes.package_repository import offline_offer
+from tests.support.nodes.postgresql import Database, output_of
+from tests.support.nodes.ring_setup import AUTHKEY, CONF, conf_text, form_ring, inside
+
+THIS_CHECKOUT = Path(__file__).parents[3]
+_VERSION = "dpkg-query -W -f '${Version}' corosync"
+_FILES = f"sha256sum {CONF} {AUTHKEY}; {_VERSION}"
+_RESTORE_LIMIT = 90.0  # seconds; after that, a new cluster is faster
+
+
+class Change(StrEnum):
+    RESTART = "restart"
+    RESTART_ALL = "restart-all"
+    KEY_ROTATION = "key-rotation"
+    APPLY = "apply"
+    """An edit of corosync.conf that needs a rolling restart."""
+    UPGRADE = "upgrade"
+    STOP = "stop"
+    MEMBER_REMOVE = "member-remove"
+
+    @property
+    def has_target(self) -> bool:
+        """True if the change concerns one node. The other changes restart all nodes in maintenance mode."""
+        return self in (Change.STOP, Change.MEMBER_REMOVE)
+
+
+class RunningChange:
+    """A corotui command with `--yes --json`. Its output is kept in `folder`."""
+
+    def __init__(self, process: subprocess.Popen[bytes], folder: Path) -> None:
+        self.process = process
+        self.folder = folder
+
+    def events(self) -> list[dict[str, Any]]:
+        """Return the documents that the command has printed so far."""
+        *complete_lines, _ = (self.folder / "events.jsonl").read_text().split("\n")
+        return [json.loads(line) for line in complete_lines]
+
+
+class DatabaseTestbed:
+    """Owns the practice cluster `name`. Call `prepare` before each change, and `close` at the end.
+
+    No step depends on the corotui under test, so a broken change cannot affect the next one.
+    """
+
+    practice: PracticeCluster
+    database: Database
+
+    def __init__(self, name: str, folder: Path, release: str = "") -> None:
+        self._name = name
+        self._folder = folder
+        self._release = release
+        self._files: str | None = None
+        """The files and the package version that all daemons run with, or None if there is no cluster."""
+
+    def close(self) -> None:
+        practice_clusters.down(self._name)
+        self._files = None
+
+    def prepare(self) -> None:
+        """Make the database healthy on three nodes. Replace the cluster if a change has left it half changed."""
+        if self._files is None or not self._restore():
+            self._create()
+
+    def _create(self) -> None:
+        self.close()
+        self.practice = practice_clusters.up(self._name, Shape(release=self._release, postgresql=True))
+        self.database = Database(self.practice)
+        # With the short token timeout of other tests, a busy machine would get nodes fenced.
+        form_ring(self.practice, re.sub(r"\ttoken: \d+\n", "", conf_text(self.practice)))
+        self.database.wait_until_ready()
+        self._files = inside(self.practice, self.database.nodes[0], _FILES)
+
+    def _restore(self) -> bool:
+        with suppress(AssertionError, WorkError):
+            practice_clusters.heal(name=self._name)
+            if set(on_all(self.practice, _FILES).values()) != {self._files}:
+                return False
+            on_all(self.practice, "nft flush ruleset; rm -rf /etc/corosync/*.corotui-* /run/corotui")
+            self.database.restore(limit=_RESTORE_LIMIT)
+            return True
+        return False
+
+    @contextmanager
+    def run(
+        self, change: Change, target: str = "", *, order: Sequence[str] = (), checkout: Path = THIS_CHECKOUT
+    ) -> Iterator[RunningChange]:
+        """Start a change with the corotui of `checkout`, and kill it if it outlasts the context.
+
+        `order` is the order of the nodes in cluster.toml, which a rolling restart follows.
+        """
+        folder = Path(mkdtemp(prefix=f"{change}-", dir=self._folder))
+        directory = self._new_directory(folder / "db", order or self.database.nodes)
+        words = [sys.executable, "-m", "corotui", *self._arguments(change, directory, target), "--yes", "--json"]
+        # Every checkout gets a bytecode cache, so that their start times can be compared.
+        environment = os.environ | {
+            "PYTHONPATH": str(checkout),
+            "PYTHONPYCACHEPREFIX": str(self._folder / "bytecode"),
+            "PYTHONDONTWRITEBYTECODE": "",
+        }
+        with (folder / "events.jsonl").open("wb") as out, (folder / "stderr").open("wb") as err:
+            process = subprocess.Popen(
+                words, stdin=subprocess.DEVNULL, stdout=out, stderr=err, cwd=checkout, env=environment
+            )
+        try:
+            yield RunningChange(process, folder)
+        finally:
+            process.kill()
+            process.wait()
+        if process.returncode == 0 and not change.has_target:
+            self._files = output_of(self.practice, self.database.nodes[0], _FILES)
+
+    def _new_directory(self, directory: Path, order: Sequence[str]) -> Path:
+        """Create a cluster directory with the nodes' corosync.conf and an empty journal."""
+        shutil.copytree(self.practice.directory, directory)
+        record = replace(load_running(self._name), nodes=tuple(self.practice.node(name) for name in order))
+        (directory / "cluster.toml").write_text(cluster_toml(record))
+        (directory / "corosync.conf").write_text(inside(self.practice, order[0], f"cat {CONF}") + "\n")
+        return directory
+
+    def _arguments(self, change: Change, directory: Path, target: str) -> list[str]:
+        """Prepare what a change needs, and return its command line."""
+        place = str(directory)
+        if change is Change.APPLY:
+            _edit_conf(directory / "corosync.conf")
+        if change is Change.UPGRADE:
+            installed = inside(self.practice, self.database.nodes[0], _VERSION)
+            on_all(self.practice, offline_offer(f"{installed.partition('-')[0]}-{time.time():.0f}"))
+        return {
+            Change.RESTART: ["restart", place],
+            Change.RESTART_ALL: ["restart", place, "--together", "--allow-quorum-loss"],
+            Change.KEY_ROTATION: ["key", "rotate", place, "--allow-quorum-loss"],
+            Change.APPLY: ["apply", place, "--take-over"],
+            Change.UPGRADE: ["upgrade", place],
+            Change.STOP: ["stop", place, target, "--allow-pacemaker"],
+            Change.MEMBER_REMOVE: ["member", "remove", place, target, "--allow-pacemaker", "--take-over"],
+        }[change]
+
+
+def _edit_conf(path: Path) -> None:
+    """Toggle an option that corosync reads only when it starts."""
+    text = path.read_bytes()
+    value = "native" if b"ipc_type: shm" in text else "shm"
+    path.write_bytes(set_key(parse(text), "system.qb_ipc_type", value).document.data)
