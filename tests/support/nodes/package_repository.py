@@ -19,7 +19,8 @@ apt-get -q download $names >/dev/null 2>&1 || { apt-get -q update >/dev/null; ap
 _REPACK = r"""
 for name in $names; do
     mkdir -p tree/DEBIAN
-    dpkg -L $name | tar -c --no-recursion --ignore-failed-read -T - 2>/dev/null | tar -x -C tree
+    # Debian 12 lists files below /lib, which is a link on the node but must be a directory in a package.
+    dpkg -L $name | grep -vx /lib | tar -c --no-recursion --ignore-failed-read -T - 2>/dev/null | tar -x -C tree
     for file in $(dpkg-query --control-path $name); do cp "$file" "tree/DEBIAN/${file##*.}"; done
     [ ! -e /var/lib/dpkg/info/$name.conffiles ] || cp /var/lib/dpkg/info/$name.conffiles tree/DEBIAN/conffiles
     dpkg -s $name | sed '/^Status:/d; /^Conffiles:/d; /^ \//d' >tree/DEBIAN/control
