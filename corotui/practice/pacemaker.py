@@ -91,7 +91,7 @@ _FENCING = """\
 # Debian's corosync package starts a single-node cluster on the loopback address, so wait for a real cluster before
 # starting Pacemaker. Add the resources only after a DC is elected, because the fencer permanently ignores a device that
 # is configured before the nodes are known. Stickiness, which distributions set for new clusters, keeps resources in
-# place when a node joins or leaves.
+# place when a node joins or leaves. The unit runs only once, so that an operator can disable Pacemaker at boot.
 _FIRST_START = """\
 [Unit]
 Description=Enable Pacemaker with its resources and a fence device when the cluster is quorate
@@ -105,7 +105,8 @@ ExecStart=/bin/sh -c 'until corosync-quorumtool -s | grep -q "^Quorate: *Yes" \\
     systemctl enable --now pacemaker; \\
     until crm_mon -1 | grep -q "partition with quorum"; do sleep 1; done; \\
     cibadmin --modify --allow-create --scope configuration --xml-file /usr/share/practice-resources.xml; \\
-    crm_attribute -t rsc_defaults -n resource-stickiness -v 1'
+    crm_attribute -t rsc_defaults -n resource-stickiness -v 1; \\
+    rm /etc/systemd/system/multi-user.target.wants/practice-pacemaker.service'
 """
 _UNITS = "/etc/systemd/system"
 
