@@ -8,6 +8,7 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.pacemaker.graph import Action, ActionKind
 from corotui.rollout.impact import (
+    BlockedShutdown,
     Impact,
     QuorumEffect,
     QuorumImpact,
@@ -79,6 +80,12 @@ def describe_resources(impact: ResourceImpact) -> str:
     return f"Pacemaker will move {names} to another node, or stop any resource that cannot move."
 
 
+def describe_blocked(shutdown: BlockedShutdown) -> str:
+    """Return a sentence that says why Pacemaker will not shut down on a node."""
+    names = format_list(shutdown.resources, most=_MAX_NAMES)
+    return f"Pacemaker will not finish its shutdown, because it cannot stop {names}."
+
+
 def describe_actions(actions: Sequence[Action]) -> str:
     """Return Pacemaker's actions as a phrase, such as "demote db on node1 and move vip from node1 to node2"."""
     nodes: dict[tuple[ActionKind, str, str, str], list[str]] = {}
@@ -110,7 +117,9 @@ def _resource_rows(impact: Impact) -> Iterator[str]:
     if names := tuple(dict.fromkeys(name for entry in kept for name in entry.resources)):
         yield describe_resources(ResourceImpact("", names, ResourceEffect.UNMANAGED))
     left = [entry for entry in impact.resources if entry.effect is ResourceEffect.LEFT_RUNNING]
-    yield from (f"{entry.node}: {describe_resources(entry)}" for entry in left)
+    blocked = {shutdown.node for shutdown in impact.blocked_shutdowns}  # these nodes never leave the cluster
+    yield from (f"{entry.node}: {describe_resources(entry)}" for entry in left if entry.node not in blocked)
+    yield from (f"{shutdown.node}: {describe_blocked(shutdown)}" for shutdown in impact.blocked_shutdowns)
     affected = [entry for entry in impact.resources if entry not in (*kept, *left)]
     if not impact.actions:
         yield from (f"{entry.node}: {describe_resources(entry)}" for entry in affected)

@@ -9,7 +9,7 @@ from enum import StrEnum
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
 from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect
-from corotui.rollout.impact_text import describe_actions, describe_loss, describe_resources
+from corotui.rollout.impact_text import describe_actions, describe_blocked, describe_loss, describe_resources
 from corotui.stack.reset_text import describe_resets, group_resets, safe_procedure
 from corotui.stack.resets import ResetReason
 
@@ -132,11 +132,10 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
     for blocked in impact.blocked_shutdowns:
         yield Refusal(
             SHUTDOWN_BLOCKED,
-            f"Pacemaker could not shut down, because it cannot stop {format_list(blocked.resources, most=6)}. The "
-            "change would not finish.",
+            describe_blocked(blocked),
             node=blocked.node,
             next_step="If a stop has failed, fix its cause and run `crm_resource --cleanup`. Otherwise check for an "
-            "order constraint that makes the stop wait for an unmanaged resource or for a demotion.",
+            "order constraint that makes the stop wait for a blocked resource or for a demotion.",
         )
     for risk in impact.risks:
         if risk.severity is Severity.ERROR:

@@ -10,7 +10,7 @@ from corotui.conf.version import Version
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import PacemakerNode
-from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
+from corotui.rollout.impact import BlockedShutdown, Impact, ResourceEffect, ResourceImpact, ServiceEffect, ServiceImpact
 from corotui.rollout.impact_text import describe_outages, impact_lines
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.plan.prediction import Prediction, Predictor
@@ -78,6 +78,13 @@ def test_restart_names_the_remote_node_that_rules_out_maintenance_mode() -> None
 def test_unsimulated_service_keeps_running_only_if_pacemaker_is_unaffected(impact: Impact, effect: str) -> None:
     predictor = Predictor(impact, ChangeContext(cluster(cib=POWER, resources=DB), NAMES, Version(3, 1, 9)), {})
     assert [item.effect for item in predictor.impact_with(Prediction()).services] == [effect]
+
+
+def test_plan_shows_a_blocked_shutdown_instead_of_resources_that_are_left_running() -> None:
+    left = ResourceImpact("node1", ("web", "db"), ResourceEffect.LEFT_RUNNING)
+    impact = Impact(resources=(left,), blocked_shutdowns=(BlockedShutdown("node1", ("db",)),))
+    (line,) = [line for line in impact_lines(impact) if "node1" in line]
+    assert ("db" in line, "web" in line) == (True, False)
 
 
 def test_plan_with_500_services_stays_short() -> None:
