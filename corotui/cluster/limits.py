@@ -54,8 +54,8 @@ def bounded_conf(conf: bytes) -> tuple[bytes, tuple[str, ...]]:
 
 
 def joined(names: Sequence[str], separator: str = ", ", most: int = MAX_LISTED) -> str:
-    """Join up to `most` names, followed by a count of the remaining names."""
-    if len(names) <= most:
+    """Join up to `most` names, followed by the only remaining name or a count of several."""
+    if len(names) <= most + 1:
         return separator.join(names)
     return f"{separator.join(names[:most])} and {len(names) - most:,} more"
 

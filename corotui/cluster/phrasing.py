@@ -24,8 +24,8 @@ def format_count(number: int, noun: str) -> str:
 
 
 def format_list(items: Sequence[str], *, most: int | None = None) -> str:
-    """Format a list as "a", "a and b" or "a, b and c". Items after the first `most` are replaced by their count."""
-    if most is not None and len(items) > most:
+    """Format a list as "a", "a and b" or "a, b and c". Several items after the first `most` are only counted."""
+    if most is not None and len(items) > most + 1:
         items = [*items[:most], f"{len(items) - most} more"]
     if len(items) < 2:
         return "".join(items)

@@ -19,7 +19,7 @@ def test_list_joins_the_last_item_with_and(items: tuple[str, ...], text: str) ->
     assert format_list(items) == text
 
 
-@pytest.mark.parametrize(("most", "text"), [(3, "a, b and c"), (2, "a, b and 1 more"), (1, "a and 2 more")])
+@pytest.mark.parametrize(("most", "text"), [(3, "a, b and c"), (2, "a, b and c"), (1, "a and 2 more")])
 def test_long_list_counts_the_remaining_items(most: int, text: str) -> None:
     assert format_list(["a", "b", "c"], most=most) == text
 
