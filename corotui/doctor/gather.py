@@ -304,7 +304,7 @@ stack_log() {
         dlm_controld pmxcfs pve-ha-crm pve-ha-lrm watchdog-mux corosync-qnetd; do
         tags="$tags SYSLOG_IDENTIFIER=$tag"
     done
-    limit 5 journalctl -q --no-pager -n 200 -o short-iso --since=-30min $tags $users $levels \
+    newest_entries 200 limit 5 journalctl -q --no-pager -o short-iso --since=-30min $tags $users $levels \
         + SYSLOG_IDENTIFIER=pacemaker-schedulerd $users + _TRANSPORT=kernel $levels
 }
 directories() {

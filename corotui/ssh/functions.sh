@@ -142,12 +142,21 @@ corosync_journal() {
     "$@" _SYSTEMD_UNIT=corosync.service + UNIT=corosync.service _PID=1 + SYSLOG_IDENTIFIER=corosync _UID=0
 }
 
+# newest_entries COUNT COMMAND...: run a journalctl command for its newest COUNT entries, and print them oldest first.
+# Together with --since, -n alone selects the oldest entries in some versions of systemd, such as 252.
+newest_entries() {
+    entry_count=$1
+    shift
+    "$@" -r -n "$entry_count" | tac
+}
+
 # recent_log MS FORM [UNTIL]: print the `corosync_journal` messages from MS to UNTIL milliseconds ago, formatted by
 # `journalctl -o FORM`. The times are relative because the node's clock may differ from the operator's. Without a
 # journal, print all corosync lines from syslog. `most_lines`, if set, limits the output to the newest journal lines.
 recent_log() {
     if [ -d /run/systemd/system ]; then
-        corosync_journal limit 8 journalctl -q --no-pager ${most_lines:+-n "$most_lines"} -o "$2" --since="-$1ms" --until="-${3:-0}ms"
+        ${most_lines:+newest_entries "$most_lines"} corosync_journal limit 8 journalctl -q --no-pager -o "$2" \
+            --since="-$1ms" --until="-${3:-0}ms"
     else
         grep -sh corosync /var/log/messages /var/log/syslog
     fi

@@ -145,3 +145,11 @@ async def test_checksum_timeout_changes_no_file(tmp_path: Path, script: RemoteSc
     with pytest.raises(CommandTimeoutError, match=r"`sha256sum` .* 1 s"):
         await script.run(FakeShell(with_short_timeout), "0a1b", *lock, str(target), *hashes)
     assert target.read_text() == "present"
+
+
+@pytest.mark.parametrize("shell", SHELLS, ids=" ".join)
+def test_newest_entries_are_printed_oldest_first(shell: tuple[str, ...]) -> None:
+    """The stand-in counts from the start of the period unless it reads backwards, as systemd 252 does."""
+    journal = 'journal() { if [ "$1" = -r ]; then seq 9 -1 1 | head -n "$3"; else seq 9 | head -n "$2"; fi; }'
+    script = with_functions(f"{journal}\nnewest_entries 3 journal")
+    assert subprocess.run([*shell, "-c", script], capture_output=True, text=True, check=True).stdout == "7\n8\n9\n"

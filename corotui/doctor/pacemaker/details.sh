@@ -8,16 +8,17 @@ verify() { [ -z "$pacemaker_pids" ] || limit 15 crm_verify --live-check -V 2>&1 
 fence_devices() { [ -n "$pacemaker_pids" ] && [ -z "$silent" ] && limit 10 stonith_admin --list "$1"; }
 
 fencer_log() {
-    journal --since=-30min -p notice -n 300 _SYSTEMD_UNIT=pacemaker.service | grep -E 'fenced|stonith-ng' | tail -n 40
+    newest_entries 300 journal --since=-30min -p notice _SYSTEMD_UNIT=pacemaker.service |
+        grep -E 'fenced|stonith-ng' | tail -n 40
 }
 
 # unit_log RESOURCE SINCE UNTIL UNIT
-unit_log() { journal --since="$2" --until="$3" -n 60 --unit="$4"; }
+unit_log() { newest_entries 60 journal --since="$2" --until="$3" --unit="$4"; }
 
 # agent_log RESOURCE SINCE UNTIL [FENCE-AGENT]. Agents log through `logger`, which often exits before journald has
 # found its unit.
 agent_log() {
-    journal --since="$2" --until="$3" -n 3000 _SYSTEMD_UNIT=pacemaker.service + _UID=0 _TRANSPORT=syslog |
+    newest_entries 3000 journal --since="$2" --until="$3" _SYSTEMD_UNIT=pacemaker.service + _UID=0 _TRANSPORT=syslog |
         grep -F -e "($1)" -e "($1:" -e " $1_" -e " $1 " -e "${4:-($1)}" | grep -v ' sudo\[' | tail -n 40
 }
 
