@@ -35,13 +35,12 @@ def incident_finding(incident: Incident, command: str = "") -> Finding:
 
     `command` is the command that explains the incident, by default for the cluster directory.
     """
-    began = format_datetime(incident.start)
-    command = f"{command or 'corotui why'} --at '{began}'"
+    command = f"{command or 'corotui why'} --at '{format_datetime(incident.start)}'"
     facts = [*map(fencing_text, incident.fencings), *map(downtime_text, incident.downtimes)]
     return Finding(
         Severity.INFO if incident.planned else Severity.WARNING,
         INCIDENT,
-        f"{headline(incident)} at {began} ({short_cause(incident.trigger)}).",
+        f"{headline(incident)} at {format_datetime(incident.result_at)} ({short_cause(incident.trigger)}).",
         node=incident.nodes[0] if len(incident.nodes) == 1 else None,
         why=trigger_text(incident.trigger),
         evidence=tuple(Evidence(fact, source="logs") for fact in facts[:_MAX_LISTED]),
@@ -76,7 +75,7 @@ def _recent_finding(recent: Sequence[Incident]) -> Finding:
     main = next((incident for incident in reversed(recent) if incident.kind in _RESETS), recent[-1])
     others = [incident for incident in reversed(recent) if incident is not main]
     lines = [
-        f"also at {format_clock(other.start)}: {headline(other)} ({short_cause(other.trigger)})"
+        f"also at {format_clock(other.result_at)}: {headline(other)} ({short_cause(other.trigger)})"
         for other in others[:_MAX_LISTED]
     ]
     if others[_MAX_LISTED:]:

@@ -112,10 +112,24 @@ def _missing_logs(index: EventIndex, episode: Episode, incident: Incident) -> It
     is_down = incident.kind is IncidentKind.UNEXPECTED_REBOOT or trigger.kind in _DOWN_TRIGGERS
     if is_down and not index.has_resource_manager:
         yield Unknown(UnknownKind.MANAGER_LOG_MISSING, incident.nodes[0] if incident.nodes else trigger.node)
-    for node in sorted({*index.nodes, *incident.nodes}):
+    for node in sorted({*_possible_members(index, incident), *incident.nodes}):
         if not index.has_log(node, trigger.at + 1) and not index.between(incident.start, episode.first + 5, node):
             yield Unknown(UnknownKind.LOG_MISSING, node)
             if incident.kind is IncidentKind.UNEXPECTED_REBOOT and index.has_resource_manager:
                 yield Unknown(UnknownKind.FENCE_RESULT, incident.nodes[0])
         elif offset := index.clocks.at(node, trigger.at):
             yield Unknown(UnknownKind.CLOCK_SKEW, node, offset)
+
+
+def _possible_members(index: EventIndex, incident: Incident) -> list[str]:
+    """Return all nodes, except those that the logs show to have been outside the membership throughout the incident."""
+    lists = [index.latest((LogKind.MEMBERS,), node, incident.start) for node in index.nodes]
+    earlier = [event for event in lists if event is not None and index.has_log(event.node, incident.start)]
+    if not earlier:
+        return index.nodes
+    during = index.find((LogKind.MEMBERS, LogKind.MEMBERSHIP), incident.start, incident.end)
+    node_ids = {node_id for event in (*earlier, *during) for node_id in (*event.members, *event.left)}
+    if not node_ids <= index.names.by_id.keys():
+        return index.nodes
+    members = {index.names.of_id(node_id) for node_id in node_ids}
+    return [node for node in index.nodes if node in members or index.has_log(node, incident.start)]

@@ -97,4 +97,8 @@ def _stop_command(index: EventIndex, first: LogEvent, shutdowns: list[LogEvent])
     changes = index.find((LogKind.COROTUI_CHANGE, LogKind.BOOT), first.at - 3600, first.at, node)
     if changes and changes[-1].action == "begin":
         return changes[-1]
+    # The lock logs in the background, so its line can follow the stop of the first node.
+    for change in index.find((LogKind.COROTUI_CHANGE,), first.at, first.at + first.line.resolution + 1, node):
+        if change.action == "begin":
+            return change
     return _latest(index, _PACKAGES, first.at, 300, node)

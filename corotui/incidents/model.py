@@ -270,6 +270,16 @@ class Incident:
     unknowns: tuple[Unknown, ...] = ()
 
     @property
+    def result_at(self) -> float:
+        """The time of the fencing or reset that gives the incident its kind. For other kinds, the start."""
+        has_failed = self.kind is IncidentKind.FENCING_FAILED
+        if not has_failed and self.kind not in (IncidentKind.FENCED, IncidentKind.WATCHDOG_RESET):
+            return self.start
+        outcome = FenceOutcome.FAILED if has_failed else FenceOutcome.SUCCEEDED
+        times = (item.at for item in self.fencings if item.outcome is outcome and item.target in self.nodes)
+        return min(times, default=self.start)
+
+    @property
     def planned(self) -> bool:
         """True for an orderly stop, restart or reboot."""
         return self.kind in (IncidentKind.PLANNED_REBOOT, IncidentKind.PLANNED_RESTART, IncidentKind.PLANNED_STOP)

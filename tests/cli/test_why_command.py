@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from corotui.cluster.phrasing import format_datetime
 from tests.support.command_line import CommandLine
 
 LOGS = Path(__file__).parents[1] / "fixtures" / "incidents" / "diskless-sbd"
@@ -45,3 +46,31 @@ def test_lines_option_shows_the_file_and_line_of_each_entry(run: CommandLine) ->
 @pytest.mark.parametrize("options", [("--node", "node9"), ("--zone", "Nowhere"), ("--at", "2d", "--since", "1d")])
 def test_invalid_option_is_a_usage_error(run: CommandLine, options: tuple[str, ...]) -> None:
     run("why", "--from", LOGS, *options, code=2)
+
+
+RESTART = """\
+2026-12-26T{0}:00:00Z db1 corosync[9]: Node was shut down by a signal
+2026-12-26T{0}:00:02Z db1 corosync[9]: Corosync Cluster Engine 3.1.9 starting up
+"""
+FENCING = (
+    "2026-12-26T11:00:00Z db1 pacemaker-schedulerd[9]: warning: Cluster node db2 will be fenced: db failed there\n"
+)
+
+
+@pytest.mark.parametrize(
+    ("options", "listed"),
+    [
+        ((), [False, True, True]),
+        (("--planned",), [True, True, True]),
+        (("--at", "2026-12-26T10:00:00+00:00"), [True, True, False]),
+    ],
+)
+def test_planned_incident_is_listed_only_if_explained_or_requested(
+    run: CommandLine, tmp_path: Path, options: tuple[str, ...], listed: list[bool]
+) -> None:
+    log = tmp_path / "log"
+    log.write_text(RESTART.format(10) + FENCING + RESTART.format(12))
+    incidents = run.json("why", "--from", log, *options)["incidents"]
+    assert [incident["planned"] for incident in incidents] == [True, False, True]
+    listing, _, _ = run("why", "--from", log, *options).out.partition("\n\n")
+    assert [format_datetime(incident["start"]) in listing for incident in incidents] == listed

@@ -352,6 +352,23 @@ def test_restart_is_attributed_to_corotui_only_during_its_change(ended: str, use
     assert only_incident(begun, ended, RESTART.replace("restart corosync", "restart nginx")).trigger.user == user
 
 
+@pytest.mark.parametrize(("seconds", "user"), [(0.6, "bob"), (3.5, "")])
+def test_first_restart_of_a_change_can_precede_the_line_of_its_lock(seconds: float, user: str) -> None:
+    begun = f"{seconds} b corotui corotui change: begin, user bob"
+    assert only_incident(begun, RESTART.replace("restart corosync", "restart nginx")).trigger.user == user
+
+
+@pytest.mark.parametrize(("members", "is_missing"), [("[2]: 1 2", False), ("[3]: 1 2 3", True)])
+def test_log_is_missing_only_for_a_member_of_that_time(members: str, is_missing: bool) -> None:
+    incident = only_incident(f"-900 ab corosync [QUORUM] Members{members}", RESTART, nodes="ab")
+    assert ((UnknownKind.LOG_MISSING, "c") in unknowns(incident)) == is_missing
+
+
+def test_result_of_a_fencing_incident_has_the_time_of_the_fencing() -> None:
+    incident = only_incident(FENCED, B_IS_ALONE)
+    assert incident.start < incident.result_at == START + 12
+
+
 def test_configuration_test_is_no_incident() -> None:
     assert analyse(log_set("0 a corosync Corosync Cluster Engine exiting normally")).incidents == ()
 

@@ -62,7 +62,7 @@ async def why(args: argparse.Namespace, out: Output) -> int:
         out.document(report_document(report, report.incidents, selected))
         return exit_codes.DONE
     out.lines(
-        list(_listing(report, selected, args.node)),
+        list(_listing(report, selected, args.node, lists_planned=args.planned)),
         [f"No incident is within an hour of {format_datetime(at)}."] if at is not None and not selected else [],
         *(_explanation(selected, report, show_lines=args.lines) if selected else ()),
         ["Logs read:", *(f"  {sentence}" for sentence in text.coverage_text(report))],
@@ -93,7 +93,9 @@ def _select(incidents: Sequence[Incident], at: float | None, written: str | None
     return nearest(incidents, at, at + (60 if written.count(":") == 1 else 1))
 
 
-def _listing(report: IncidentReport, selected: Incident | None, node: str | None) -> Iterator[str]:
+def _listing(
+    report: IncidentReport, selected: Incident | None, node: str | None, *, lists_planned: bool
+) -> Iterator[str]:
     scope = f" that affected {node}" if node else ""
     scope += " in these logs" if report.since is None else f" since {format_datetime(report.since)}"
     if not report.incidents:
@@ -103,12 +105,15 @@ def _listing(report: IncidentReport, selected: Incident | None, node: str | None
             yield f"The logs of {format_list(unread)} are missing, so the answer is incomplete."
         return
     yield f"{format_count(len(report.incidents), 'incident')}{scope}:"
-    hidden = [incident for incident in report.incidents[:-_MAX_LISTED] if incident is not selected]
+    relevant = [item for item in report.incidents if lists_planned or not item.planned or item is selected]
+    if planned := len(report.incidents) - len(relevant):
+        yield f"  ({format_count(planned, 'planned incident')} not listed; use --planned)"
+    hidden = [incident for incident in relevant[:-_MAX_LISTED] if incident is not selected]
     if hidden:
         yield f"  ({format_count(len(hidden), 'earlier incident')} not listed; --json lists all)"
-    listed = [incident for incident in report.incidents[:-_MAX_LISTED] if incident is selected]
-    listed += report.incidents[-_MAX_LISTED:]
-    width = max(len(text.headline(incident)) for incident in listed)
+    listed = [incident for incident in relevant[:-_MAX_LISTED] if incident is selected]
+    listed += relevant[-_MAX_LISTED:]
+    width = max((len(text.headline(incident)) for incident in listed), default=0)
     for incident in listed:
         marker = ">" if incident is selected else " "
         cause = text.short_cause(incident.trigger)

@@ -73,7 +73,8 @@ def doctor(parser: Parser) -> None:
     summary="Explain why a node was fenced, rebooted or lost",
     description=f"""Reads the logs of all nodes, lists the incidents of the last seven days, and explains the latest:
 its cause, who fenced whom, how long resources and quorum were down, and what would prevent it. It also states
-what the logs cannot tell. No earlier monitoring is needed, and nothing is changed.
+what the logs cannot tell. No earlier monitoring is needed, and nothing is changed. Earlier planned stops, restarts
+and reboots are only counted, unless you use --planned or --json.
 
 A node that cannot be read is reported, and the other nodes' logs are used. The exit code is 0 if any log was read.
 
@@ -101,6 +102,7 @@ def why(parser: Parser) -> None:
         help="read archives, directories or logs; - is standard input",
     )
     parser.add_argument("--zone", metavar="ZONE", help="with --from, the time zone of timestamps that have none")
+    add_flag(parser, "--planned", help="also list planned stops, restarts and reboots")
     add_flag(parser, "--lines", help="show the log line of each timeline entry")
     parser.add_argument("-o", "--output", metavar="FILE", help="also write a report, as FILE.html or FILE.md")
 
