@@ -19,6 +19,7 @@ _PENDING = "-1"  # the values of op-status (enum pcmk_exec_status)
 _CANCELLED = "1"
 _TIMED_OUT = "2"
 _PROBE_RESULTS = (0, 7, 8, 190, 191)  # running, stopped, promoted or degraded, none of which is a failure
+_RUNNING = ("0", "8")  # the results of a probe that finds a resource running or promoted
 _MAX_REASON = 240
 
 
@@ -64,6 +65,8 @@ class CibHistory:
     locks: Mapping[str, str] = field(default_factory=dict)
     last_change: int = 0
     """The time of the newest operation, in Unix seconds by its node's clock."""
+    found_active: frozenset[tuple[str, str]] = frozenset()
+    """The pairs of a resource and a node on which a probe has found it running."""
 
     @property
     def has_pending_operations(self) -> bool:
@@ -80,6 +83,7 @@ def read_history(root: ET.Element) -> CibHistory:
     failures: list[AgentAction] = []
     pending = []
     locks = {}
+    found_active = set()
     last_change = parse_int(root.get("execution-date")) or 0  # the scheduler's saved inputs have this time
     for state in sorted(root.iterfind("status/node_state"), key=lambda state: state.get("uname", "")):
         node = attribute_of(state, "uname")
@@ -100,6 +104,8 @@ def read_history(root: ET.Element) -> CibHistory:
                     pending.append(_action(resource, node, entry))
                     continue
                 probed[node].add(resource)
+                if task == "monitor" and entry.get("interval") == "0" and entry.get("rc-code") in _RUNNING:
+                    found_active.add((resource, node))
             failures += (_action(resource, node, entry) for entry in _failed_entries(history))
     return CibHistory(
         tuple(online),
@@ -110,6 +116,7 @@ def read_history(root: ET.Element) -> CibHistory:
         tuple(pending),
         locks,
         last_change,
+        frozenset(found_active),
     )
 
 

@@ -47,6 +47,9 @@ def with_probe_states(state: Pacemaker, history: History, copy: CibCopy | None) 
         was_stopped = any(operation.task == "stop" for operation in operations)
         if copy is not None and probed and copy.config.probes_everywhere:
             missing = _missing_probes(resource, settled, probed, bundles)
+            # The CIB is read after the status, so it can have the result of a probe that the status lacks.
+            unreported = set(settled) - set(resource.nodes) - {operation.node for operation in operations}
+            missing |= {node for node in unreported if (resource.name, node) in copy.history.found_active}
             unprobed |= missing
             may_be_hidden = not missing.issubset(state.banned_nodes(resource))
         else:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from corotui.cluster.finding import Severity
-from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.resource import PendingAction, Resource
 from corotui.pacemaker.services import PacemakerService, ServiceState
 from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind
@@ -31,8 +31,9 @@ class ResourceTracker:
         self._before = state
         events: list[RingEvent] = []
         settled: dict[str, Resource] = {}
-        for resource in state.service_resources:
-            old = self._settled.get(resource.name)
+        for reported in state.service_resources:
+            old = self._settled.get(reported.name)
+            resource = reported if old is None else _without_leftovers(old, reported)
             if _is_settled(resource):
                 settled[resource.name] = resource
                 changes = self._changes(old or resource, resource, state.taken_at, lost_at)
@@ -72,13 +73,29 @@ def _rated(event: RingEvent, service: PacemakerService) -> RingEvent:
     return replace(event, severity=Severity.WARNING) if is_minor else event
 
 
+def _without_leftovers(old: Resource, new: Resource) -> Resource:
+    """Return the resource without the instances and roles that only a probe or a failed action suggests.
+
+    The probe of a node that returns from a crash can report a failed primary, which Pacemaker never promoted.
+    """
+    nodes = [node for node in new.nodes if node in old.nodes or node not in new.failed_on]
+    keeps_primary = not set(old.promoted).isdisjoint(new.promoted)
+    promoted = []
+    for node in new.promoted:
+        is_only_probed = keeps_primary and node not in new.changes
+        is_leftover = node in new.failed_on or is_only_probed or new.transitions.get(node) is PendingAction.DEMOTING
+        if node in old.promoted or not is_leftover:
+            promoted.append(node)
+    return replace(new, nodes=tuple(nodes), promoted=tuple(promoted))
+
+
 def _is_settled(resource: Resource) -> bool:
     """False if the reported state may be wrong or is about to change.
 
-    An unmanaged resource keeps running but is not reported while Pacemaker restarts on its node. The slow start of one
-    clone instance must not delay the report of a promotion.
+    An unmanaged resource keeps running but is not reported while Pacemaker restarts on its node. A resource that is
+    active twice has not moved. The slow start of one clone instance must not delay the report of a promotion.
     """
-    if not resource.managed or resource.is_unknown:
+    if not resource.managed or resource.is_unknown or resource.is_active_twice:
         return False
     if resource.promoted:
         return True
@@ -110,7 +127,7 @@ def _mode_event(setting: str, origin: Origin | None, at: float) -> RingEvent:
 def _placement_event(old: Resource, new: Resource, at: float, lost_at: float | None) -> RingEvent | None:
     fields = EventFields(resource=new.name)
     target = next((name for name in new.nodes if name not in old.nodes), None)
-    if target is None and new.nodes:  # one of two instances of a resource that was active twice has stopped
+    if target is None and new.nodes:  # one of several instances of a removed resource has stopped
         return None
     if target is None:
         ended = max((new.changes.get(name, at) for name in old.nodes if name not in new.nodes), default=at)
