@@ -45,6 +45,11 @@ class PacemakerService:
         return self.state in (ServiceState.UP, ServiceState.DEGRADED)
 
     @property
+    def lacks_primary(self) -> bool:
+        """True if the service is down and needs a promoted instance, as a replicated database does."""
+        return self.state is ServiceState.DOWN and self.main.needs_promotion
+
+    @property
     def main(self) -> Resource:
         """The resource that tells where the service runs: the promotable one, or else the one with its name."""
         return max(self.resources, key=lambda resource: (resource.needs_promotion, resource.name == self.name))

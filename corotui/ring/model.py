@@ -9,11 +9,13 @@ from typing import Any
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.facts.pmxcfs import Pmxcfs
+from corotui.pacemaker.services import PacemakerService, ServiceState
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.event_kinds import EventFields, EventKind, EventSource, Wording
 from corotui.ring.event_text import current_wording
 from corotui.ring.json_form import TRANSIENT, json_key, json_schema, to_json_form
 from corotui.ring.released_text import released_wording
+from corotui.ring.unfinished import UnfinishedChange
 
 LinkEnds = tuple[int, str, str]
 """A link number and the names of the link's two nodes, in alphabetical order."""
@@ -220,6 +222,8 @@ class Ring:
     """The highest severity among the findings for Pacemaker and its resources, ignoring INFO."""
     pmxcfs_severity: Severity = Severity.OK
     """The highest severity among the findings for Proxmox VE's /etc/pve, ignoring INFO."""
+    change: UnfinishedChange | None = None
+    """The change that is running or was interrupted."""
 
     @property
     def is_operational(self) -> bool:
@@ -232,15 +236,61 @@ class Ring:
         return self.pacemaker is None or not self.pacemaker.is_unread
 
     @property
+    def services(self) -> tuple[PacemakerService, ...]:
+        """Pacemaker's services; empty if they are not known."""
+        return self.pacemaker.services if self.pacemaker else ()
+
+    def services_in(self, state: ServiceState) -> list[str]:
+        """Return the names of the services that are in a state."""
+        return [service.name for service in self.services if service.state is state]
+
+    @property
+    def endangered_services(self) -> list[str]:
+        """The names of the services that work, but have a failed instance or no node that could take over."""
+        return [
+            service.name
+            for service in self.services
+            if service.is_working
+            and any(item.lacks_successor or item.failed or item.blocked for item in service.resources)
+        ]
+
+    @property
+    def members_without_pacemaker(self) -> list[str]:
+        """The members on which Pacemaker is installed but not online; empty if Pacemaker is unused or unknown."""
+        state = self.pacemaker
+        if state is None or state.standing not in (PacemakerStatus.KNOWN, PacemakerStatus.STOPPED):
+            return []
+        online = [node for node in state.members if node.online]
+        return [
+            view.name
+            for view in self.nodes
+            if view.has_pacemaker and view.is_responding and view.name in self.members
+            if not any(node.name == view.name or (node.node_id and node.node_id == view.node_id) for node in online)
+        ]
+
+    @property
+    def is_critical(self) -> bool:
+        """True if quorum is lost, a service that needs a primary is down, or Pacemaker or /etc/pve has an error."""
+        has_error = Severity.ERROR in (self.pacemaker_severity, self.pmxcfs_severity)
+        return not self.quorate or has_error or any(service.lacks_primary for service in self.services)
+
+    @property
+    def has_fault(self) -> bool:
+        """True if corosync, Pacemaker or a service is known not to work, or a change is unfinished."""
+        if not self.is_operational or self.pacemaker_severity is Severity.ERROR or self.change is not None:
+            return True
+        return bool(self.services_in(ServiceState.DOWN) or self.members_without_pacemaker)
+
+    @property
     def is_known_healthy(self) -> bool:
-        """True if the cluster is operational and no query has failed. Users see this as "healthy"."""
-        return self.is_operational and self.is_fully_read
+        """True if the cluster has no fault, and the state of every service is known."""
+        return not self.has_fault and self.is_fully_read and not self.services_in(ServiceState.UNKNOWN)
 
     @property
     def is_healthy_for_programs(self) -> bool:
         """The value of `healthy` in JSON and metrics. Scripts read it directly after a start, before the election."""
         is_electing = self.pacemaker is not None and self.pacemaker.standing is PacemakerStatus.STARTING
-        return self.is_operational and (self.is_fully_read or is_electing)
+        return self.is_known_healthy or (is_electing and not self.has_fault)
 
     @property
     def links(self) -> tuple[LinkSummary, ...]:
@@ -273,6 +323,7 @@ class Ring:
             "members": list(self.members),
             "nodes": [node.to_json() for node in self.nodes],
             "pacemaker": self.pacemaker.to_json() if self.pacemaker else None,
+            "change": self.change.to_json() if self.change else None,
             "findings": [finding.to_json() for finding in self.findings],
         }
 

@@ -26,6 +26,7 @@ def resource_findings(state: Pacemaker) -> Iterator[Finding]:
     resources = (resource for resource in (*state.needed_resources, *failed) if resource.name not in unclean)
     findings = (_finding(state, resource, severity, resource.name in missing) for resource in resources)
     yield from [finding for finding in findings if finding is not None][:MAX_LISTED]
+    yield from _without_successor(state)
     yield from _unmanaged(state)
     yield from _tickets(state)
     yield from _fence_devices(state)
@@ -50,9 +51,11 @@ def _failed_nodes(failures: Sequence[Failure]) -> list[str]:
 
 def _finding(state: Pacemaker, resource: Resource, severity: Severity, is_missing: bool) -> Finding | None:
     failures = failures_of(state, resource.name)
+    service = state.service_of(resource)
+    if service.lacks_primary and not resource.is_serving:
+        severity = Severity.ERROR
     if is_missing or resource.failed or resource.blocked:
-        is_outage = not state.service_of(resource).is_working
-        return _fault(state, resource, failures, severity if is_outage else Severity.WARNING)
+        return _fault(state, resource, failures, Severity.WARNING if service.is_working else severity)
     if resource.is_active_twice:
         what = f"{resource.name} is running on {format_list(resource.nodes)} simultaneously."
         return Finding(Severity.ERROR, "resource-twice", what, why="The instances may write to the same data.")
@@ -92,7 +95,8 @@ def _fault(state: Pacemaker, resource: Resource, failures: list[Failure], severi
         why = "Pacemaker takes no action on the resource until it is cleaned up."
     elif resource.nodes:
         nodes = resource.failed_on or _failed_nodes(failures) or resource.nodes
-        what = f"{resource.name} has failed on {format_list(nodes)}."
+        is_primary = not set(resource.promoted).isdisjoint(nodes) and not resource.is_serving
+        what = f"{'The primary of ' if is_primary else ''}{resource.name} has failed on {format_list(nodes)}."
         why = "Pacemaker is trying to recover the resource." if resource.managed else _UNMANAGED
     else:
         what = f"{resource.name} is stopped."
@@ -119,14 +123,17 @@ def _why_stopped(state: Pacemaker, resource: Resource, failures: list[Failure]) 
     if not available:
         return "No node is available to run the resource."
     if available.issubset(banned):
-        return f"The resource is banned from {format_list(banned)}."
+        owners = (resource.name, *resource.parents)
+        bans = [ban for ban in state.ban_constraints if ban.resource in owners and not ban.promoted_only]
+        names = format_list(sorted({ban.name for ban in bans if ban.node in available}), most=3)
+        return f"Location constraints or their rules ({names}) exclude {format_list(sorted(available), most=4)}."
     if failures:
         return failures[0].reason
     if state.fences and not state.fence_devices and not state.may_use_watchdog:
         return "Fencing is enabled, so Pacemaker does not start resources until a fence device is configured."
     if earlier := _stopped_group_member(state, resource):
         return f"The resource needs {earlier}, which is earlier in its group and is not running."
-    return f"The resource is banned from {format_list(banned)}." if banned else ""
+    return "Pacemaker has not started the resource yet. If that lasts, run `corotui doctor` to see the reason."
 
 
 def _stopped_group_member(state: Pacemaker, resource: Resource) -> str:
@@ -144,7 +151,7 @@ def _not_promoted(state: Pacemaker, resource: Resource, failures: list[Failure])
     else:
         why = "No instance has a promotion score, or a constraint or a failure prevents the promotion."
     return Finding(
-        Severity.WARNING,
+        Severity.ERROR,
         "resource-not-promoted",
         f"{resource.name} has no promoted instance, so there is no primary.",
         why=why,
@@ -164,6 +171,22 @@ def _retry_remedy(state: Pacemaker, resource: Resource, failures: list[Failure])
     untried = {node.name for node in state.nodes if node.state == "online"} - {failure.node for failure in failures}
     is_at_risk = bool(resource.nodes) and any(failure.task != "monitor" for failure in failures)
     return cleanup_remedy(state, resource, may_fail_again=is_at_risk or not untried)
+
+
+def _without_successor(state: Pacemaker) -> Iterator[Finding]:
+    """Yield a finding for the working services that no other node could take over."""
+    services = [
+        service
+        for service in state.services
+        if service.is_working and any(item.lacks_successor and item.is_probed for item in service.resources)
+    ]
+    if not services:
+        return
+    why = "If its node fails or is stopped, such a service stays down. Run `corotui doctor` to see the reason."
+    if any(service.main.needs_promotion and service.main.lacks_successor for service in services):
+        why = f"No standby can be promoted. {why}"
+    what = f"No other node could take over {format_list([service.name for service in services], most=3)}."
+    yield Finding(Severity.WARNING, "resource-no-failover", what, why=why)
 
 
 def _unmanaged(state: Pacemaker) -> Iterator[Finding]:

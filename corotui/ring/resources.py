@@ -14,6 +14,7 @@ from corotui.pacemaker.query import OUTPUT_LIMIT
 from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus, QueryProblem
 from corotui.ring.model import Ring
 from corotui.ring.resource_findings import failure_evidence, failures_of, resource_findings
+from corotui.ring.unfinished import MAINTENANCE
 
 STOPPED = "pacemaker-stopped"
 """Finding code for a node on which corosync is running but Pacemaker is not."""
@@ -113,6 +114,12 @@ def _stopped(severity: Severity, nodes: Sequence[str], why: str) -> Finding:
     )
 
 
+def _effect_of_stop(state: Pacemaker, node: PacemakerNode) -> str:
+    if state.maintenance or node.maintenance:
+        return "If Pacemaker was stopped in maintenance mode, the node's resources are still running, unmonitored."
+    return "Resources cannot run on this node."
+
+
 def _renamed(stopped: Finding, name: str) -> Finding:
     """Return the finding for a renamed node that Pacemaker still knows as `name`, and therefore rejects."""
     manual = "Restore the previous node name in corosync.conf, or restart Pacemaker on all nodes simultaneously."
@@ -136,13 +143,9 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
             remedy = Remedy(remedy.title, manual=manual)
         yield Finding(
             Severity.WARNING,
-            "pacemaker-maintenance",
+            MAINTENANCE,
             "The whole cluster is in maintenance mode.",
-            why=(
-                "Resources keep running but are unmanaged, so failed resources are not restarted or moved. If "
-                "corotui enabled maintenance mode for a change, it disables the mode afterwards. After an "
-                "interrupted change, run `corotui recover`."
-            ),
+            why="Resources keep running but are unmanaged, so failed resources are not restarted or moved.",
             evidence=_origin(state, "maintenance-mode"),
             remedies=(remedy,),
         )
@@ -196,7 +199,7 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                 ),
             )
         elif view is not None and view.is_responding and view.name in ring.members and node.state == "offline":
-            stopped = _stopped(Severity.WARNING, [view.name], "Resources cannot run on this node.")
+            stopped = _stopped(Severity.WARNING, [view.name], _effect_of_stop(state, node))
             yield stopped if node.name == view.name else _renamed(stopped, node.name)
         elif node.standby:
             yield Finding(

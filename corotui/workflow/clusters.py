@@ -17,6 +17,7 @@ from corotui.directory.files import read_optional, write_atomic
 from corotui.directory.hosts import LOCALHOST
 from corotui.directory.known_clusters import remember_cluster
 from corotui.errors import CorotuiError, RefusedError, known_errors
+from corotui.ring.health_text import describe_health
 from corotui.ring.model import Ring
 from corotui.ring.ready import Need, ring_need
 from corotui.rollout.plan.refusals import format_nodes_by_value
@@ -49,12 +50,12 @@ class ClusterOverview:
 
     @property
     def severity(self) -> Severity:
-        """ERROR if the cluster query failed, quorum is lost or Pacemaker has an error; WARNING for other problems."""
+        """ERROR if the cluster query failed or the cluster's state is critical; WARNING for other problems."""
         if self.error is not None:
             return Severity.ERROR
         if self.ring is None:
             return Severity.INFO
-        if not self.ring.quorate or Severity.ERROR in (self.ring.pacemaker_severity, self.ring.pmxcfs_severity):
+        if self.ring.is_critical:
             return Severity.ERROR
         return self.ring.pacemaker_severity if self.ring.is_known_healthy else Severity.WARNING
 
@@ -74,12 +75,10 @@ class ClusterOverview:
             return "no node could be reached"
         if not any(node.running for node in self.ring.nodes if node.reachable):
             return "corosync is not running"
-        if self.ring.is_known_healthy:
-            state = "healthy"
-        elif self.ring.is_operational:
-            state = "not fully checked"
+        if self.ring.is_operational:
+            state = describe_health(self.ring)
         elif self.ring.quorate:
-            state = "quorate, not healthy"
+            state = f"quorate, {describe_health(self.ring)}"
         else:
             state = self.ring.quorum_text
         pacemaker = f"; Pacemaker: {self.ring.pacemaker.summary}" if self.ring.pacemaker else ""

@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
-from contextlib import aclosing, asynccontextmanager, nullcontext
+from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 
 from corotui.cluster.events import StepChanged
 from corotui.cluster.finding import by_severity
 from corotui.directory import Directory
+from corotui.errors import CorotuiError
 from corotui.ring import query as ring_query
 from corotui.ring.event_kinds import EventSource
 from corotui.ring.events import ChangeTracker
@@ -29,6 +30,7 @@ from corotui.workflow.missed_changes import missed_change_findings, with_outside
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.state import Progress, ProgressKind, WorkflowState
+from corotui.workflow.unfinished import with_unfinished
 
 _LATE_EVENT_WINDOW = 3.0  # seconds after a monitoring gap in which events may still belong to the gap
 _POLL_INTERVAL = 0.5  # seconds between two reads of the journal
@@ -54,7 +56,8 @@ class WatchedRing(Operations):
             connections = await self.shells.connections()
             ring = with_pacemaker(ring, await ring_query.query_pacemaker(ring, connections.shell))
             ring = self._with_outside_changes(ring)
-            return replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
+            ring = replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
+            return with_unfinished(ring, self.directory)
 
     def _with_outside_changes(self, ring: Ring) -> Ring:
         return with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
@@ -80,6 +83,8 @@ class WatchedRing(Operations):
                 change = as_inferred(seen) if isinstance(seen, RingEvent) and seen.at < late_until else seen
                 record_change(change)
                 if isinstance(change, Ring):
+                    with suppress(CorotuiError):  # a journal that cannot be read must not end the monitoring
+                        change = with_unfinished(change, self.directory)
                     self.store.update(ring=self._with_outside_changes(change))
                     if change.any_reachable:
                         # A long pause means that this machine was suspended or offline.

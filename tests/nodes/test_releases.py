@@ -26,8 +26,8 @@ def test_cluster_can_be_formed_changed_and_repaired_on_each_release(
     names = [node.name for node in practice.nodes]
     formed = corotui("apply", practice.directory, "--yes")
     assert formed.returncode == 0, formed.stderr
-    healthy(practice.directory)
     running_resources(practice, "node1", names)
+    healthy(practice.directory)
 
     before = on_all(practice, TOKEN)
     conf.write_text(conf.read_text().replace("totem {", "totem {\n    token: 1500", 1))
@@ -50,5 +50,5 @@ def test_cluster_can_be_formed_changed_and_repaired_on_each_release(
     deadline = time.monotonic() + 120  # Pacemaker fences the node, which is unreachable until it has rebooted.
     while (fixed := corotui("doctor", practice.directory, "--fix", "host-firewall", "--yes")).returncode != 0:
         assert time.monotonic() < deadline, fixed.stdout + fixed.stderr
-    healthy(practice.directory)
     running_resources(practice, "node1", names)
+    healthy(practice.directory)

@@ -212,3 +212,12 @@ def test_stopped_pacemaker_is_not_reported_after_corosync_stops_everywhere() -> 
     ring = ring_of(*NAMES)
     stopped = replace(ring, nodes=tuple(replace(view, running=False) for view in ring.nodes))
     assert with_pacemaker(stopped, recorded_state("pacemaker-stopped")).findings == ()
+
+
+@pytest.mark.parametrize("is_installed", [True, False])
+def test_member_without_pacemaker_is_a_fault_only_if_it_is_installed_there(is_installed: bool) -> None:
+    state = recorded_state("stopped-on-one-3.0")
+    (offline,) = (node.name for node in state.members if not node.online)
+    ring = ring_of(*NAMES)
+    views = tuple(replace(view, has_pacemaker=is_installed or view.name != offline) for view in ring.nodes)
+    assert with_pacemaker(replace(ring, nodes=views), state).to_json()["healthy"] != is_installed

@@ -13,14 +13,14 @@ from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Severity
 from corotui.pacemaker.cib_xml import parse_cib
 from corotui.pacemaker.query import parse_pacemaker
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem, Ticket
+from corotui.pacemaker.status import Ban, Pacemaker, PacemakerStatus, QueryProblem, Ticket
 from corotui.pacemaker.status_xml import parse_status
 from corotui.ring.event_kinds import EventKind
 from corotui.ring.model import Ring, RingEvent
 from corotui.ring.resource_events import ResourceTracker
 from corotui.ring.resources import pacemaker_findings
 from corotui.ssh.remote_script import OutputSection
-from tests.support.recorders.resource_states import CIBS, NODES, RECORDINGS
+from tests.support.recorders.resource_states import CIBS, DB, MAINTENANCE, NODES, RECORDINGS, cib
 
 NOW = 1_800_000_000.0
 OUTPUTS = {
@@ -93,7 +93,9 @@ def test_recordings_cover_every_cib_and_no_state_holds_a_secret_parameter(load: 
 def test_resource_states_and_findings(load: Load, name: str, states: str, codes: str, with_cib: bool) -> None:
     state = load(name, with_cib=with_cib)
     assert [resource.state for resource in state.service_resources] == states.split()
-    assert [finding.code for finding in findings(state)] == codes.split()
+    lacks_scores = with_cib and name in ("primary", "replica-failed", "replica-down")
+    expected = [*codes.split(), "resource-no-failover"] if lacks_scores else codes.split()
+    assert [finding.code for finding in findings(state)] == expected
 
 
 @pytest.mark.parametrize(
@@ -122,7 +124,7 @@ def test_resource_in_transition_counts_as_active_on_its_node(load: Load) -> None
 
 @pytest.mark.parametrize("name", ["replica-failed", "replica-down"])
 def test_clone_failure_is_reported_only_for_the_failed_node(load: Load, name: str) -> None:
-    (finding,) = findings(load(name))
+    (finding,) = (finding for finding in findings(load(name)) if finding.code == "resource-failed")
     assert [node for node in NODES if node in finding.what] == ["node3"]
 
 
@@ -185,3 +187,36 @@ def test_failed_query_is_reported_as_unknown(tools: str, problem: QueryProblem, 
     assert (state.standing, state.query_problem) == (PacemakerStatus.UNKNOWN, problem)
     (finding,) = findings(replace(state, asked="node1"))
     assert (finding.code, finding.severity) == ("pacemaker-unknown", severity)
+
+
+def test_probe_that_finishes_between_the_status_and_the_cib_leaves_the_state_unknown() -> None:
+    later = parse_cib(cib(DB, {"db node1": "probe"}, properties=MAINTENANCE))
+    for outputs in OUTPUTS.values():
+        state = parse_status(outputs["unprobed"], NOW, later)
+        assert (state.service_resources[0].state, state.problems) == ("unknown", {})
+
+
+def changed(state: Pacemaker, **fields: object) -> Pacemaker:
+    return replace(state, resources=(replace(state.resources[0], **fields),))
+
+
+@pytest.mark.parametrize("failed_on", [(), ("node2",)])
+def test_second_primary_that_a_probe_reports_is_no_promotion(load: Load, failed_on: tuple[str, ...]) -> None:
+    before = changed(load("primary"), nodes=("node1", "node3"), changes={"node1": NOW})
+    returned = changed(before, nodes=NODES, promoted=("node1", "node2"), failed_on=failed_on, failed=bool(failed_on))
+    assert events(before, returned, before) == []
+
+
+@pytest.mark.parametrize("failed_on", [(), ("node2",)])
+def test_second_instance_that_a_probe_reports_is_no_move(load: Load, failed_on: tuple[str, ...]) -> None:
+    before = load("running")
+    twice = changed(before, nodes=("node1", "node2"), failed_on=failed_on, failed=bool(failed_on))
+    assert events(before, twice, before) == []
+    assert [event.kind for event in events(before, twice, load("moved"))] == [EventKind.RESOURCE_MOVED]
+
+
+def test_ban_from_an_offline_node_is_not_the_reason_for_a_stop(load: Load) -> None:
+    state = load("stopped")
+    state = replace(state, nodes=(replace(state.nodes[0], online=False), *state.nodes[1:]))
+    banned = replace(state, bans={"db": ("node1",)}, ban_constraints=(Ban("needs-ping", "db", "node1", -1_000_000),))
+    assert findings(banned) == findings(state)

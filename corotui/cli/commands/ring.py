@@ -30,8 +30,8 @@ from corotui.directory import Directory
 from corotui.directory.hosts import is_destination
 from corotui.directory.known_clusters import known_clusters
 from corotui.errors import UsageError, WorkError
-from corotui.pacemaker.services import ServiceState
 from corotui.ring.event_kinds import EventFields, EventKind
+from corotui.ring.health_text import describe_health, describe_problems
 from corotui.ring.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history
 from corotui.ring.hooks import hooked, read_hooks
 from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
@@ -94,9 +94,7 @@ def ring_exit_code(ring: Ring) -> int:
     """Return the exit code for a cluster state. An unreachable node takes precedence over all other problems."""
     if not all(node.reachable for node in ring.nodes):
         return exit_codes.UNREACHABLE
-    return (
-        exit_codes.DONE if ring.is_operational and ring.pacemaker_severity is not Severity.ERROR else exit_codes.FAILED
-    )
+    return exit_codes.FAILED if ring.has_fault else exit_codes.DONE
 
 
 _MAX_TEXT = 300  # characters before the performance data; some alerts are sent by SMS
@@ -114,13 +112,13 @@ class CheckState(IntEnum):
 def check_state(ring: Ring) -> CheckState:
     """Return the monitoring state of corosync, Pacemaker and pmxcfs.
 
-    A loss of quorum or a second quorate partition is CRITICAL, because it endangers the services. The state is UNKNOWN
-    while nodes that may have quorum are unreachable.
+    A loss of quorum, a second quorate partition and a missing primary are CRITICAL. The state is UNKNOWN while
+    nodes that may have quorum are unreachable.
     """
     if not ring.any_reachable or ring.unheard:
         return CheckState.UNKNOWN
     is_split = any(finding.code in (SEPARATE_RINGS, SPLIT_BRAIN) for finding in ring.findings)
-    if not ring.quorate or is_split or Severity.ERROR in (ring.pacemaker_severity, ring.pmxcfs_severity):
+    if ring.is_critical or is_split:
         return CheckState.CRITICAL
     return CheckState.OK if ring.is_known_healthy and ring.pacemaker_severity is Severity.OK else CheckState.WARNING
 
@@ -128,9 +126,9 @@ def check_state(ring: Ring) -> CheckState:
 def check_line(cluster: str, ring: Ring) -> str:
     """Return the output line of `status --check` for a monitoring system.
 
-    It contains the membership, the most severe finding, the number of other findings, and performance data.
+    It contains the outages, the membership, the most severe finding, the number of others, and performance data.
     """
-    text = f"{cluster}: {membership_summary(ring)}"
+    text = f"{cluster}: {', '.join([*describe_problems(ring), membership_summary(ring)])}"
     if ring.findings:
         text += f". {ring.findings[0].what}"
         if len(ring.findings) > 1:
@@ -223,7 +221,7 @@ async def _print_logs(workflow: Workflow, out: Output) -> None:
 def _significant_fields(ring: Ring) -> object:
     """Return the fields of the cluster state that `watch --json` compares to detect a change."""
     findings = [(finding.code, finding.node, finding.place) for finding in ring.findings]
-    return ring.is_operational, ring.quorate, ring.members, findings
+    return ring.is_healthy_for_programs, ring.is_operational, ring.quorate, ring.members, findings
 
 
 async def watched_ring(
@@ -353,14 +351,11 @@ def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     """Print a summary line, followed by the nodes, links and quorum device as the console shows them."""
     state = ""
-    services = ring.pacemaker.services if ring.pacemaker else ()
     lacks_login = not all(node.reachable for node in ring.nodes) and not shows_fault(ring)
-    if lacks_login or (ring.is_operational and not ring.is_fully_read):
+    if lacks_login and not describe_problems(ring):
         state = "not fully checked, "
-    elif ring.is_operational and any(service.state is ServiceState.DOWN for service in services):
-        state = "a service is down, "
     elif ring.any_reachable:
-        state = "healthy, " if ring.is_operational else "not healthy, "
+        state = f"{describe_health(ring)}, "
     context = out.context(now)
     page = render_ring(replace(ring, findings=()), (), {}, context)
     # Only the console shows the events below the horizontal rule.

@@ -22,9 +22,18 @@ def render_header(state: WorkflowState, context: RenderContext, *, readonly: boo
     candidates = [_join(parts) for parts in _status_variants(state, context)]
     right = next((line for line in candidates if left.width + line.width < context.width), candidates[-1])
     progress = state.progress
-    if progress is not None and progress.running and progress.kind is ProgressKind.ROLLOUT:
+    is_changing = progress is not None and progress.running and progress.kind is ProgressKind.ROLLOUT
+    if is_changing and not _has_failure(state.ring):
         right = as_planned(right)
     return spread(left, right, context.width)
+
+
+def _has_failure(ring: Ring | None) -> bool:
+    """True if a resource or a node has failed, which no plan intends."""
+    if ring is None or ring.pacemaker is None:
+        return False
+    has_unclean = any(node.unclean for node in ring.pacemaker.nodes)
+    return has_unclean or any(item.failed or item.blocked for item in ring.pacemaker.needed_resources)
 
 
 def _status_variants(state: WorkflowState, context: RenderContext) -> list[list[StyledLine]]:
@@ -34,7 +43,7 @@ def _status_variants(state: WorkflowState, context: RenderContext) -> list[list[
     membership = _render_membership(state, context)
     lacks_quorum = ring is not None and not ring.quorate and ring.any_reachable
     pacemaker = ring.pacemaker if ring else None
-    if pacemaker and (problems := _render_problems(pacemaker)):
+    if ring and (problems := _render_problems(ring)):
         return [[membership, problem] if lacks_quorum else [problem, membership] for problem in problems]
     is_degraded = ring is not None and not ring.is_operational and ring.any_reachable
     basic = [membership, nodes] if is_degraded else [nodes, membership]
@@ -44,21 +53,44 @@ def _status_variants(state: WorkflowState, context: RenderContext) -> list[list[
     return [[*basic, named], [membership, named], [membership, counted], basic]
 
 
-def _render_problems(pacemaker: Pacemaker) -> list[StyledLine]:
-    """Return the alternative texts for Pacemaker's worst news, longest first; empty if there is none."""
-    if pacemaker.standing is PacemakerStatus.STOPPED:
-        return [StyledLine(mark("failed"), ("Pacemaker stopped", "broken"))]
-    if pacemaker.standing in (PacemakerStatus.STARTING, PacemakerStatus.UNKNOWN):
+def _render_problems(ring: Ring) -> list[StyledLine]:
+    """Return the alternative texts for the worst news, longest first; empty if there is none."""
+    if errors := _describe_errors(ring.pacemaker):
+        return [StyledLine(mark("failed"), (text, "broken")) for text in errors]
+    if warnings := _describe_warnings(ring):
+        return [StyledLine(mark("needs"), text) for text in warnings]
+    if ring.pacemaker and ring.pacemaker.standing in (PacemakerStatus.STARTING, PacemakerStatus.UNKNOWN):
         return [StyledLine(mark("old"), "resources unknown")]
+    return []
+
+
+def _describe_errors(pacemaker: Pacemaker | None) -> Sequence[str]:
+    if pacemaker is None:
+        return ()
+    if pacemaker.standing is PacemakerStatus.STOPPED:
+        return ("Pacemaker stopped",)
     texts: Sequence[str] = _describe(pacemaker.problems) if pacemaker.problems else ()
     if unclean := [node.name for node in pacemaker.nodes if node.unclean]:
         named, counted = _describe({"unclean": unclean}, "node")
         texts = [*(f"{named}, {text}" for text in texts), named, counted]
-    if texts:
-        return [StyledLine(mark("failed"), (text, "broken")) for text in texts]
-    unmanaged = [resource.name for resource in pacemaker.service_resources if resource.nodes and not resource.managed]
-    conditions = pacemaker.impaired or pacemaker.unsettled or ({"unmanaged": unmanaged} if unmanaged else {})
-    return [StyledLine(mark("needs"), text) for text in _describe(conditions)] if conditions else []
+    return texts
+
+
+def _describe_warnings(ring: Ring) -> Sequence[str]:
+    pacemaker = ring.pacemaker
+    if pacemaker and pacemaker.impaired:
+        return _describe(pacemaker.impaired)
+    if ring.change is not None:
+        return (ring.change.summary,)
+    if pacemaker is None:
+        return ()
+    if ring.members_without_pacemaker:
+        return _describe({"without Pacemaker": ring.members_without_pacemaker}, "node")
+    if pacemaker.unsettled:
+        return _describe(pacemaker.unsettled)
+    if unmanaged := [item.name for item in pacemaker.service_resources if item.nodes and not item.managed]:
+        return _describe({"unmanaged": unmanaged})
+    return _describe({"without failover": ring.endangered_services}, "service") if ring.endangered_services else ()
 
 
 def _describe(names_by_condition: Mapping[str, Sequence[str]], noun: str = "resource") -> tuple[str, str]:

@@ -412,7 +412,7 @@ class DeviceChange:
         }
 
 
-def _is_in_progress(run: RunRecord, directory: Directory) -> bool:
+def is_device_change_in_progress(run: RunRecord, directory: Directory) -> bool:
     """True if a process is still working on the run. Checks the PID, as no lock is held between some steps."""
     holder = LockHolder("", str(directory.path), run.pid, run.began, boot=run.plan.get("boot", ""))
     return run.state is RunState.RUNNING and (directory.is_locked or holder.is_other_local_process)
@@ -424,7 +424,7 @@ def interrupted_change(directory: Directory) -> DeviceChange | None:
         return None
     with Journal(directory, RunSubject.QUORUM_DEVICE) as journal:
         run = journal.unfinished_run()
-        if run is None or _is_in_progress(run, directory):
+        if run is None or is_device_change_in_progress(run, directory):
             return None
         if not run.plan:
             raise RefusedError(

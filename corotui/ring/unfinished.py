@@ -1,0 +1,90 @@
+"""A change of corotui that is running or was interrupted, and what it means for the findings. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
+from corotui.cluster.phrasing import format_datetime
+
+CHANGE_RUNNING: Final = "change-running"
+"""Finding code for a change that a corotui process is working on."""
+CHANGE_INTERRUPTED: Final = "change-interrupted"
+"""Finding code for a change that needs `corotui recover`."""
+MAINTENANCE: Final = "pacemaker-maintenance"
+"""Finding code for the maintenance mode of the whole cluster."""
+
+_WAIT = Remedy(
+    "wait for the running change",
+    privileged=False,
+    manual="Do not end maintenance mode or start a daemon by hand, because the change could then stop services. "
+    "To end the change early, press Ctrl+C where it is running.",
+)
+_RECOVER = Remedy(
+    "recover the interrupted change",
+    privileged=False,
+    manual="Run `corotui recover`. It shows what it will do before it changes anything.",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class UnfinishedChange:
+    """A change that has begun and has not ended."""
+
+    title: str
+    """The title in the journal, such as "Restart of node1". Empty for a change from another cluster directory."""
+    began: float
+    """When the change began, in Unix seconds."""
+    operator: str
+    """Who started the change, as user@host. Empty if that was not recorded."""
+    is_running: bool
+    """False if no process is working on the change, so that it needs `corotui recover`."""
+    holds_maintenance: bool = False
+    """True if the journal shows that the change has set maintenance mode and has not ended it."""
+
+    @property
+    def summary(self) -> str:
+        """The state of the change in a few words."""
+        return "a change is running" if self.is_running else "a change is unfinished"
+
+    @property
+    def finding(self) -> Finding:
+        """The finding that identifies the change."""
+        by = f" by {self.operator}" if self.operator else ""
+        subject = f"{self.title or 'A corotui change'}, started at {format_datetime(self.began)}{by},"
+        if self.is_running:
+            why = "Nodes and daemons may be down as a part of the change."
+            return Finding(Severity.INFO, CHANGE_RUNNING, f"{subject} is still running.", why=why)
+        what = f"{subject} is unfinished and needs `corotui recover`."
+        why = "No other change can be applied until then."
+        return Finding(Severity.WARNING, CHANGE_INTERRUPTED, what, why=why, remedies=(_RECOVER,))
+
+    def to_json(self) -> dict[str, object]:
+        """Return the change as a JSON object."""
+        return {"title": self.title, "began": self.began, "operator": self.operator, "running": self.is_running}
+
+
+def with_change(findings: Sequence[Finding], change: UnfinishedChange | None) -> tuple[Finding, ...]:
+    """Return the findings with that of the change after the errors, and without fixes that would disturb the change."""
+    if change is None:
+        return tuple(findings)
+    adjusted = [_deferring_to(change, finding) for finding in findings]
+    errors = [number for number, finding in enumerate(adjusted, 1) if finding.severity is Severity.ERROR]
+    adjusted.insert(max(errors, default=0), change.finding)
+    return tuple(adjusted)
+
+
+def _deferring_to(change: UnfinishedChange, finding: Finding) -> Finding:
+    if not change.is_running and not change.holds_maintenance:
+        return finding
+    instead = _WAIT if change.is_running else _RECOVER
+    if finding.code == MAINTENANCE:
+        return replace(finding, remedies=(instead,))
+    remedies = []
+    for remedy in finding.remedies:
+        ends_maintenance = remedy.pacemaker_change is PacemakerChange.END_MAINTENANCE
+        is_disturbing = ends_maintenance or (change.is_running and remedy.starts_daemon)
+        remedies.append(instead if is_disturbing else remedy)
+    return replace(finding, remedies=tuple(dict.fromkeys(remedies)))

@@ -1,0 +1,65 @@
+"""A running or interrupted change in the cluster state, and in the fixes that findings offer."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from corotui.cli.commands.ring import CheckState, check_state, ring_exit_code
+from corotui.cluster.events import ProgressState
+from corotui.directory import Directory
+from corotui.directory.lock import LockHolder
+from corotui.pacemaker.status_xml import parse_status
+from corotui.ring.model import NodeView, Ring
+from corotui.ring.resources import with_pacemaker
+from corotui.rollout.history.journal import RESOURCES, Journal, RunState, RunSubject
+from corotui.workflow.unfinished import with_unfinished
+
+NAMES = ("node1", "node2", "node3")
+FIXTURES = Path(__file__).parent.parent / "fixtures" / "pacemaker"
+
+
+def recorded(name: str, holder: LockHolder | None = None) -> Ring:
+    views = tuple(NodeView(node, True, 0.0, running=True, members=NAMES, has_pacemaker=True) for node in NAMES)
+    state = parse_status((FIXTURES / f"{name}.xml").read_text(), 0.0)
+    return with_pacemaker(Ring(True, True, 3, NAMES, views), replace(state, lock_holder=holder))
+
+
+def has_automatic_fix(ring: Ring) -> bool:
+    return any(finding.chosen_remedies for finding in ring.findings)
+
+
+@pytest.mark.parametrize("subject", RunSubject)
+def test_cluster_is_not_healthy_until_its_change_has_ended(directory: Directory, subject: RunSubject) -> None:
+    with Journal(directory, subject) as journal:
+        with directory.lock():
+            run = journal.begin("Restart", {})
+            running = with_unfinished(recorded("healthy"), directory)
+        interrupted = with_unfinished(recorded("healthy"), directory)
+        journal.end(run, RunState.DONE)
+    for ring, code in ((running, "change-running"), (interrupted, "change-interrupted")):
+        assert [finding.code for finding in ring.findings] == [code]
+        assert (ring.to_json()["healthy"], ring_exit_code(ring), check_state(ring)) == (False, 1, CheckState.WARNING)
+        assert (ring.change.title, ring.change.is_running) == ("Restart", ring is running)
+    assert with_unfinished(recorded("healthy"), directory).is_known_healthy
+
+
+@pytest.mark.parametrize("has_set_mode", [True, False])
+def test_only_the_change_ends_its_maintenance_mode(directory: Directory, has_set_mode: bool) -> None:
+    ring = recorded("cluster-maintenance")
+    with Journal(directory) as journal, directory.lock():
+        run = journal.begin("Restart", {})
+        if has_set_mode:
+            journal.add_entries(run, RESOURCES, ProgressState.RUNNING, [""])
+        assert not has_automatic_fix(with_unfinished(ring, directory))
+    assert has_automatic_fix(with_unfinished(ring, directory)) != has_set_mode
+
+
+@pytest.mark.parametrize("name", ["cluster-maintenance", "stopped-on-one-3.0"])
+def test_lock_on_the_node_shows_the_change_of_another_directory(directory: Directory, name: str) -> None:
+    other = with_unfinished(recorded(name, LockHolder("kim@bastion", "/srv/db", 7, 100.0)), directory)
+    assert (other.change.operator, other.change.is_running, has_automatic_fix(other)) == ("kim@bastion", True, False)
+    outdated = with_unfinished(recorded(name, LockHolder.this_process(directory.path)), directory)
+    assert (outdated.change, has_automatic_fix(outdated)) == (None, True)
