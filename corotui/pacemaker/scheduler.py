@@ -44,6 +44,7 @@ _ACTION = re.compile(
 _SCORE = re.compile(r"(?:pcmk__primitive_assign|pcmk__native_\w+|native_color): (\S+) \w+ score on (\S+): (\S+)")
 _PROMOTION_SCORE = re.compile(r"(\S+) promotion score(?: \(for \w+\))? on (\S+): (\S+)")
 _VERIFY_ERROR = re.compile(r"(?:\((\w+)[^)]*\)\s+)?\s*(?:error|crit): (?:(\w+): )?(.+)|(.*Relax-NG validity error.*)")
+_BLOCKED_SHUTDOWN = re.compile(r"Cannot shut down (?:node )?'?([^\s']+)'? because of (\S+): ")
 _REPORTED_ELSEWHERE = re.compile(r"STONITH|fencing resources|Preventing \S+ from|is active on|No further recovery")
 
 
@@ -72,6 +73,8 @@ class SchedulerOutput:
     """The devices that `stonith_admin --list` prints, by queried node and target."""
     recovers: Mapping[str, bool] = field(default_factory=dict)
     """Whether a resource recovers in a simulated failure of its node, for the resources that were simulated."""
+    blocked_shutdowns: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The resources that Pacemaker cannot stop, by the node whose shutdown is waiting for them."""
 
     def will_run(self, resource: str) -> bool:
         """True if the next transition starts, recovers or promotes the resource."""
@@ -104,12 +107,19 @@ def parse_scheduler(report: str, verification: str) -> SchedulerOutput:
             promotion.setdefault(resource_id(match[1]), {})[match[2]] = parse_score(match[3])
     has_scores = _COMPLETE in report
     matches = map(_VERIFY_ERROR.fullmatch, _lines(verification))
-    errors = [match[3] or match[4] for match in matches if match]
+    errors = []
+    blocked: dict[str, tuple[str, ...]] = {}
+    for error in (match[3] or match[4] for match in matches if match):
+        if shutdown := _BLOCKED_SHUTDOWN.match(error):
+            blocked[shutdown[1]] = (*blocked.get(shutdown[1], ()), resource_id(shutdown[2]))
+        else:
+            errors.append(error)
     return SchedulerOutput(
         tuple(actions),
         {name: tuple(nodes) for name, nodes in allowed.items()} if has_scores else None,
         tuple(dict.fromkeys(error for error in errors if not _REPORTED_ELSEWHERE.search(error))),
         promotion,
+        blocked_shutdowns=blocked,
     )
 
 

@@ -27,6 +27,7 @@ from corotui.incidents.model import Incident, IncidentReport
 from corotui.ring import query as ring_query
 from corotui.ring.expected import names_from_conf
 from corotui.ring.history.store import latest_events
+from corotui.ring.unfinished import with_change
 from corotui.rollout.history.generations import GenerationStore, describe_changes
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.outside_changes import read_baseline
@@ -38,6 +39,7 @@ from corotui.workflow.missed_changes import missed_change_findings
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.state import WorkflowState
+from corotui.workflow.unfinished import find_unfinished
 
 _VERIFY_LIMIT = 30.0  # seconds
 _NEW_SYMPTOM_LIMIT = 10.0  # seconds for which a problem that appears after a fix may be transient
@@ -142,6 +144,8 @@ class Doctor(Operations):
             if not self.directory.is_saved:  # without set-up, access to only some nodes is normal
                 members = {name for node in found.nodes for name in node.view.members}
                 findings = with_access_last(findings, self.store.unreachable_nodes, members)
+            pacemaker = next((node.pacemaker for node in found.nodes if node.pacemaker), None)
+            findings = with_change(findings, find_unfinished(self.directory, pacemaker))
             missed = missed_change_findings(self.directory)
             self.store.update(doctor=(*findings, *missed), evidence=found.nodes)
 

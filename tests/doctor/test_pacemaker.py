@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from corotui.doctor.causes.pacemaker_daemons import logged_reason
+from corotui.doctor.pacemaker.model import PacemakerHost
 from corotui.doctor.remedies import WAIT_FOR_PACEMAKER
 from tests.support.recorded_evidence import RecordedNode, findings, remove_from_ring
 
@@ -52,3 +54,18 @@ async def test_stopped_resource_is_not_reported_if_corosync_has_a_fault(nodes: N
     codes = [finding.code for finding in await findings(nodes)]
     assert codes[0] == "daemon-stopped"
     assert "resource-stopped" not in codes
+
+
+@pytest.mark.parametrize(
+    ("last_lines", "has_reason"),
+    [
+        (["Stopping pacemaker.service...", *["error: Discarding an action"] * 4, "Stopped pacemaker.service."], False),
+        (["error: 2 resources were active at shutdown"], False),
+        (["FATAL:  could not connect to the primary server", "error: 2 resources were active at shutdown"], False),
+        (["error: Discarding an action", "error: 2 resources were active at shutdown"], True),
+        (["Stopping pacemaker.service...", "Started pacemaker.service.", "error: Discarding an action"], True),
+    ],
+)
+def test_errors_during_a_requested_stop_are_not_its_reason(last_lines: list[str], has_reason: bool) -> None:
+    log = tuple(f"2026-12-26T18:00:00+0000 node1 pacemakerd[7]: {text}" for text in last_lines)
+    assert (logged_reason(PacemakerHost(unit={"Result": "success"}, log=log)) is not None) == has_reason

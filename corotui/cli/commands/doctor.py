@@ -97,7 +97,7 @@ def _print_findings(
         out.findings(findings, title="")
         return
     out.findings(errors, certainty=True)
-    out.findings(less_urgent, certainty=True, title="Less urgent:")
+    out.findings(less_urgent, certainty=True, title="Less urgent:" if errors else None)
     fixable = not source and any(remedy.is_automatic for finding in findings for remedy in finding.remedies)
     out.info(f"{summary} Use `--fix CODE` to review and apply a fix." if fixable else summary)
 

@@ -10,6 +10,7 @@ from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.causes import fencing, services
 from corotui.doctor.causes.pacemaker_daemons import NOT_JOINED, daemon_findings
+from corotui.doctor.causes.shutdown import SHUTDOWN_BLOCKED, blocked_shutdowns
 from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence
 from corotui.doctor.pacemaker.obstacles import ObstacleKind, failure_obstacle, standby_failure
@@ -20,15 +21,16 @@ from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import PacemakerStatus
 from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
 from corotui.ring.resources import STOPPED, pacemaker_findings
+from corotui.ring.unfinished import MAINTENANCE
 
 _UNCLEAN = "node-unclean"
 _RESOURCE_CODES = ("resource-", "fence-device-down", "ticket-not-granted", "fencing-off")
 """The prefixes of the codes for which the CIB gives better findings than the status alone."""
-CODE_PREFIXES = (*_RESOURCE_CODES, _UNCLEAN, STOPPED, NOT_JOINED)
+CODE_PREFIXES = (*_RESOURCE_CODES, _UNCLEAN, STOPPED, NOT_JOINED, SHUTDOWN_BLOCKED)
 """The prefixes of the finding codes for Pacemaker's own faults."""
 _SETTINGS = {
     ObstacleKind.STOP_ALL: "resources-off",
-    ObstacleKind.MAINTENANCE: "pacemaker-maintenance",
+    ObstacleKind.MAINTENANCE: MAINTENANCE,
     ObstacleKind.STANDBY: "node-standby",
     ObstacleKind.NODE_MAINTENANCE: "node-maintenance",
 }
@@ -99,6 +101,8 @@ def explained(view: PacemakerView, from_status: Sequence[Finding], *, is_quorate
         if outage.kind is ObstacleKind.OFFLINE and any(_is_daemon_fault(item, nodes) for item in findings):
             findings = [_with_outage(item, outage) if _is_daemon_fault(item, nodes) else item for item in findings]
             continue
+        if outage.kind is ObstacleKind.FAILURE:
+            finding = _with_pending_recovery(outage, finding, findings)
         code = _SETTINGS.get(outage.kind)
         causes = [item for item in findings if item.code == code and (item.node or "") in nodes]
         if causes and not any(standby_failure(view, node) for node in nodes):
@@ -113,7 +117,16 @@ def explained(view: PacemakerView, from_status: Sequence[Finding], *, is_quorate
         protection = [finding for finding in protection if finding.code != "node-unfenceable"]
     if any(finding.code == _UNCLEAN for finding in findings) or not is_quorate:
         protection = [finding for finding in protection if finding.severity is Severity.ERROR]
-    return [*findings, *outages[:MAX_LISTED], *protection[:MAX_LISTED]]
+    return [*blocked_shutdowns(view), *findings, *outages[:MAX_LISTED], *protection[:MAX_LISTED]]
+
+
+def _with_pending_recovery(outage: services.ServiceOutage, finding: Finding, others: Sequence[Finding]) -> Finding:
+    """Return the finding for a failure. In maintenance mode, the end of that mode is what starts the recovery."""
+    mode = next((item for item in others if item.code == MAINTENANCE), None)
+    if mode is None or outage.explanation.root.blocked:
+        return finding
+    why = f"Pacemaker does not recover the resource while the cluster is in maintenance mode. {finding.why}"
+    return replace(finding, why=why.strip(), remedies=mode.remedies)
 
 
 def _is_daemon_fault(finding: Finding, nodes: set[str]) -> bool:
@@ -159,9 +172,13 @@ def _with_dead_resources(view: PacemakerView, finding: Finding) -> Finding:
 def in_causal_order(context: DiagnosisContext, ranked: Sequence[Finding]) -> list[Finding]:
     """Move Pacemaker's errors below those of an unhealthy corosync, even if the latter are only likely.
 
-    Failed fencing is the exception. It is a fault of its own, and the reason why a lost node takes services down.
+    Failed fencing is an exception. It is a fault of its own, and the reason why a lost node takes services down. The
+    same is true of a failure in maintenance mode, in which daemons are often stopped on purpose.
     """
     view = pacemaker_view(context)
+    unrecovered = []
+    if view is not None and view.state.maintenance:
+        unrecovered = [item.name for item in view.state.needed_resources if view.failures(item) and not item.is_serving]
 
     def position(finding: Finding) -> int:
         if finding.code in (SPLIT_BRAIN, SEPARATE_RINGS):
@@ -170,6 +187,8 @@ def in_causal_order(context: DiagnosisContext, ranked: Sequence[Finding]) -> lis
             return 1
         if finding.severity is not Severity.ERROR:
             return 4
+        if finding.place in unrecovered:
+            return 1
         return 3 if finding.code.startswith(CODE_PREFIXES) and not context.ring.healthy else 2
 
     return sorted(ranked, key=position)

@@ -31,6 +31,8 @@ _CONSEQUENCE = re.compile(
     r"|Couldn't complete CIB registration|Stopping |RLIMIT|core_uses_pid"
 )
 """Messages that follow any fatal error, or that healthy nodes log too."""
+_DETACHED = re.compile(r"resources? (was|were) active at shutdown")
+"""Pacemaker 2.1 logs this error at every stop in maintenance mode, which is meant to leave the resources running."""
 _RESTORE_NAME = "Restore the previous node name in corosync.conf, or restart Pacemaker on all nodes simultaneously."
 _KNOWN_ERRORS = (
     (
@@ -104,7 +106,7 @@ def daemon_reason(context: DiagnosisContext, node: NodeEvidence, state: Pacemake
         return DaemonReason(f"the user hacluster cannot write to {host.unwritable[0]}", advice)
     if host.uptime is not None and (renamed := _name_mismatch(context, node, state)):
         return renamed
-    return _logged_reason(host)
+    return logged_reason(host)
 
 
 def _name_mismatch(context: DiagnosisContext, node: NodeEvidence, state: Pacemaker) -> DaemonReason | None:
@@ -125,11 +127,15 @@ def _loaded_name(node: NodeEvidence, node_id: int | None) -> str:
     return next((entry.name for entry in entries if entry.nodeid == node_id), "")
 
 
-def _logged_reason(host: PacemakerHost) -> DaemonReason | None:
-    messages = [message_of(line) for line in host.log]
+def logged_reason(host: PacemakerHost) -> DaemonReason | None:
+    """Return the reason in the log of Pacemaker's last run; None if it was stopped on request or logged no error."""
+    messages = [message_of(line) for line in host.log if not _DETACHED.search(line)]
     severe = [text for text in messages if (level := _LEVEL.match(text)) and level[1] in ("crit", "error", "emerg")]
-    was_stopped = any(text.startswith("Stopping ") for text in messages[-4:]) and host.unit.get("Result") == "success"
-    if host.uptime is None and was_stopped:
+    jobs = [text for text in messages if text.startswith(("Starting ", "Started ", "Stopping "))]
+    was_stopped = bool(jobs) and jobs[-1].startswith("Stopping ") and host.unit.get("Result") == "success"
+    if host.uptime is None and was_stopped:  # an error during a requested stop is not its cause
+        return None
+    if not severe and any(_DETACHED.search(line) for line in host.log):  # the other lines come from the resources
         return None
     for pattern, meaning, advice in _KNOWN_ERRORS:
         if found := next((text for text in severe if re.search(pattern, text)), None):

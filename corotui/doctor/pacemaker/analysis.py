@@ -17,16 +17,19 @@ from corotui.pacemaker.status import Pacemaker
 from corotui.ssh.shell import Shell
 
 _SIMULATION_LIMIT = 15.0
-"""Seconds for all simulations together. A finding that they have not confirmed is only likely."""
+"""Seconds for the simulations of one check. A finding that they have not confirmed is only likely."""
 
 
 async def analyze(shell: Shell, state: Pacemaker, cib: CibCopy) -> SchedulerOutput:
-    """Return the scores and planned actions if a resource is down, and simulate the failures that look fatal."""
+    """Return the scheduler's report during an outage or a shutdown, and simulate the failures that look fatal."""
     output = SchedulerOutput()
     resources = (*state.needed_resources, *(part for service in state.services for part in service.implicit))
-    if any(resource.is_wanted and not resource.is_serving for resource in resources):
+    has_outage = any(resource.is_wanted and not resource.is_serving for resource in resources)
+    if has_outage or any(node.shutting_down for node in state.nodes):
         with suppress(CorotuiError):
             output = await ask_scheduler(shell, cib)
+    if output.blocked_shutdowns:
+        output = await _without_passing_blocks(shell, cib, output)
     view = PacemakerView(state, cib.config, output, {}, state.taken_at)
     suspects = await asyncio.to_thread(nodes_without_failover, view)
     recovers: dict[str, bool] = {}
@@ -36,3 +39,14 @@ async def analyze(shell: Shell, state: Pacemaker, cib: CibCopy) -> SchedulerOutp
                 simulation = await simulate(shell, cib, Scenario(failing=(node,), quorum=True))
                 recovers |= {name: name not in simulation.outages for name in names}
     return replace(output, recovers=recovers)
+
+
+async def _without_passing_blocks(shell: Shell, cib: CibCopy, output: SchedulerOutput) -> SchedulerOutput:
+    """Drop the blocked shutdowns that a later transition resolves. The scheduler reports them in normal switchovers."""
+    try:
+        async with asyncio.timeout(_SIMULATION_LIMIT):
+            simulation = await simulate(shell, cib, Scenario())
+    except (CorotuiError, TimeoutError):
+        return output
+    lasting = {node: names for node, names in output.blocked_shutdowns.items() if node in simulation.blocked_shutdowns}
+    return replace(output, blocked_shutdowns=lasting)

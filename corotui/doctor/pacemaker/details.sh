@@ -63,7 +63,8 @@ daemons() {
     {
         [ -z "$run" ] || journal -b -n 60 -p warning "_SYSTEMD_INVOCATION_ID=$run"
         [ -z "$run" ] || journal -b -n 5 "_SYSTEMD_INVOCATION_ID=$run" _TRANSPORT=stdout
-        journal -b -n 6 UNIT=pacemaker.service _PID=1
+        # After a stop in maintenance mode, systemd logs a line for each process of the resources.
+        journal -b -n 2000 UNIT=pacemaker.service _PID=1 | grep -v 'remains running after unit stopped' | tail -n 6
     } | sort -s -k 1,1 | sed 's/^/log /'
 }
 

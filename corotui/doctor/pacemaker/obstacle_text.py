@@ -57,8 +57,8 @@ _ADVICE = {
     ObstacleKind.ATTRIBUTE_RULE: "Fix what sets the attribute, or correct the rule. `crm_mon -1A` shows its values.",
     ObstacleKind.HEALTH: "Fix what the health agent reports, or delete the attribute with `attrd_updater --delete`.",
     ObstacleKind.CAPACITY: "Raise the utilization attribute of a node, or lower that of the resource.",
-    ObstacleKind.NO_PROMOTION_SCORE: "The agent considers no instance safe to promote. Check the replication state and "
-    "the agent's log before you force a promotion, because data may be lost.",
+    ObstacleKind.NO_PROMOTION_SCORE: "The agent does not consider these instances safe to promote. Check the "
+    "replication state and the agent's log before you force a promotion, because data may be lost.",
     ObstacleKind.APART: "Make another node available, or give the colocation a finite score.",
     ObstacleKind.OFFLINE: "Start the node, or allow the resource on another node.",
     ObstacleKind.SHUTTING_DOWN: "Wait until the shutdown has ended, then start the node again.",
@@ -154,7 +154,16 @@ def _remedies(
             manual = f"If the resource should run, run `{_delete_meta(subject, 'target-role')}` on {state.asked}."
             yield Remedy(f"enable {subject or 'the resources'}", manual=manual)
         case kind if kind in _ADVICE and kind is obstacles[0].kind:
-            yield Remedy(f"allow {resource.name} to run", manual=_ADVICE[kind])
+            yield Remedy(_goal(resource, kind), manual=_ADVICE[kind])
+
+
+def _goal(resource: Resource, kind: ObstacleKind) -> str:
+    """Return the title of a manual remedy, which depends on what the resource lacks."""
+    if kind is ObstacleKind.NO_PROMOTION_SCORE or resource.lacks_promotion:
+        return f"make a standby of {resource.name} ready for promotion"
+    if resource.is_serving:
+        return f"allow {resource.name} to run on more nodes"
+    return f"allow {resource.name} to run"
 
 
 def _delete_meta(owner: str, name: str) -> str:

@@ -124,6 +124,8 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
         yield Obstacle(ObstacleKind.NO_QUORUM)
     elif state.stops_all:
         yield Obstacle(ObstacleKind.STOP_ALL)
+    elif state.maintenance and (unrecovered := active_failures or _failures_of_stopped(resource, failures)):
+        yield from (failure_obstacle(view, resource, failure) for failure in unrecovered)
     elif state.maintenance:
         yield Obstacle(ObstacleKind.MAINTENANCE)
     elif unmanaged := unmanaged_obstacle(view, resource):
@@ -146,6 +148,13 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
         action for action in view.cib.pending if action.resource == resource.name and action.task != PROBE
     ]:
         yield action_obstacle(view, pending[0])
+
+
+def _failures_of_stopped(resource: Resource, failures: list[AgentAction]) -> list[AgentAction]:
+    """Return the failed monitors of the instances that have not run since. crm_mon shows them only as stopped."""
+    if not resource.is_probed:
+        return []
+    return [failure for failure in failures if failure.task == "monitor" and failure.node not in resource.nodes]
 
 
 def lacks_fence_device(view: PacemakerView) -> bool:
