@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from corotui.practice import PracticeCluster
-from tests.support.nodes.cli_runner import corotui, directory, document, healthy, on_all, plan_of
+from tests.support.nodes.cli_runner import corotui, directory, document, healthy, on_all, plan_of, printed_error
 from tests.support.nodes.pmxcfs import proxmox_files
 from tests.support.nodes.ring_setup import conf_text, form_ring, inside
 from tests.support.nodes.start_faults import start_fails
@@ -49,6 +49,23 @@ def test_apply_and_rollback_write_through_etc_pve(ring: PracticeCluster, tmp_pat
         refused = corotui("member", "remove", db, "node3", "--yes")
         assert refused.returncode == 4
         assert "pvecm delnode" in refused.stderr
+
+
+def test_rollback_with_hung_pmxcfs_stays_open_for_recover(ring: PracticeCluster, tmp_path: Path) -> None:
+    db = directory(ring, tmp_path / "db")
+    (db / "corosync.conf").write_text(conf_text(ring).replace("token: 1000", "token: 1700"))
+    with proxmox_files(ring, reconnect_seconds=1) as proxmox:
+        proxmox.signal_when("node3", "STOP", "ls /etc/corosync | grep -q corotui-new")
+        try:
+            failed = corotui("apply", db, "--yes", "--json")
+        finally:
+            proxmox.signal("node3", "CONT")
+        assert (failed.returncode, printed_error(failed)["node"]) == (1, "node3"), failed.stdout
+        (values,) = set(on_all(ring, RUNNING_VALUES).values())
+        assert "= 1700" not in values
+        recovered = corotui("recover", db, "--json")
+        assert (recovered.returncode, document(recovered)["result"]) == (0, "undone"), recovered.stdout
+        proxmox.assert_consistent()
 
 
 def test_only_link_moves_without_a_restart(ring: PracticeCluster, tmp_path: Path) -> None:

@@ -16,6 +16,7 @@ the reboot of a node. `pvecm` has only `status` and `expected`. No HA daemon or 
 from __future__ import annotations
 
 import json
+import shlex
 import subprocess
 import sys
 import time
@@ -89,6 +90,11 @@ class Proxmox:
     def signal(self, node: str, name: str) -> None:
         """Send a signal to pmxcfs: STOP freezes it, CONT resumes it, and after KILL systemd restarts it."""
         inside(self.practice, node, f"kill -s {name} $(cat {PID_FILE}); sleep 0.3")
+
+    def signal_when(self, node: str, name: str, condition: str) -> None:
+        """Send a signal to pmxcfs as soon as a shell condition holds on the node, within the next two minutes."""
+        script = f"until {condition}; do sleep 0.01; done; xargs kill -s {name} <{PID_FILE}"
+        inside(self.practice, node, f"systemd-run -q --collect -p RuntimeMaxSec=120 sh -c {shlex.quote(script)}")
 
     def wait_until_writable(self, *nodes: str) -> None:
         for node in nodes or self.names:

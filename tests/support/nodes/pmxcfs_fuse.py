@@ -86,9 +86,10 @@ class Server:
     def _attributes(self, path: str) -> bytes:
         size = len(self._content(path) or b"")
         mode = self._cluster.mode(self._replica, path)
-        now = int(time.time())
+        # A lock keeps the time at which it was taken or renewed (cfs-plug-memdb.c). Other files have no stored time.
+        at = int(self._replica.lock_times.get(path, time.time()))
         number = self._number(path)
-        return struct.pack("<QQQQQQIIIIIIIIII", number, size, 1, now, now, now, 0, 0, 0, mode, 1, 0, 0, 0, 4096, 0)
+        return struct.pack("<QQQQQQIIIIIIIIII", number, size, 1, at, at, at, 0, 0, 0, mode, 1, 0, 0, 0, 4096, 0)
 
     def _entry(self, path: str) -> bytes:
         attributes = self._attributes(path)

@@ -185,12 +185,13 @@ class Cluster:
         """Apply one change to all databases of the writer's group. A new corosync.conf is copied and reloaded."""
         if not writer.is_quorate:
             raise OSError(errno.EACCES, "")
+        now = time.time()
         for member in writer.group:
             member.generation += 1
             if removed is not None:
                 member.files.pop(removed, None)
             member.files.update(changed)
-            member.lock_times.update(dict.fromkeys(filter(_is_lock, changed), time.monotonic()))
+            member.lock_times.update(dict.fromkeys(filter(_is_lock, changed), now))
         if CONF in changed:
             copied = [member for member in writer.group if not member.is_frozen and member.copy_conf()]
             if writer in copied:
@@ -202,7 +203,7 @@ class Cluster:
         if modified or not _is_lock(path):
             self.write(writer, {path: None} if _is_lock(path) else {})
             return
-        if time.monotonic() - writer.lock_times.get(path, 0.0) >= self.lock_seconds:
+        if time.time() - writer.lock_times.get(path, 0.0) >= self.lock_seconds:
             self.write(writer, {}, removed=path)
         raise OSError(errno.EACCES, "")
 
