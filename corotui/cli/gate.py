@@ -122,7 +122,8 @@ class Gate:
 
     def _catch_signals(self) -> None:
         if not self._is_catching:
-            self._signal_checks.append(self._signals.enter_context(stop_on_signals(self.workflow.stop, self._out)))
+            handlers = stop_on_signals(self.workflow.stop, self._out, interrupt=self.workflow.interrupt)
+            self._signal_checks.append(self._signals.enter_context(handlers))
             self._is_catching = True
 
     def close(self) -> None:
@@ -155,7 +156,7 @@ async def run_command(args: argparse.Namespace, out: Output, work: Callable[[Gat
     try:
         async with open_workflow(args, out) as workflow:
             workflow.edit.set_plan_options(options_from(args))
-            with closing(Gate(workflow, args, out)) as gate, report_steps(workflow, args, out):
+            with closing(Gate(workflow, args, out)) as gate, report_steps(workflow, args, out, prints_waits=True):
                 outcome = await work(gate)
             print_outcome(out, outcome)
             return exit_codes.INTERRUPTED if gate.interrupted else exit_code(outcome)

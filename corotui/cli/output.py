@@ -55,6 +55,11 @@ class Output:
         self.ignore_write_errors = False
         """True if write errors from a lost terminal or closed pipe are ignored, so that they cannot abort a change."""
 
+    @property
+    def is_prompting(self) -> bool:
+        """True while a prompt is waiting for its answer."""
+        return bool(self._question)
+
     def context(self, now: float = 0.0) -> RenderContext:
         """Return the context for rendering console rows on stdout. `now` is the Unix time for computing ages."""
         return RenderContext(shutil.get_terminal_size().columns, now)

@@ -89,6 +89,13 @@ class TerminalPrompter:
         is_shared = answer is not None and answer.strip().lower() in ("", "y", "yes")
         return SudoAnswer(password, (node, *others) if is_shared else (node,))
 
+    async def confirm(self, question: str, explanation: str) -> bool:
+        if not self._can_prompt():
+            return False
+        async with self._lock:
+            self._out.important(explanation)
+            return _is_yes(await self._out.prompt(f"{question} [y/N] "))
+
     def _can_prompt(self) -> bool:
         return has_terminal() and not self._out.prompts_cancelled
 

@@ -146,9 +146,21 @@ class Note(_BaseEvent):
     text: str
     node: str | None = None
     """The node that the message is about, or None if it is not about a specific node."""
+    is_warning: bool = False
+    """True if the operator has to see the message immediately, such as the failure of a service during a change."""
 
 
-Event = CommandStarted | CommandOutput | CommandEnded | StepChanged | NodeState | FindingRaised | Note
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Waiting(_BaseEvent):
+    """A change began to wait for something, or has stopped waiting."""
+
+    what: str = ""
+    """The words that follow "waiting for", or "" if the wait has ended."""
+    limit: float | None = None
+    """The timeout in seconds, or None if the wait has ended."""
+
+
+Event = CommandStarted | CommandOutput | CommandEnded | StepChanged | NodeState | FindingRaised | Note | Waiting
 EventSink = Callable[[Event], None]
 """A callback that receives events as they occur."""
 

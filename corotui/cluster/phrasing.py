@@ -53,6 +53,20 @@ def format_age(seconds: float) -> str:
     return f"{elapsed // 86400} days"
 
 
+def format_wait(since: float | None, limit: float | None, now: float) -> str:
+    """Return the elapsed time and the timeout, if known, such as "4 s, timeout 38 s".
+
+    `since` and `now` are Unix times, and `limit` is in seconds.
+    """
+    parts = [] if since is None else [_format_span(now - since)]
+    return ", ".join(parts if limit is None else [*parts, f"timeout {_format_span(limit)}"])
+
+
+def _format_span(seconds: float) -> str:
+    """Like `format_age`, but 90 s are not rounded to 1 min."""
+    return f"{max(0, int(seconds))} s" if seconds < 120 else format_age(seconds)
+
+
 def format_duration(seconds: float) -> str:
     """Format a duration as "0.04 s", "1.2 s", "38 s" or "4 min"."""
     if seconds < 0.1:

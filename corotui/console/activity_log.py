@@ -118,7 +118,7 @@ class ActivityLog:
             case CommandEnded():
                 self._command_ended(event)
             case Note(text=text, node=node, at=at):
-                self.append(LogEntry("note", at, text, (node,) if node else ()))
+                self.append(LogEntry("bad" if event.is_warning else "note", at, text, (node,) if node else ()))
             case NodeState(node=node, state=state, detail=detail, at=at):
                 kind: EntryKind = "bad" if state.is_down else "note"
                 text = f"{state.value}: {detail}" if detail else state.value

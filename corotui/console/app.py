@@ -97,12 +97,12 @@ async def finish(workflow: Workflow, background: BackgroundTasks, *, report: boo
     """
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGHUP, lambda: None)
-    loop.add_signal_handler(signal.SIGTERM, workflow.stop)
+    loop.add_signal_handler(signal.SIGTERM, workflow.interrupt)
     is_followed = background.running and report
     if is_followed:
         activity = workflow.state.busy or "work on the nodes"
         print_line(f"corotui: Still running: {activity}. Press Ctrl+C to stop at the next safe point.")
-        loop.add_signal_handler(signal.SIGINT, workflow.stop)
+        loop.add_signal_handler(signal.SIGINT, workflow.interrupt)
     await background.stop_watches()  # can take 5 s if a node is down, so SIGINT must be handled by now
     if is_followed:
         unsubscribe = workflow.subscribe(lambda state: None, print_event)

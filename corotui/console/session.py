@@ -390,7 +390,7 @@ class Session:
 
     def stop(self) -> None:
         """Request that the running operation stop at its next safe point."""
-        self.workflow.stop()
+        self.workflow.interrupt()
         self.show_message("Stopping at the next safe point. If none remains, the operation will run to completion.")
 
     def push_undo(self, description: str, revert: Callable[[], object]) -> None:

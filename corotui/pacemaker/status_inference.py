@@ -100,6 +100,11 @@ def with_dependencies(state: Pacemaker, cib: Cib | None) -> Pacemaker:
     return replace(state, resources=tuple(resources))
 
 
+def dependents_of(state: Pacemaker, cib: Cib, names: Collection[str]) -> set[str]:
+    """Return these resources, and all resources that need one of them to run or to be promoted."""
+    return {name for name, _ in _reachable({(name, False) for name in names}, _dependents(state, cib))}
+
+
 def _with_clone_settings(resource: Resource, cib: Cib) -> Resource:
     if not resource.is_clone or resource.name not in cib.resources:
         return resource

@@ -15,6 +15,8 @@ from corotui.conf.version import Version, version_or_none
 from corotui.pacemaker.graph import Action
 from corotui.ring.expected import ExpectedRing, ring_from_conf
 from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
+from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.rollout.deviations import Deviation, Downtime
 from corotui.rollout.expectation import Difference, Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import describe_quorum, describe_rollback, impact_lines
@@ -431,6 +433,8 @@ class Plan:
     """Resources that keep running in Pacemaker's maintenance mode while corosync restarts."""
     expectation: Expectation | None = None
     """The predicted state of Pacemaker's resources after the change, or None if there is nothing to verify."""
+    assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
+    """The state that the cluster is compared with while the plan runs."""
     link_move: LinkMove | None = None
     """The links that are removed and added again to change their settings, or None. This takes two rollouts, and the
     field is also set in the first rollout, which only removes the links."""
@@ -642,11 +646,22 @@ class Outcome:
     """How Pacemaker's resources differ from the plan after a change that was otherwise successful."""
     prevented_actions: tuple[Action, ...] = ()
     """The unplanned actions that Pacemaker would take, and because of which maintenance mode is still on."""
+    deviations: tuple[Deviation, ...] = ()
+    """What happened in the cluster during the change, although the plan did not announce it."""
+    down_services: tuple[Downtime, ...] = ()
+    ran_all_steps: bool = False
+    """True if the change itself is complete, although it has failed because of `differences` or `deviations`."""
 
     @property
     def is_applied(self) -> bool:
-        """True if the change itself is complete, even if Pacemaker's resources differ from the plan."""
-        return self.status is RolloutStatus.DONE or bool(self.differences)
+        """True if the change itself is complete, even if the cluster differs from the plan."""
+        return self.status is RolloutStatus.DONE or self.ran_all_steps
+
+    @property
+    def has_failed(self) -> bool:
+        """True if the change failed. A rollback counts, unless the operator requested it and it had no problem."""
+        was_rolled_back = self.status is RolloutStatus.UNDONE and bool(self.problems or self.deviations)
+        return self.status is RolloutStatus.FAILED or was_rolled_back
 
     @property
     def healthy(self) -> bool:
@@ -667,5 +682,7 @@ class Outcome:
             "manual_steps": encode(self.manual_steps),
             "differences": encode(self.differences),
             "prevented_actions": encode(self.prevented_actions),
+            "deviations": encode(self.deviations),
+            "down_services": [{"name": outage.name, "since": outage.since} for outage in self.down_services],
             "ring": self.ring.to_json() if self.ring else None,
         }

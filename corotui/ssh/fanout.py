@@ -176,6 +176,8 @@ class StopRequest:
 
     def __init__(self) -> None:
         self._event = asyncio.Event()
+        self.interruptions: list[float] = []
+        """The time.monotonic() value of each call of `interrupt`."""
 
     @property
     def requested(self) -> bool:
@@ -185,6 +187,11 @@ class StopRequest:
     def request(self) -> None:
         """Request a stop. Repeated requests have no effect."""
         self._event.set()
+
+    def interrupt(self) -> None:
+        """Request a stop for an operator who is waiting for it, so that long waits end too."""
+        self.interruptions.append(time.monotonic())
+        self.request()
 
     async def wait(self) -> None:
         """Wait until a stop is requested."""

@@ -97,6 +97,9 @@ class Prompter(Protocol):
         the operator decides whether they also receive the password.
         """
 
+    async def confirm(self, question: str, explanation: str) -> bool:
+        """Prompt for a decision that has become necessary while a change is running."""
+
 
 class NonInteractive:
     """A Prompter for use without a terminal. It declines all prompts but can be set to accept new host keys."""
@@ -115,6 +118,9 @@ class NonInteractive:
 
     async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
         return None
+
+    async def confirm(self, question: str, explanation: str) -> bool:
+        return False
 
 
 class CachedPrompts:

@@ -85,6 +85,15 @@ class NodeShells:
         names = self._store.state.node_names
         return Shells({name: OpeningShell(name, partial(self._shell, connections, name)) for name in names})
 
+    async def reopen(self, names: Sequence[str]) -> Shells:
+        """Like `open`, but connect again even if the last attempt has just failed."""
+        self.forget_failures()
+        return await self.open(names)
+
+    async def confirm(self, question: str, explanation: str) -> bool:
+        """Prompt the operator for a decision. False if no prompt is possible."""
+        return await self._prompter.confirm(question, explanation)
+
     def forget_failures(self) -> None:
         """Clear the cached connection errors, so that the next `open` retries all nodes."""
         self._failures.clear()

@@ -89,7 +89,12 @@ class Recovery(Operations):
         """
         try:
             outcome = await recovery.recover(
-                approved, shells, self.directory, self.store.report, stop=self.store.stop_request
+                approved,
+                shells,
+                self.directory,
+                self.store.report,
+                stop=self.store.stop_request,
+                callbacks=self.rollout.callbacks(approved.prompted),
             )
         finally:
             note = earlier_files.settle(self.directory)

@@ -17,7 +17,7 @@ from corotui.errors import CorotuiError, PlanChangedError, RefusedError
 from corotui.rollout.approval import Approved, approve, raise_if_changed, raise_new_refusals
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
 from corotui.rollout.execute import transaction
-from corotui.rollout.execute.run import steps_of
+from corotui.rollout.execute.run import Callbacks, steps_of
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.members import MemberRegistry
@@ -228,13 +228,23 @@ class Rollout(Operations):
                 await self.refresh_after(outcome)
             return outcome
 
+    def callbacks(self, is_prompted: bool) -> Callbacks:
+        """Return what a change needs after a deviation. A change that flags alone have approved never prompts."""
+        return Callbacks(self.shells.reopen, self.shells.confirm if is_prompted else None)
+
     async def _change_services(self, approved: Approved[Plan], shells: Shells, stop: StopRequest) -> Outcome:
         plan = approved.plan
         built = {node.name: node.packages.built for node in plan.nodes if node.packages and node.packages.built}
         async with baselines_recorded(shells, self.state.facts, self.directory, built):
             plan_again = partial(self.plan_again, plan)
             return await transaction.apply(
-                approved, shells, self.directory, self.store.report, plan_again=plan_again, stop=stop
+                approved,
+                shells,
+                self.directory,
+                self.store.report,
+                plan_again=plan_again,
+                stop=stop,
+                callbacks=self.callbacks(approved.prompted),
             )
 
     async def _roll_out(self, approved: Approved[Plan], shells: Shells, stop: StopRequest) -> Outcome:
@@ -271,6 +281,7 @@ class Rollout(Operations):
                 title=edit.title if edit else "",
                 stop=stop,
                 diagnose=partial(self.diagnose, plan.conf),
+                callbacks=self.callbacks(approved.prompted),
             )
         finally:
             earlier_files.settle(self.directory)
@@ -335,8 +346,7 @@ def _restarts_unrepaired_node(plan: Plan, request: Request) -> bool:
 
 def _failure_text(outcome: Outcome) -> str:
     """Return the error message for a failed or interrupted change, or "" for any other outcome."""
-    was_rolled_back = outcome.status is RolloutStatus.UNDONE and bool(outcome.problems)
-    if outcome.status not in (RolloutStatus.FAILED, RolloutStatus.INTERRUPTED) and not was_rolled_back:
+    if outcome.status is not RolloutStatus.INTERRUPTED and not outcome.has_failed:
         return ""
     problems = "; ".join(f"{name}: {problem}" for name, problem in outcome.problems.items())
     return " ".join(filter(None, (outcome.what, problems and f"{problems}.", outcome.next_step)))

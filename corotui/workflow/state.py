@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, TypedDict
 
-from corotui.cluster.events import Connection, ProgressState, StepChanged
+from corotui.cluster.events import Connection, ProgressState, StepChanged, Waiting
 from corotui.cluster.finding import COROSYNC_MISSING, Severity, by_severity
 from corotui.cluster.model import InstallMethod
 from corotui.rollout.model import DEFAULT_OPTIONS, PlanOptions
@@ -149,6 +149,10 @@ class Progress:
     result: RunState | None = None
     """The final state that another corotui process recorded for its run. None if the run has not ended or belongs to
     this process."""
+    waiting: Waiting | None = None
+    """What the work is waiting for."""
+    warnings: tuple[str, ...] = ()
+    """What has gone wrong in the cluster during the work."""
 
     def after(self, event: StepChanged) -> Progress:
         """Return a copy of the progress with the event applied. A new step is appended to the table."""
@@ -161,7 +165,7 @@ class Progress:
 
     def ended(self, error: str = "") -> Progress:
         """Return a copy of the progress table marked as ended. Steps that were running keep their state."""
-        return replace(self, running=False, error=error)
+        return replace(self, running=False, error=error, waiting=None, warnings=())
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,8 +17,10 @@ from corotui.cluster.events import (
     Event,
     EventSink,
     NodeState,
+    Note,
     Purpose,
     StepChanged,
+    Waiting,
     ignore_event,
 )
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, is_known_error, known_errors, raise_all
@@ -78,8 +80,13 @@ class StateStore:
         if isinstance(event, NodeState):
             self.update_node(event.node, connection=event.state, error=event.detail)
         progress = self.state.progress
-        if isinstance(event, StepChanged) and progress is not None and progress.running and progress.in_this_process:
-            self.update(progress=progress.after(event))
+        if progress is not None and progress.running and progress.in_this_process:
+            if isinstance(event, StepChanged):
+                self.update(progress=progress.after(event))
+            elif isinstance(event, Waiting):
+                self.update(progress=replace(progress, waiting=event if event.what else None))
+            elif isinstance(event, Note) and event.is_warning:
+                self.update(progress=replace(progress, warnings=(*progress.warnings, event.text)))
         for subscriber in tuple(self._subscribers):
             self._notify(subscriber, partial(subscriber[1], event))
 
@@ -197,12 +204,14 @@ class StateStore:
         """Request that the running operation stop as soon as it can do so safely."""
         self.stop_request.request()
 
+    def interrupt(self) -> None:
+        """Like `stop`, but also end a long wait of the running operation."""
+        self.stop_request.interrupt()
+
     def start_preparation(self, prepare: Callable[[], Coroutine[object, object, None]]) -> None:
         """Run `prepare` in the background, unless a preparation task is already running.
 
         The next operation waits for the task to finish.
-
-        The next operation waits for it.
         """
         if self._preparation is None or self._preparation.done():
             self._preparation = asyncio.create_task(prepare())

@@ -38,6 +38,9 @@ class PeerPrompter:
             )
         return await self.prompter.host_key(node, host, port, key_type, fingerprint)
 
+    async def confirm(self, question: str, explanation: str) -> bool:
+        return await self.prompter.confirm(question, explanation)
+
     async def password(self, node: str, prompt: str) -> Secret | None:
         if not self.prompts_for_passwords:
             return None

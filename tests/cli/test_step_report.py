@@ -1,15 +1,19 @@
-"""StepReporter prints one line per step."""
+"""StepReporter prints one line per step, restarted node and wait."""
 
 from __future__ import annotations
 
+import asyncio
 import io
 import sys
+import time
 from collections.abc import Sequence
+from dataclasses import replace
 
 import pytest
 
+from corotui.cli import steps
 from corotui.cli.output import Output
-from corotui.cli.session import StepReporter
+from corotui.cli.steps import StepReporter
 from corotui.cluster.events import (
     CommandEnded,
     CommandOutput,
@@ -19,6 +23,7 @@ from corotui.cluster.events import (
     NodeState,
     ProgressState,
     StepChanged,
+    Waiting,
 )
 
 RUNNING = ProgressState.RUNNING
@@ -74,14 +79,12 @@ def lines(capsys: pytest.CaptureFixture[str], *events: Event, verbose: bool = Fa
             [*step("test", NAMES[1:]), changed("test", FAILED, "node1", "parser error"), changed("test", FAILED)],
             ["✓ test        node2 and node3  0.4 s", "✗ test        node1: parser error  0.4 s"],
         ),
-        (
-            [*step("commit", NAMES[:1], SKIPPED), changed("commit", DONE)],
-            ["· commit      node1: nothing to do  0.00 s"],
-        ),
+        ([*step("commit", NAMES[:1], SKIPPED), changed("commit", DONE)], []),
+        ([changed("ring", DONE)], []),
         ([changed("stage", DONE, detail="all"), changed("stage", DONE)], ["✓ stage       all  0.00 s"]),
         (
             [*step("fix", NAMES[:1]), *step("start", NAMES[1:2])],
-            ["✓ fix         node1  0.4 s", "✓ start       node2  0.4 s"],
+            ["✓ fix         node1  0.4 s", "✓ node2       done  0.4 s"],
         ),
         (
             [changed("start", RUNNING, "node1"), changed("start", FAILED)],
@@ -94,6 +97,34 @@ def test_step_line_shows_nodes_and_duration(
     events: list[Event], expected: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert lines(capsys, *events) == expected
+
+
+def test_each_restarted_node_is_printed_immediately(capsys: pytest.CaptureFixture[str]) -> None:
+    reporter = StepReporter(Output(json=False), verbose=False)
+    reporter.event(changed("start", RUNNING, "node1"))
+    reporter.event(changed("start", DONE, "node1", "restarted corosync", at=9.0))
+    assert capsys.readouterr().err == "✓ node1       restarted corosync  9.0 s\n"
+    reporter.event(changed("start", DONE, at=9.0))
+    assert capsys.readouterr().err == ""
+
+
+@pytest.mark.parametrize(
+    ("event", "words"),
+    [
+        (Waiting(what="Pacemaker to stop on node1", limit=1800), "Pacemaker to stop on node1"),
+        (StepChanged(step="test", state=RUNNING, node="node1", limit=1800), 'the step "test" on node1'),
+    ],
+)
+async def test_wait_is_printed_into_a_pipe_with_its_time_and_timeout(
+    event: Event, words: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(steps, "NEXT_LINE_AFTER", 0.0)
+    reporter = StepReporter(Output(json=False), verbose=False, prints_waits=True)
+    reporter.event(replace(event, at=time.time() - 120))
+    await asyncio.sleep(1.2)
+    first, second, *_ = capsys.readouterr().err.splitlines()
+    reporter.close()
+    assert first == second == f"  waiting for {words} (2 min, timeout 30 min)"
 
 
 COMMAND = (

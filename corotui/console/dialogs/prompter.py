@@ -1,4 +1,4 @@
-"""Prompts that ssh needs: host keys, passwords and passphrases."""
+"""Prompts that running work needs: host keys, passwords, passphrases and decisions."""
 
 from __future__ import annotations
 
@@ -45,6 +45,11 @@ def host_key_dialog(node: str, host: str, port: int, key_type: str, fingerprint:
         )
 
     return Sheet(f"Unknown host key for {node}", render, n="reject", y="accept")
+
+
+def decision_dialog(question: str, explanation: str) -> Sheet:
+    """Return the dialog for a decision during a change."""
+    return Sheet(question, lambda context: context.text(explanation), n="no", y="yes")
 
 
 class SecretDialog(Dialog[SudoAnswer | None]):
@@ -130,6 +135,9 @@ class ConsolePrompter:
         where = f"You can also use it on {format_list(others)}." if others else f"It is used only on {node}."
         text = f"sudo on {node} requires {user}'s password. The password is kept in memory.\n{where}"
         return await self._prompt(SecretDialog, f"sudo on {node}", text, (node, *others))
+
+    async def confirm(self, question: str, explanation: str) -> bool:
+        return await self._prompt(decision_dialog, question, explanation) == "y"
 
     async def _prompt_for_secret(self, heading: str, text: str) -> Secret | None:
         answer = await self._prompt(SecretDialog, heading, text)

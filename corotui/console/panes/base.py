@@ -11,13 +11,12 @@ from textual.app import ComposeResult
 from textual.containers import Horizontal, Vertical
 
 from corotui.cluster.finding import Finding
-from corotui.cluster.phrasing import format_clock
+from corotui.cluster.phrasing import format_clock, format_wait
 from corotui.console import changes
 from corotui.console.gate import Prepare, confirm_plan, plan_and_confirm
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.render.findings import find_selected
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, faint, mark, plain_text, spread
-from corotui.console.render.progress import format_wait
 from corotui.console.session import Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList, StatusLine

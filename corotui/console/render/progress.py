@@ -3,21 +3,12 @@
 from __future__ import annotations
 
 from corotui.cluster.events import ProgressState
-from corotui.cluster.phrasing import format_age, format_duration
+from corotui.cluster.phrasing import format_duration, format_wait
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, sections, table_row
 from corotui.workflow.state import Progress, ProgressCell
 
 _ACTIVE_STATES = (ProgressState.RUNNING, ProgressState.WAITING)
 _MIN_COLUMN = 8
-
-
-def format_wait(since: float | None, limit: float | None, now: float) -> str:
-    """Return the elapsed time and the timeout, if known, such as "4 s, timeout 38 s".
-
-    `since` and `now` are Unix times, and `limit` is in seconds.
-    """
-    parts = [] if since is None else [format_age(now - since)]
-    return ", ".join(parts if limit is None else [*parts, f"timeout {format_age(limit)}"])
 
 
 def render_progress(progress: Progress, context: RenderContext) -> list[Row]:
@@ -26,7 +17,8 @@ def render_progress(progress: Progress, context: RenderContext) -> list[Row]:
     together = max(1, (context.width - first) // (_MIN_COLUMN + 2))  # number of nodes that fit side by side
     groups = [progress.nodes[start : start + together] for start in range(0, max(1, len(progress.nodes)), together)]
     tables = [_render_table(progress, nodes, first, context) for nodes in groups]
-    return sections(*tables, _render_details(progress, context))
+    warnings = [row for text in progress.warnings for row in context.text(text, style="broken", first=mark("failed"))]
+    return sections(warnings, *tables, _render_details(progress, context))
 
 
 def _render_table(progress: Progress, nodes: tuple[str, ...], first: int, context: RenderContext) -> list[Row]:
@@ -73,6 +65,9 @@ def _render_details(progress: Progress, context: RenderContext) -> list[Row]:
                 is_failed = cell.state is ProgressState.FAILED
                 wait = "" if is_failed else format_wait(cell.since, progress.limits.get(step), context.now)
                 rows += context.text(f"{node}: {cell.detail}  {wait}".rstrip(), first=mark(cell.state))
+    if progress.waiting is not None:
+        wait = format_wait(progress.waiting.at, progress.waiting.limit, context.now)
+        rows += context.text(f"Waiting for {progress.waiting.what}  {wait}", first=mark(ProgressState.WAITING))
     details = [cell.detail for cells in progress.cells.values() for cell in cells.values() if cell.detail]
     if progress.error and not any(detail in progress.error for detail in details):
         rows += context.text(progress.error, first=mark("failed"))

@@ -7,11 +7,12 @@ The operations on a single node are in `node/service.py`.
 from __future__ import annotations
 
 import time
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 
 from corotui.cluster.events import EventSink, ProgressState, Purpose, StepChanged
+from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_count
 from corotui.conf.constants import CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.document import config_version, parse
@@ -21,9 +22,18 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import describe_membership_problem
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.quorum import forecast_stop
-from corotui.rollout.execute.phases import change_in_phases, finish_start, release_corosync, start_pacemakers
+from corotui.rollout.deviations import DeviationKind
+from corotui.rollout.execute.phases import (
+    change_in_phases,
+    finish_start,
+    halt_unless,
+    release_corosync,
+    start_pacemakers,
+)
 from corotui.rollout.execute.run import NodeOperation, RolloutRun
 from corotui.rollout.execute.settling import refuse_unplanned_stop
+from corotui.rollout.execute.supervision import Supervisor
+from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import LEAVE, RING, SET_UP, START, TEST, UNDO, JournalEntry
 from corotui.rollout.members import REMOVED_SUFFIX, LeavingNode
 from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction
@@ -99,6 +109,9 @@ async def remove_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
     results = await release_corosync(run, LEAVE, list(map(stop_plan, run.plan.members.leaving)))
     if not results.failed:
         results = await run.run_part_on_nodes(LEAVE, run.plan.members.leaving, remove_node, limit=service.LIMIT)
+    if not results.failed and not run.journal.step_began(run.run_id, START):
+        # This is the last moment at which the nodes can simply be brought back.
+        results = await halt_unless(run.supervisor.check, run.plan.members.leaving_names)
     if run.plan.members.leaving:
         run.report_step(LEAVE, ProgressState.FAILED if results.failed else ProgressState.DONE)
     return results
@@ -110,7 +123,10 @@ async def restore_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
     async def restore_node(node: LeavingNode, shell: Shell) -> str:
         await _move_files(run, RESTORE_FILES, f"{node.key_mode:04o}", node, shell)
         action = ServiceAction.START if node.was_running else ServiceAction.NONE
-        return await service.change(_node_plan(run, node, action, enable=node.was_enabled), shell)
+        restored = await service.change(_node_plan(run, node, action, enable=node.was_enabled), shell)
+        if node.was_running:
+            run.supervisor.expect_back([node.name])
+        return restored
 
     is_touched = run.journal.step_began(run.run_id, LEAVE)
     return await run.run_on_nodes_quietly(run.plan.members.leaving if is_touched else (), restore_node)
@@ -199,18 +215,16 @@ def _total_votes(ring: Ring) -> list[int]:
 
 async def query_cluster(run: RolloutRun) -> Ring:
     """Query the nodes of the rollout and return the current cluster state."""
-    expected = run.plan.expected_ring
-    return await ring_query.query_ring(run.shells.for_nodes(expected.nodes), expected, purpose=Purpose.POLL)
+    return await run.supervisor.query_ring(run.plan.expected_ring)
 
 
 async def _poll_until(
-    is_done: Callable[[Ring], bool], shells: Shells, expected: ExpectedRing, stop: StopRequest | None = None
+    is_done: Callable[[Ring], bool], query: Callable[[], Awaitable[Ring]], stop: StopRequest | None = None
 ) -> Ring:
     """Poll the cluster state until `is_done`, and return the last state."""
-    shells = shells.for_nodes(expected.nodes)
     stop = stop or StopRequest()
     pause = _FIRST_PAUSE
-    while not is_done(current := await ring_query.query_ring(shells, expected, purpose=Purpose.POLL)):
+    while not is_done(current := await query()):
         await stop.wait_for(pause)
         pause = min(2 * pause, _LONGEST_PAUSE)
     return current
@@ -220,21 +234,26 @@ async def wait_until_rejoined(run: RolloutRun, before: Ring, nodes: Sequence[str
     """Wait until every node reports that `nodes` have rejoined the cluster, and return the cluster state.
 
     `before` is the cluster state before the restart. A stop request does not end the wait, because it is not safe to
-    stop while a node is restarting. Raises WorkError after the plan's timeout.
+    stop while a node is restarting. Raises WorkError after the plan's timeout, and HaltedError after Ctrl+C.
     """
     limit = run.plan.ring_limit
     deadline = time.monotonic() + limit
-    current = await _poll_until(
-        lambda now: not find_rejoin_problem(before, now, nodes) or time.monotonic() > deadline,
-        run.shells,
-        run.plan.expected_ring,
-    )
-    if missing := find_rejoin_problem(before, current, nodes):
+
+    def problem(ring: Ring) -> str:
+        is_back = set(nodes) <= set(ring.members)
+        if is_back and run.supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE):
+            return ""  # the cluster cannot become as it was, and no further node will be taken down
+        return find_rejoin_problem(before, ring, nodes)
+
+    polling = _poll_until(lambda now: not problem(now) or time.monotonic() > deadline, partial(query_cluster, run))
+    current = await run.supervisor.waits.wait(f"all members to see {joined(nodes)}", limit, polling)
+    if missing := problem(current):
         raise WorkError(
             f"The cluster did not recover within {limit:.0f} s ({missing})",
             node=nodes[0] if len(nodes) == 1 else None,
             changed="",
         )
+    run.supervisor.expect_back(name for name in nodes if not run.plan.node(name).pacemaker)
     return current
 
 
@@ -246,11 +265,12 @@ async def wait_for_ring(
     limit: float,
     *,
     is_part: bool = False,
+    supervisor: Supervisor | None = None,
 ) -> Ring:
     """Wait until the cluster is healthy, and return its state.
 
-    The wait also ends after `limit` seconds or on a stop request. Set `is_part` if some nodes are known to be down. It
-    is then enough that the nodes in `expected` see each other and have quorum.
+    The wait also ends after `limit` seconds, on a stop request, or if only unreachable nodes are missing. Set `is_part`
+    if some nodes are known to be down. It is then enough that the nodes in `expected` see each other and have quorum.
     """
     deadline = time.monotonic() + limit
     reported: dict[str, str] = {}
@@ -266,7 +286,9 @@ async def wait_for_ring(
                 detail = problem or f"{ring}{len(view.members)} members"
                 report(StepChanged(step=RING, state=state, node=view.name, detail=detail))
         is_complete = current.healthy or (is_part and not problems)
-        is_end = is_complete or stop.requested or time.monotonic() >= deadline
+        dead = set() if supervisor is None else supervisor.nodes_with(DeviationKind.NODE_UNREACHABLE)
+        is_futile = bool(dead) and dead.union(current.members).issuperset(expected.nodes)
+        is_end = is_complete or is_futile or stop.requested or time.monotonic() >= deadline
         if is_complete:
             state = ProgressState.DONE
         elif is_end:
@@ -277,7 +299,10 @@ async def wait_for_ring(
         report(StepChanged(step=RING, state=state, detail=detail, limit=None if is_end else limit))
         return is_end
 
-    return await _poll_until(is_done, shells, expected, stop)
+    if supervisor is not None:
+        return await _poll_until(is_done, partial(supervisor.query_ring, expected), stop)
+    query = partial(ring_query.query_ring, shells.for_nodes(expected.nodes), expected, purpose=Purpose.POLL)
+    return await _poll_until(is_done, query, stop)
 
 
 def is_complete_without_unreachable(current: Ring, expected: Sequence[str]) -> bool:
@@ -290,7 +315,12 @@ async def confirm_ring(run: RolloutRun, expected: ExpectedRing, *, is_part: bool
     """Wait until the cluster is healthy, and record the wait as a step in the journal."""
     limit = run.plan.ring_limit
     run.report_step(RING, ProgressState.RUNNING, limit=limit)
-    current = await wait_for_ring(expected, run.shells, run.report, run.stop, limit, is_part=is_part)
+    current = await wait_for_ring(
+        expected, run.shells, run.report, run.stop, limit, is_part=is_part, supervisor=run.supervisor
+    )
+    run.supervisor.expect_back(
+        node.name for node in run.plan.nodes if node.name in current.members and not node.pacemaker
+    )
     run.journal.add_entries(run.run_id, RING, ProgressState.DONE if current.healthy else ProgressState.FAILED, ("",))
     return current
 
@@ -355,7 +385,7 @@ async def _restart_one_at_a_time(run: RolloutRun, nodes: Sequence[NodePlan]) -> 
     async for node, before in _one_at_a_time(run, nodes):
         if node.name in before.members and await halt_if_pmxcfs_fails(run, before):
             break
-        refusal = refuse_stop(run.plan, before, [node.name])
+        refusal: CorotuiError | None = refuse_stop(run.plan, before, [node.name])
         if refusal is None and node is not nodes[0]:
             refusal = await refuse_unplanned_stop(run, node)
         if run.stop.requested:
@@ -410,7 +440,7 @@ async def _restart_and_rejoin(run: RolloutRun, before: Ring, node: NodePlan, she
         (await start_pacemakers(run, UNDO if run.is_rolling_back else START, [node])).raise_first()
         await wait_until_reconnected(run, await wait_until_rejoined(run, before, [node.name]), node.name)
     except CorotuiError as error:
-        if node.packages is None or node.is_rollback:
+        if node.packages is None or node.is_rollback or isinstance(error, HaltedError | NodeUnreachableError):
             raise
         previous = f"corosync {node.packages.version_before}"
         changed = "The remaining nodes were not changed."
@@ -420,7 +450,9 @@ async def _restart_and_rejoin(run: RolloutRun, before: Ring, node: NodePlan, she
         run.note(f"{error.what}. Rolling back to {previous}.", node.name)
         result = f"The node was rolled back to {previous} and has rejoined the cluster"
         try:
-            await _restore_and_rejoin(run, await query_cluster(run), run.plan.rollback_plan(node), shell, joined=before)
+            await _restore_and_rejoin(
+                run, await query_cluster(run), run.plan.rollback_plan(node), shell, awaited=before
+            )
         except CorotuiError as rollback_error:
             result = f"The rollback to {previous} failed: {rollback_error.what}"
         raise WorkError(f"{error.what}. {result}", node=node.name, changed=changed) from error
@@ -584,18 +616,18 @@ async def _restore_one_at_a_time(run: RolloutRun, nodes: Sequence[NodePlan]) -> 
 
 
 async def _restore_and_rejoin(
-    run: RolloutRun, current: Ring, node: NodePlan, shell: Shell, *, joined: Ring | None = None
+    run: RolloutRun, current: Ring, node: NodePlan, shell: Shell, *, awaited: Ring | None = None
 ) -> str:
     """Roll back the daemon on one member, and wait until it has rejoined the cluster.
 
-    `joined` is the cluster state to wait for, and defaults to `current`. Raises an error if the node has to stop while
+    `awaited` is the cluster state to wait for, and defaults to `current`. Raises an error if the node has to stop while
     quorum depends on it, or if it does not rejoin.
     """
     if current.quorate and run.plan.keeps_quorum and (refusal := refuse_stop(run.plan, current, [node.name])):
         raise WorkError(refusal.what, node=node.name, changed="")
     await raise_if_pmxcfs_is_down(run, current, node.name)
     (await release_corosync(run, UNDO if run.is_rolling_back else START, [node])).raise_first()
-    return await _restart_and_rejoin(run, joined or current, node, shell)
+    return await _restart_and_rejoin(run, awaited or current, node, shell)
 
 
 async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], members: Sequence[str]) -> NodeResults[str]:

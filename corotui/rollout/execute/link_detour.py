@@ -16,8 +16,10 @@ from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.ring.model import Ring
 from corotui.rollout.execute import files
 from corotui.rollout.execute.daemons import confirm_ring, problems_by_node, query_cluster, start_daemons
+from corotui.rollout.execute.phases import halt_unless
 from corotui.rollout.execute.rollback import describe_rollback, rollback_advice, verify_rollback
 from corotui.rollout.execute.run import RolloutRun, read_sum
+from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.generations import GenerationNote
 from corotui.rollout.history.journal import COMMIT, LINKS, UNDO, RunState
 from corotui.rollout.link_detour import (
@@ -50,7 +52,12 @@ async def run_detour(run: RolloutRun, detour: LinkDetour, *, is_rollback: bool =
         for stage in range(max(detour.stage, DetourStage.TEMPORARY_ADDED), DetourStage.NEW + 1):
             if run.stop.requested:
                 return move.interrupt()
+            is_resumed = stage == detour.stage  # a stage is never left half done
+            if not is_resumed:
+                (await halt_unless(run.supervisor.check, run.plan.names)).raise_first()
             await move.roll_out(stage)
+    except HaltedError:
+        raise
     except CorotuiError as error:
         return await move.fail(error)
     ring = await confirm_ring(run, run.plan.expected_ring)

@@ -2,27 +2,32 @@
 
 Without maintenance mode, a restart moves each resource and interrupts it for about 2.3 s, or 33 s if all nodes restart
 together (three nodes, Pacemaker 2.1.5). A restart erases the node's resource history and transient attributes. The mode
-therefore ends only when every node has rejoined and a simulation shows that nothing unplanned would happen. Until then,
-the journal keeps the run open for `recover`.
+therefore ends only when every node has rejoined and a simulation shows that nothing unplanned would happen, except
+for the recovery of what has failed meanwhile. Until then, the journal keeps the run open for `recover`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from corotui.cluster.commands import command
-from corotui.cluster.events import ProgressState
+from corotui.cluster.events import ProgressState, Purpose
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_list
-from corotui.errors import CorotuiError, WorkError
+from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
 from corotui.pacemaker.graph import Action
 from corotui.pacemaker.query import fetch_pacemaker
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker, PacemakerStatus
+from corotui.rollout.deviation_text import describe_deviations, describe_downtime
+from corotui.rollout.deviations import Deviation, DeviationKind, unrelated_actions
+from corotui.rollout.execute import settling
+from corotui.rollout.execute.phases import halt_unless
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.settling import AttributeWait, Observation, observations, pacemaker_nodes
+from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import Expectation, unannounced_actions
 from corotui.rollout.history.journal import RESOURCES
 from corotui.rollout.impact_text import describe_actions
@@ -55,19 +60,30 @@ async def start_maintenance(run: RolloutRun) -> NodeResults[str]:
     """Set maintenance mode if the plan requires it. Return an error if Pacemaker is busy or does not respond."""
     if not run.plan.kept_resources or run.is_detached:
         return NodeResults()
-    state = await _poll_until(run, lambda now: now.can_detach)
+    return await set_maintenance(run)
+
+
+async def set_maintenance(run: RolloutRun) -> NodeResults[str]:
+    """Set maintenance mode, and begin to check the resources in Pacemaker's place. Returns errors as above."""
+    supervisor = run.supervisor
+    state = await _poll_until(run, "Pacemaker to be idle", lambda now: now.can_detach or bool(supervisor.deviations))
+    halted = await halt_unless(supervisor.check_latest, run.plan.names)
+    if halted.failed:
+        return halted
     if state is None or not state.can_detach:
         problem = "is not responding" if state is None else f"is not in a stable state ({state.summary})"
         what = f"Cannot set maintenance mode, because Pacemaker {problem}"
         return NodeResults({run.plan.names[0]: WorkError(what, changed="")})
     shell = run.shells.shell(state.asked)
     run.report_step(RESOURCES, ProgressState.RUNNING, detail="unmanaged (maintenance mode)")
+    await supervisor.expect_maintenance(None)
     (await shell.run(MAINTENANCE_ON, privileged=True, timeout=60)).expect()
-    state = await _poll_until(run, _is_unmanaged)
+    state = await _poll_until(run, "maintenance mode to take effect", _is_unmanaged)
     if state is None or not _is_unmanaged(state):
         what = f"Maintenance mode did not take effect within {_SETTLE_LIMIT:g} s, so resources could move or stop"
         next_step = "Check for a second `maintenance-mode` option or a rule with `cibadmin --query -o crm_config`."
         return NodeResults({shell.node: WorkError(what, changed="No daemon was restarted.", next_step=next_step)})
+    await supervisor.expect_maintenance(True)
     return NodeResults()
 
 
@@ -80,58 +96,144 @@ async def end_maintenance(run: RolloutRun) -> Hold | None:
     """End the maintenance mode that this run has set, as soon as that is safe. Return the reason if it stays on."""
     if not run.is_detached:
         return None
-    hold = await _wait_for_nodes(run) or await _wait_until_safe(run)
+    try:
+        hold = await _find_hold(run)
+        if hold is not None and hold.actions and await _is_accepted(run, hold):
+            hold = await _find_hold(run, accepted=hold.actions)
+    except HaltedError:
+        hold = Hold("corotui stopped waiting", "Run `corotui recover` to end maintenance mode when that is safe.")
+    if hold is None:
+        await run.supervisor.expect_maintenance(None)
+        hold = await _switch_off(run)
     if hold is not None:
         run.report_step(RESOURCES, ProgressState.FAILED, detail=hold.reason)
         return hold
-    (await run.shells.shell(pacemaker_nodes(run)[0]).run(MAINTENANCE_OFF, privileged=True, timeout=60)).expect()
+    await run.supervisor.expect_maintenance(False)
     run.report_step(RESOURCES, ProgressState.DONE, detail="managed again")
     if run.ends_as is not None:
         run.end(run.ends_as)
     return None
 
 
-async def _wait_for_nodes(run: RolloutRun) -> Hold | None:
-    """Wait until all nodes have rejoined Pacemaker. The end of maintenance mode would get a missing node fenced."""
-    start_delay = max(node.start_delay for node in run.plan.nodes)
-    async for _ in attempts(BACK_LIMIT + start_delay, _PAUSE):
-        if not (missing := await _missing_nodes(run)):
+async def _find_hold(run: RolloutRun, accepted: Collection[Action] = ()) -> Hold | None:
+    """Wait until maintenance mode can end, and return the reason if it cannot. `accepted` are further actions."""
+    waits = run.supervisor.waits
+    limit = BACK_LIMIT + max(node.start_delay for node in run.plan.nodes)
+    hold = await waits.wait("all nodes to rejoin Pacemaker", limit, _wait_for_nodes(run, limit))
+    if hold is not None:
+        return hold
+    state = await _poll_until(run, "Pacemaker to elect a DC", lambda now: now.standing is PacemakerStatus.KNOWN)
+    if state is not None and state.standing is PacemakerStatus.KNOWN and not state.maintenance:
+        await run.supervisor.check_services()
+        return None  # the operator has ended the mode, or the run was interrupted before it was set
+    run.report_step(RESOURCES, ProgressState.RUNNING, detail="waiting for probes and node attributes")
+    return await waits.wait("probes and node attributes", settling.IDLE_LIMIT, _wait_until_safe(run, accepted))
+
+
+async def _is_accepted(run: RolloutRun, hold: Hold) -> bool:
+    """Prompt whether maintenance mode should end although that causes unplanned actions. Only after a deviation."""
+    supervisor = run.supervisor
+    if run.callbacks.confirm is None or not supervisor.is_disturbed or run.stop.requested:
+        return False
+    sentences = [
+        *describe_downtime(supervisor.down),
+        *describe_deviations(supervisor.deviations),
+        f"Pacemaker recovers nothing in maintenance mode. Ending the mode would {describe_actions(hold.actions)}.",
+    ]
+    return await run.callbacks.confirm("End maintenance mode now?", " ".join(sentences))
+
+
+async def _switch_off(run: RolloutRun) -> Hold | None:
+    """End maintenance mode through the first node that responds."""
+    if run.supervisor.has(DeviationKind.MAINTENANCE_ENDED):
+        return None  # the option now belongs to whoever changed it
+    avoided = run.supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
+    for name in sorted(pacemaker_nodes(run), key=lambda name: name in avoided):
+        with suppress(CorotuiError):
+            (await run.shells.shell(name).run(MAINTENANCE_OFF, privileged=True, timeout=60)).expect()
             return None
+    return Hold(f"`{MAINTENANCE_OFF}` failed on all nodes", "Run `corotui recover` to try again.")
+
+
+async def _wait_for_nodes(run: RolloutRun, limit: float) -> Hold | None:
+    """Wait until all nodes have rejoined Pacemaker. The end of maintenance mode would get a missing node fenced."""
+    supervisor = run.supervisor
+    async for _ in attempts(limit, _PAUSE):
+        if supervisor.has(DeviationKind.MAINTENANCE_ENDED):
+            return None
+        missing = await _missing_nodes(run)
+        if not missing:
+            return None
+        if supervisor.away.issuperset(missing) and supervisor.nodes_with(DeviationKind.NODE_UNREACHABLE).issuperset(
+            missing
+        ):
+            break  # nothing will start Pacemaker on them
     next_step = "Run `corotui recover` to end maintenance mode after all nodes have rejoined."
+    if supervisor.deviations:
+        next_step += (
+            f" To let Pacemaker recover now, which may fence {joined(missing)}, run `{MAINTENANCE_OFF}` on a member."
+        )
     return Hold(f"{joined(missing)} did not rejoin", next_step)
 
 
 async def _missing_nodes(run: RolloutRun) -> list[str]:
-    """Return the nodes that have not rejoined Pacemaker.
+    """Return the nodes that have not rejoined Pacemaker. Nodes that were lost are not waited for.
 
     Every node is queried, because the others report a lost node as online until they detect the failure.
     """
-    names = pacemaker_nodes(run)
-    answers = (await on_each(names, lambda name: fetch_pacemaker(run.shells.shell(name)))).ok
-    known = {name: state for name, state in answers.items() if state and state.quorate}
-    offline = [node.name for state in known.values() for node in state.members if not node.online]
-    return list(dict.fromkeys([*(name for name in names if name not in known), *offline]))
+    supervisor = run.supervisor
+    names = [name for name in pacemaker_nodes(run) if name not in supervisor.nodes_with(DeviationKind.NODE_LOST)]
+    answers = await on_each(names, lambda name: fetch_pacemaker(run.shells.shell(name), Purpose.POLL))
+    known = {name: state for name, state in answers.ok.items() if state and state.quorate}
+    # The other members can vouch for a node whose connection has failed.
+    vouched = [name for name, error in answers.errors.items() if isinstance(error, NodeUnreachableError) and known]
+    supervisor.record(Deviation(DeviationKind.NODE_UNREACHABLE, nodes=(name,)) for name in vouched)
+    missing = [name for name in names if name not in known and name not in vouched]
+    for state in known.values():
+        missing += [supervisor.assumed.own_name(node.name) for node in state.members if not node.online]
+    lost = supervisor.nodes_with(DeviationKind.NODE_LOST)
+    return list(dict.fromkeys(name for name in missing if name not in lost))
 
 
-async def _wait_until_safe(run: RolloutRun) -> Hold | None:
-    """Wait until the probes are complete and the end of maintenance mode would cause only planned actions."""
-    state = await _poll_until(run, lambda now: now.standing is PacemakerStatus.KNOWN)
-    if state is not None and state.standing is PacemakerStatus.KNOWN and not state.maintenance:
-        return None  # the operator has ended the mode, or the run was interrupted before it was set
-    run.report_step(RESOURCES, ProgressState.RUNNING, detail="waiting for probes and node attributes")
+async def _wait_until_safe(run: RolloutRun, accepted: Collection[Action]) -> Hold | None:
+    """Wait until the probes are complete, and the end of maintenance mode would only follow the plan or recover."""
+    supervisor = run.supervisor
     expectation = run.plan.expectation or Expectation()
     attributes = AttributeWait()
     observation = None
     unplanned: tuple[Action, ...] = ()
     async for observation in observations(run, Scenario(ends_maintenance=True)):
-        if observation is None or not attributes.is_over(observation):
+        if supervisor.has(DeviationKind.MAINTENANCE_ENDED):
+            return None
+        if observation is None or observation.is_busy:
             continue
-        unplanned = unannounced_actions(observation.simulation, run.plan.impact, expectation)
+        is_settled = attributes.is_over(observation)
+        if not is_settled and not supervisor.unplanned_outages:
+            continue
+        unannounced = unannounced_actions(observation.simulation, run.plan.impact, expectation)
+        unplanned = await _beyond_recovery(run, [action for action in unannounced if action not in accepted])
         if not unplanned:
             return None
         if not observation.missing and not any(action.interrupts for action in unplanned):
             break  # a resource is down, and waiting would only prolong its downtime
-    return describe_hold(observation, unplanned)
+        if is_settled and supervisor.is_disturbed:
+            break  # the operator has to decide
+    hold = describe_hold(observation, unplanned)
+    if supervisor.is_disturbed:
+        return replace(
+            hold,
+            next_step=f"To let Pacemaker recover now, run `{MAINTENANCE_OFF}` on a member. Otherwise: {hold.next_step}",
+        )
+    return hold
+
+
+async def _beyond_recovery(run: RolloutRun, actions: Sequence[Action]) -> tuple[Action, ...]:
+    """Return those of these actions that do more than recover what has failed during the change."""
+    supervisor = run.supervisor
+    sample = await supervisor.check_services() if actions else None
+    if sample is None:
+        return tuple(actions)
+    return unrelated_actions(actions, supervisor.assumed, sample, supervisor.deviations)
 
 
 def describe_hold(observation: Observation | None, unplanned: tuple[Action, ...]) -> Hold:
@@ -159,8 +261,12 @@ def describe_hold(observation: Observation | None, unplanned: tuple[Action, ...]
     return Hold(reason, next_step, unplanned)
 
 
-async def _poll_until(run: RolloutRun, is_done: Callable[[Pacemaker], bool]) -> Pacemaker | None:
+async def _poll_until(run: RolloutRun, what: str, is_done: Callable[[Pacemaker], bool]) -> Pacemaker | None:
     """Poll Pacemaker until `is_done` or a timeout. Return the last state, or None if no node responded."""
+    return await run.supervisor.waits.wait(what, _SETTLE_LIMIT, _poll(run, is_done))
+
+
+async def _poll(run: RolloutRun, is_done: Callable[[Pacemaker], bool]) -> Pacemaker | None:
     last = None
     async for _ in attempts(_SETTLE_LIMIT, _PAUSE):
         for name in pacemaker_nodes(run):

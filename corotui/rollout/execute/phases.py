@@ -8,12 +8,14 @@ because it fences the nodes that it has not seen.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
+from dataclasses import dataclass
 
-from corotui.cluster.events import ProgressState, Purpose
+from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
-from corotui.ring import query as ring_query
+from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.run import RolloutRun
+from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import UNDO
 from corotui.rollout.model import STOPS, NodePlan
 from corotui.rollout.node import service
@@ -21,6 +23,7 @@ from corotui.ssh.fanout import NodeResults, attempts
 from corotui.ssh.shell import Shell
 
 _PAUSE = 0.5
+_MAX_NAMES = 4
 
 
 async def change_in_phases(run: RolloutRun, step: str, nodes: Sequence[NodePlan]) -> NodeResults[str]:
@@ -34,37 +37,82 @@ async def change_in_phases(run: RolloutRun, step: str, nodes: Sequence[NodePlan]
 async def release_corosync(run: RolloutRun, step: str, nodes: Sequence[NodePlan]) -> NodeResults[str]:
     """Stop Pacemaker on the nodes whose corosync will stop, and then check that they have left all DLM lockspaces.
 
-    If that fails on any node, Pacemaker is started again. The journal gets no entries for single nodes, because
+    Every node that a change takes down passes through here, so this returns a HaltedError after a deviation. If
+    anything fails on any node, Pacemaker is started again. The journal gets no entries for single nodes, because
     corosync is unchanged and a rollback must not restart it.
     """
+    supervisor = run.supervisor
     stopping = [node for node in nodes if node.service_action in STOPS]
+    guarded = await _working_members(run, step, [node.name for node in stopping])
+    results = await halt_unless(supervisor.check, guarded)
+    if results.failed:
+        return results
+    supervisor.take_down(node.name for node in stopping)
     # Pacemaker cannot move resources while corosync is hung, so stopping it would take half an hour.
     with_pacemaker = [node for node in stopping if node.pacemaker and not node.kills_corosync]
-    results = await _run_phase(run, step, "stopping Pacemaker", with_pacemaker, _stop_pacemaker)
+    results = await _run_phase(run, step, _STOP_PACEMAKER, with_pacemaker)
     if not results.failed:
         announced = {reset.node for reset in run.plan.impact.resets}
         with_dlm = [node for node in stopping if node.uses_dlm and node.name not in announced]
-        results = await _run_phase(run, step, "checking DLM", with_dlm, service.require_no_lockspaces)
-    if results.failed:
+        results = await _run_phase(run, step, _CHECK_DLM, with_dlm)
+    if not results.failed and with_pacemaker:
+        results = await halt_unless(supervisor.check_members, guarded)
+    if results.failed and not supervisor.shutdown_blocked.is_set() and not supervisor.waits.abandoned:
         await start_pacemakers(run, step, [node for node in with_pacemaker if node.was_running])
+        supervisor.expect_back(node.name for node in stopping if not node.pacemaker)
     return results
 
 
-async def _stop_pacemaker(_: NodePlan, shell: Shell) -> None:
-    await service.stop_pacemaker(shell)
+async def _working_members(run: RolloutRun, step: str, names: Sequence[str]) -> list[str]:
+    """Return those of these nodes that must not be taken down after a deviation."""
+    working = [name for name in names if name in run.supervisor.assumed.members and name not in run.supervisor.away]
+    if step != UNDO or not working:
+        return working
+    # The change itself may have split the cluster, and only a restart brings such nodes back.
+    members = (await run.supervisor.query_ring()).members
+    return [name for name in working if name in members]
 
 
-async def _run_phase(
-    run: RolloutRun,
-    step: str,
-    activity: str,
-    nodes: Sequence[NodePlan],
-    operation: Callable[[NodePlan, Shell], Awaitable[None]],
-) -> NodeResults[str]:
+async def halt_unless(check: Callable[[], Awaitable[bool]], names: Sequence[str]) -> NodeResults[str]:
+    """Run one of the supervisor's checks before these nodes are changed. Return a HaltedError if it fails."""
+    try:
+        if not names or await check():
+            return NodeResults()
+    except HaltedError as error:
+        return NodeResults({names[0]: error.for_node(names[0])})
+    what = "corotui did not change the node, because the cluster has deviated from the plan"
+    return NodeResults({names[0]: HaltedError(what, node=names[0], changed="")})
+
+
+@dataclass(frozen=True, slots=True)
+class _Phase:
+    activity: str
+    awaited: str
+    """The words that follow "waiting for"."""
+    limit: float
+    operation: Callable[[NodePlan, Shell], Awaitable[None]]
+
+
+_STOP_PACEMAKER = _Phase(
+    "stopping Pacemaker", "Pacemaker to stop", service.STOP_LIMIT, lambda _, shell: service.stop_pacemaker(shell)
+)
+_CHECK_DLM = _Phase(
+    "checking DLM", "DLM to release its lockspaces", service.LOCKSPACE_LIMIT, service.require_no_lockspaces
+)
+_START_PACEMAKER = _Phase("starting Pacemaker", "Pacemaker to start", service.START_LIMIT, service.start_pacemaker)
+
+
+async def _run_phase(run: RolloutRun, step: str, phase: _Phase, nodes: Sequence[NodePlan]) -> NodeResults[str]:
     if not nodes:
         return NodeResults()
-    run.report_step(step, ProgressState.RUNNING, detail=f"{activity} on {format_list([node.name for node in nodes])}")
-    results = await run.run_on_nodes_quietly(nodes, operation)
+    names = format_list([node.name for node in nodes], most=_MAX_NAMES)
+    run.report_step(step, ProgressState.RUNNING, detail=f"{phase.activity} on {names}")
+    work = run.run_on_nodes_quietly(nodes, phase.operation)
+    blocked = run.supervisor.shutdown_blocked if phase is _STOP_PACEMAKER else None
+    try:
+        results = await run.supervisor.waits.wait(f"{phase.awaited} on {names}", phase.limit, work, unless=blocked)
+    except HaltedError as error:
+        return NodeResults({nodes[0].name: error.for_node(nodes[0].name)})
     return NodeResults[str](results.errors)
 
 
@@ -91,8 +139,13 @@ async def start_pacemakers(
     wanted = [node for node in nodes if node.pacemaker and node.name not in (*running, *failed)]
     if not wanted:
         return NodeResults()
-    late = await _wait_for_membership(run, step, [node.name for node in nodes if node.name not in failed])
     limit = run.plan.ring_limit
+    joining = [node.name for node in nodes if node.name not in failed]
+    awaited = f"{format_list(joining, most=_MAX_NAMES)} to join the cluster"
+    try:
+        late = await run.supervisor.waits.wait(awaited, limit, _wait_for_membership(run, step, joining))
+    except HaltedError as error:
+        return NodeResults({joining[0]: error.for_node(joining[0])})
     errors: dict[str, CorotuiError] = {
         name: WorkError(f"corosync did not join the other nodes within {limit:.0f} s", node=name, changed="")
         for name in late
@@ -106,7 +159,10 @@ async def start_pacemakers(
         )
         errors |= {node.name: WorkError(what, node=node.name, changed="") for node in wanted}
     else:
-        errors |= (await _run_phase(run, step, "starting Pacemaker", wanted, service.start_pacemaker)).errors
+        started = await _run_phase(run, step, _START_PACEMAKER, wanted)
+        errors |= started.errors
+        if not run.supervisor.waits.abandoned:
+            run.supervisor.expect_back(node.name for node in wanted if node.name not in errors)
     return NodeResults[str](errors)
 
 
@@ -118,14 +174,14 @@ async def _running_pacemaker(run: RolloutRun, nodes: Sequence[NodePlan]) -> list
 
 async def _wait_for_membership(run: RolloutRun, step: str, names: Sequence[str]) -> list[str]:
     """Wait until these nodes are in the quorate or the largest partition. Return the nodes that are still missing."""
-    expected = run.plan.expected_ring
     limit = run.plan.ring_limit
     run.report_step(step, ProgressState.RUNNING, detail="waiting for all nodes to join", limit=limit)
     missing = list(names)
     async for _ in attempts(limit, _PAUSE):
-        ring = await ring_query.query_ring(run.shells.for_nodes(expected.nodes), expected, purpose=Purpose.POLL)
+        ring = await run.supervisor.query_ring(run.plan.expected_ring)
         members = ring.members or max((view.members for view in ring.nodes), key=len, default=())
         missing = [name for name in names if name not in members]
-        if not missing:
+        # A node that has not joined in the time that its connection needed to time out will not join anymore.
+        if run.supervisor.nodes_with(DeviationKind.NODE_UNREACHABLE).issuperset(missing):
             break
     return missing

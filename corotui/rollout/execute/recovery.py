@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
-from corotui.cluster.events import EventSink, ignore_event
+from corotui.cluster.events import EventSink, ProgressState, ignore_event
 from corotui.directory import Directory
 from corotui.errors import CorotuiError, RefusedError
 from corotui.ring import query as ring_query
@@ -15,15 +15,19 @@ from corotui.rollout.execute.daemons import (
     nodes_to_restore,
 )
 from corotui.rollout.execute.link_detour import run_detour
-from corotui.rollout.execute.resources import with_resources
+from corotui.rollout.execute.maintenance import set_maintenance
 from corotui.rollout.execute.rollback import UNCHANGED, roll_back, roll_back_staging, rollback_advice
 from corotui.rollout.execute.run import (
+    NO_CALLBACKS,
+    Callbacks,
     RolloutRun,
     finished_nodes,
     is_in_maintenance,
     read_rolled_out,
     rollout_nodes,
 )
+from corotui.rollout.execute.supervised_run import run_supervised
+from corotui.rollout.execute.supervision import Supervisor
 from corotui.rollout.execute.transaction import (
     RUN_DOCTOR,
     RUN_STATUS,
@@ -33,6 +37,7 @@ from corotui.rollout.execute.transaction import (
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import (
     COMMIT,
+    RESOURCES,
     SEE_DIFFERENCES,
     START,
     UNDO,
@@ -51,11 +56,13 @@ from corotui.rollout.model import (
     RolloutStatus,
 )
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snapshots
+from corotui.rollout.plan.assumed import assumptions_of, with_placements
 from corotui.rollout.plan.members import describe_pending_changes, with_member_changes
 from corotui.rollout.plan.prediction import Predictor
 from corotui.rollout.plan.recovery import (
     RecoveryAction,
     RecoveryPlan,
+    RemainingWork,
     finishing_impact,
     inherited_overrides,
     refuse_package_rollback,
@@ -93,27 +100,40 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
     for name, snapshot in snapshots.items():
         observed[f"the state of {name}"] = (snapshot.sums, snapshot.running)
     status = stack_of(snapshots).status
-    is_unmanaged = ends_maintenance and (status is None or status.maintenance)
-    if action is RecoveryAction.FINISH:
-        work = finishing_impact(plan, finished_nodes(entries, START), ring, snapshots, is_unmanaged=is_unmanaged)
-    else:
-        work = rollback_impact(plan, nodes_to_restore(entries), previous, ring, snapshots, is_unmanaged=is_unmanaged)
+    is_held = ends_maintenance and (status is None or status.maintenance)
+
+    def remaining(*, is_unmanaged: bool) -> RemainingWork:
+        if action is RecoveryAction.FINISH:
+            return finishing_impact(plan, finished_nodes(entries, START), ring, snapshots, is_unmanaged=is_unmanaged)
+        return rollback_impact(plan, nodes_to_restore(entries), previous, ring, snapshots, is_unmanaged=is_unmanaged)
+
+    work = remaining(is_unmanaged=is_held)
+    can_detach = status is not None and status.can_detach
+    sets_maintenance = bool(plan.kept_resources) and bool(work.impact.restarted) and can_detach
+    if sets_maintenance:
+        work = remaining(is_unmanaged=True)
     predictor = Predictor(work.impact, work.context, plan.node_names)
-    prediction = await (predictor.predict_held_maintenance(nodes) if is_unmanaged else predictor.predict(nodes))
+    prediction = await (predictor.predict_held_maintenance(nodes) if is_held else predictor.predict(nodes))
+    impact = predictor.impact_with(prediction)
+    assumed = assumptions_of(impact, work.context)
     expectation = prediction.expectation
-    if is_unmanaged and plan.expectation is not None:
+    if is_held and plan.expectation is not None:
         expectation = replace(expectation or plan.expectation, attributes=plan.expectation.attributes)
+        if predictor.stages:
+            assumed = with_placements(assumed, plan.expectation.placements)
     return RecoveryPlan(
         action,
         record.id,
         record.title,
         undo,
-        predictor.impact_with(prediction),
+        impact,
         inherited,
         observed,
         refuse_package_rollback(plan, nodes_to_restore(entries) if action is RecoveryAction.ROLL_BACK else ()),
         expectation=expectation,
-        ends_maintenance=ends_maintenance,
+        ends_maintenance=is_held,
+        sets_maintenance=sets_maintenance,
+        assumed=assumed,
     )
 
 
@@ -143,6 +163,7 @@ async def recover(
     report: EventSink = ignore_event,
     *,
     stop: StopRequest | None = None,
+    callbacks: Callbacks = NO_CALLBACKS,
 ) -> Outcome:
     """Finish or roll back the interrupted change as approved. Every node must be reachable.
 
@@ -166,12 +187,15 @@ async def recover(
             plan = plan_from_json(record.plan, read_rolled_out(record, generations))
             # The outage is left out, because the log also covers the time since the interruption.
             impact = replace(recovery.impact, quorum=replace(recovery.impact.quorum, outage=None))
-            plan = replace(plan, impact=impact, expectation=recovery.expectation)
+            plan = replace(plan, impact=impact, expectation=recovery.expectation, assumed=recovery.assumed)
             plan = replace(plan, current_conf=_previous_conf(plan, generations))  # for the quorum device
             if recovery.impact.quorum.is_lost:
                 plan = replace(plan, keeps_quorum=False, may_lose_quorum=True)
+            supervisor = Supervisor(plan, shells, report, stop)
             run = RolloutRun(
-                shells=shells,
+                shells=supervisor.shells,
+                supervisor=supervisor,
+                callbacks=callbacks,
                 journal=journal,
                 run_id=record.id,
                 report=report,
@@ -188,7 +212,7 @@ async def recover(
             if run.commit_began:
                 await _raise_if_modified(run, is_rollback=is_rollback)
             journal.resume(record.id)
-            work = with_resources(run, partial(_run_recovery, run, record.title, is_rollback=is_rollback))
+            work = run_supervised(run, partial(_run_recovery, run, recovery))
             outcome = await run_to_safe_point(with_proxmox(run, work), stop.request)
             state = journal.run_state(record.id)
             if state is RunState.UNDONE:
@@ -223,7 +247,25 @@ async def _raise_if_modified(run: RolloutRun, *, is_rollback: bool) -> None:
         )
 
 
-async def _run_recovery(run: RolloutRun, title: str, *, is_rollback: bool) -> Outcome:
+async def _resume_supervision(run: RolloutRun, recovery: RecoveryPlan) -> None:
+    """Tell the supervisor which nodes the interrupted change has left down, and restore its maintenance mode."""
+    supervisor = run.supervisor
+    for node in run.plan.nodes:
+        is_out = node.name not in (supervisor.assumed.pacemaker_names if node.pacemaker else supervisor.assumed.members)
+        if node.rejoins and is_out:
+            supervisor.take_down([node.name])
+    if recovery.ends_maintenance:
+        await supervisor.expect_maintenance(True)
+    elif run.is_detached:
+        run.report_step(RESOURCES, ProgressState.DONE, detail="maintenance mode has already ended")
+    if recovery.sets_maintenance:
+        (await set_maintenance(run)).raise_first()
+
+
+async def _run_recovery(run: RolloutRun, recovery: RecoveryPlan) -> Outcome:
+    title = recovery.title
+    is_rollback = recovery.action is RecoveryAction.ROLL_BACK
+    await _resume_supervision(run, recovery)
     if not run.commit_began:
         run.note(f"{title} was interrupted before its commit. Deleting the staged files.")
         await roll_back_staging(run, NodeResults())

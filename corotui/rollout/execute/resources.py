@@ -1,21 +1,14 @@
-"""Takes care of Pacemaker's resources around a rollout: ends maintenance mode and verifies the result."""
+"""Deletes removed nodes from Pacemaker."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import replace
+from collections.abc import Sequence
 
 from corotui.cluster.limits import joined
-from corotui.errors import CorotuiError
-from corotui.rollout.execute.maintenance import end_maintenance
+from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.settling import pacemaker_nodes
-from corotui.rollout.execute.verification import History, find_differences, read_history
-from corotui.rollout.history.journal import RunState
-from corotui.rollout.model import Outcome, RolloutStatus
 from corotui.ssh.remote_script import RemoteScript
-
-_MAX_SENTENCES = 8
 
 
 async def remove_from_pacemaker(run: RolloutRun, names: Sequence[str]) -> None:
@@ -25,7 +18,8 @@ async def remove_from_pacemaker(run: RolloutRun, names: Sequence[str]) -> None:
     is offline. A failure is only reported, because the cluster itself is healthy.
     """
     new = {setup.node for setup in run.plan.additions.setups}
-    staying = [name for name in pacemaker_nodes(run) if name in run.shells.ok and name not in new]
+    unusable = new | run.supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
+    staying = [name for name in pacemaker_nodes(run) if name in run.shells.ok and name not in unusable]
     if not names or not staying:
         return
     arguments: list[str] = []
@@ -82,42 +76,3 @@ done
 
 The arguments are pairs of a node ID and corotui's name. The name is used only if the ID is "".
 """
-
-
-async def with_resources(run: RolloutRun, work: Callable[[], Awaitable[Outcome]]) -> Outcome:
-    """Run `work`, end Pacemaker's maintenance mode whether or not it succeeded, and compare the result with the plan.
-
-    If `work` raises an error before the end of the run is recorded, the run stays unfinished for `recover`.
-    """
-    try:
-        with run.journal.left_open_on_error(run.run_id):
-            history = await read_history(run)
-            outcome = await work()
-    except (CorotuiError, ExceptionGroup):
-        if hold := await end_maintenance(run):
-            run.note(f"{hold.sentence} {hold.next_step}")
-        raise
-    if hold := await end_maintenance(run):
-        return replace(
-            outcome,
-            status=RolloutStatus.FAILED,
-            what=f"{outcome.what} {hold.sentence}",
-            next_step=hold.next_step,
-            prevented_actions=hold.actions,
-        )
-    return await _verified(run, outcome, history) if outcome.status is RolloutStatus.DONE else outcome
-
-
-async def _verified(run: RolloutRun, outcome: Outcome, history: History) -> Outcome:
-    differences = await find_differences(run, history)
-    if not differences:
-        return outcome
-    run.end(RunState.FAILED)
-    sentences = " ".join(difference.sentence for difference in differences[:_MAX_SENTENCES])
-    return replace(
-        outcome,
-        status=RolloutStatus.FAILED,
-        what=f"{outcome.what} However, the result differs from the plan. {sentences}",
-        next_step="Run `corotui doctor` to check the resources. The change itself is in effect.",
-        differences=differences,
-    )

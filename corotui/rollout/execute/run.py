@@ -10,6 +10,7 @@ from typing import TypeVar
 from corotui.cluster.events import EventSink, Note, ProgressState, StepChanged, ignore_event
 from corotui.cluster.finding import Finding
 from corotui.errors import CorotuiError, FileError, RefusedError
+from corotui.rollout.execute.supervision import Supervisor
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import (
     COMMIT,
@@ -47,6 +48,19 @@ NodeOperation = Callable[[NodePlan, Shell], Awaitable[str]]
 """A function that performs a step on one node. It returns a detail to display, or ""."""
 Diagnose = Callable[[Shells], Awaitable[Sequence[Finding]]]
 """A function that runs the doctor and returns the findings, most likely cause first."""
+
+
+@dataclass(frozen=True, slots=True)
+class Callbacks:
+    """What a run needs from its caller after a deviation. None means that the caller cannot provide it."""
+
+    reconnect: Callable[[Sequence[str]], Awaitable[Shells]] | None = None
+    """Connects to nodes again."""
+    confirm: Callable[[str, str], Awaitable[bool]] | None = None
+    """Prompts the operator with a question and its explanation."""
+
+
+NO_CALLBACKS = Callbacks()
 
 
 @dataclass
@@ -104,6 +118,9 @@ class RolloutRun(JournaledRun):
     """Every configuration that was rolled out from the directory."""
     lock: ClusterLock
     """The node locks that this run holds."""
+    supervisor: Supervisor
+    """Watches the cluster. `shells` must be its shells."""
+    callbacks: Callbacks = NO_CALLBACKS
     stop: StopRequest = field(default_factory=StopRequest)
     """The operator's request to stop, which is checked whenever the rollout can safely be interrupted."""
     generation: int = 0
@@ -141,6 +158,7 @@ class RolloutRun(JournaledRun):
         LockedError if another process holds it.
         """
         shell = self.shells.shell(name)
+        self.supervisor.raise_if_abandoned(name)
         if not self.commit_began:
             self.lock.raise_if_lost(name)
         elif await self.lock.ensure(name):
@@ -199,6 +217,11 @@ class RolloutRun(JournaledRun):
         """The seconds since this run first started or reloaded a daemon, plus a margin for reading logs."""
         now = time.monotonic()
         return now - (self.start_began or now) + _LOG_MARGIN
+
+    def ignore_stop_requests(self) -> None:
+        """Let the rest of the run ignore the stop requests so far. Only a further Ctrl+C ends its waits."""
+        self.stop = StopRequest()
+        self.supervisor.waits.ignore_earlier_interruptions()
 
     def note(self, text: str, node: str | None = None) -> None:
         """Report a message for the activity log."""

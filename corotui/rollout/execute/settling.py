@@ -14,6 +14,7 @@ from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.rollout.execute.run import RolloutRun
+from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import Expectation, unannounced_interruptions
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import NodePlan, ServiceAction
@@ -89,7 +90,7 @@ class AttributeWait:
         return not observation.missing or time.monotonic() >= self._deadline
 
 
-async def refuse_unplanned_stop(run: RolloutRun, node: NodePlan) -> RefusedError | None:
+async def refuse_unplanned_stop(run: RolloutRun, node: NodePlan) -> CorotuiError | None:
     """Return an error if stopping Pacemaker on the next node of a rolling restart would cause unplanned downtime.
 
     The node that restarted before may not be able to take over resources yet, so this waits until the stop is safe.
@@ -97,17 +98,27 @@ async def refuse_unplanned_stop(run: RolloutRun, node: NodePlan) -> RefusedError
     expectation = run.plan.expectation
     if expectation is None or run.is_detached or not node.pacemaker_name:
         return None
+    awaited = f"the other nodes to be ready for the resources of {node.name}"
+    try:
+        return await run.supervisor.waits.wait(awaited, IDLE_LIMIT, _wait_until_stop_is_safe(run, node, expectation))
+    except HaltedError as error:
+        return error.for_node(node.name)
+
+
+async def _wait_until_stop_is_safe(run: RolloutRun, node: NodePlan, expectation: Expectation) -> RefusedError | None:
+    supervisor = run.supervisor
     attributes = AttributeWait()
     unplanned = None
     async for now in observations(run, Scenario()):
-        if run.stop.requested:
-            return None
-        if now is None or not attributes.is_over(now) or now.simulation.actions:
+        if run.stop.requested or supervisor.deviations:
+            return None  # the caller checks both before it stops the node
+        if now is None or not attributes.is_over(now) or now.simulation.actions or supervisor.unplanned_outages:
             continue
         if stop := await observe(run, Scenario(stopping=(node.pacemaker_name,))):
             unplanned = unannounced_interruptions(stop.simulation, run.plan.impact, expectation)
             if not unplanned:
                 return None
+    supervisor.record_unplanned_outages()
     reason = f"would {describe_actions(unplanned)}" if unplanned else "is still busy or is not responding"
     return RefusedError(
         f"Refused to stop Pacemaker, because it {reason}. The plan did not announce that",

@@ -39,6 +39,7 @@ from corotui.rollout.execute.files import (
     stage,
     unapplied_reloads,
 )
+from corotui.rollout.execute.halting import is_halted
 from corotui.rollout.execute.link_detour import run_detour
 from corotui.rollout.execute.maintenance import start_maintenance
 from corotui.rollout.execute.new_nodes import (
@@ -46,7 +47,8 @@ from corotui.rollout.execute.new_nodes import (
     install_missing_packages,
     set_up_new_nodes,
 )
-from corotui.rollout.execute.resources import remove_from_pacemaker, with_resources
+from corotui.rollout.execute.phases import halt_unless
+from corotui.rollout.execute.resources import remove_from_pacemaker
 from corotui.rollout.execute.rollback import (
     ALL_RESTORED,
     UNCHANGED,
@@ -57,10 +59,15 @@ from corotui.rollout.execute.rollback import (
     rollback_advice,
 )
 from corotui.rollout.execute.run import (
+    NO_CALLBACKS,
+    Callbacks,
     Diagnose,
     RolloutRun,
 )
+from corotui.rollout.execute.supervised_run import run_supervised
+from corotui.rollout.execute.supervision import Supervisor
 from corotui.rollout.execute.verification import wait_for_planned_placement
+from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.generations import GenerationNote, GenerationStore
 from corotui.rollout.history.journal import (
     RING,
@@ -78,6 +85,7 @@ from corotui.rollout.model import (
     Outcome,
     Plan,
     RolloutStatus,
+    ServiceAction,
     ServiceChange,
 )
 from corotui.rollout.node import service
@@ -100,8 +108,10 @@ async def end_failed_start(run: RolloutRun, results: NodeResults[str]) -> Outcom
     """Handle a daemon's failure to start, stop or reload, and return the outcome of the rollout.
 
     The change is rolled back, or left unfinished if `--keep` was given. A run that writes no files is not rolled back:
-    completed nodes stay as they are.
+    completed nodes stay as they are. Raises HaltedError if the failure is only the result of a deviation.
     """
+    if await is_halted(run, results):
+        raise HaltedError("The change was halted", changed="")
     errors = results.errors
     change = run.plan.service_change
     names = ", ".join(errors)
@@ -215,7 +225,8 @@ async def _end_healthy(run: RolloutRun, ring: Ring) -> Outcome:
     if removed and not members.dead:
         # An agent that is still promoting may set attributes of the old primary, which fails for a deleted node.
         # A dead node is deleted immediately, because Pacemaker may recover nothing until then.
-        await wait_for_planned_placement(run)
+        with suppress(HaltedError):
+            await wait_for_planned_placement(run)
     await remove_from_pacemaker(run, removed)
     run.end(RunState.DONE)
     what = f"The cluster is quorate with {format_count(count, 'node')}."
@@ -277,7 +288,7 @@ async def _end_with_lost_nodes(run: RolloutRun, ring: Ring, lost: NodeResults[st
 async def _roll_back_failure(run: RolloutRun, failed: Outcome) -> Outcome:
     """Roll back a failed change, and return an outcome that describes the failure and the rollback."""
     run.note(f"{failed.what} Rolling back.")
-    run.stop = StopRequest()  # an earlier stop request must not cut the rollback short
+    run.ignore_stop_requests()  # an earlier stop request must not cut the rollback short
     undone, remaining = await roll_back(run)
     if remaining.failed:
         return replace(
@@ -336,7 +347,7 @@ async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
     if problems:
         return Outcome(
             RolloutStatus.FAILED,
-            f"{change.title} completed, but the cluster is not in the planned state.",
+            f"{change.title} did not leave the cluster in the planned state.",
             ring=replace(ring, healthy=False),
             problems=problems,
             next_step=RUN_DOCTOR,
@@ -357,6 +368,7 @@ async def apply(
     title: str = "",
     stop: StopRequest | None = None,
     diagnose: Diagnose | None = None,
+    callbacks: Callbacks = NO_CALLBACKS,
 ) -> Outcome:
     """Run an approved plan. If the calling task is cancelled, the rollout first continues to its next safe point.
 
@@ -399,15 +411,19 @@ async def apply(
                     is_new = False
                 else:
                     number, is_new = generations.add(part.conf, note)
+                # Ignore stop requests until the removed links have been added again.
+                part_stop = StopRequest() if part.links_back else stop
+                supervisor = Supervisor(part, shells, report, part_stop)
                 run = RolloutRun(
-                    shells=shells,
+                    shells=supervisor.shells,
+                    supervisor=supervisor,
+                    callbacks=callbacks,
                     journal=journal,
                     report=report,
                     plan=part,
                     generations=generations,
                     lock=lock,
-                    # Ignore stop requests until the removed links have been added again.
-                    stop=StopRequest() if part.links_back else stop,
+                    stop=part_stop,
                     generation=number,
                     new_generation=is_new,
                     diagnose=diagnose,
@@ -417,7 +433,7 @@ async def apply(
                 run.run_id = journal.begin(part_title, run.to_json())
                 registry.add_pending_changes(part.members.absent, run.run_id, number)
                 try:
-                    return await with_proxmox(run, with_resources(run, partial(run_transaction, run)))
+                    return await with_proxmox(run, run_supervised(run, partial(run_transaction, run)))
                 finally:
                     if journal.run_state(run.run_id) is RunState.UNDONE:
                         registry.cancel_pending_changes(run.run_id)
@@ -489,12 +505,26 @@ async def run_transaction(run: RolloutRun) -> Outcome:
         pause_ha,
         check_unchanged,
         start_maintenance,
+        _check_cluster,
     ):
-        results = await step(run)
+        try:
+            results = await step(run)
+        except HaltedError:
+            results = NodeResults()  # only Ctrl+C ends a wait here
         if results.failed or run.stop.requested:
             await roll_back_staging(run, results)
             return Outcome(RolloutStatus.INTERRUPTED, f"Stopped before the commit. {UNCHANGED}")
     return await run_from_commit(run)
+
+
+async def _check_cluster(run: RolloutRun) -> NodeResults[str]:
+    """Return a HaltedError if the cluster has deviated from the plan. A change that only brings things back goes on."""
+    plan = run.plan
+    affects_members = any(node.was_in_ring and node.service_action is not ServiceAction.NONE for node in plan.nodes)
+    if plan.links_back or not (affects_members or plan.members.leaving):
+        return NodeResults()
+    # Without files, the check before the first node stops follows immediately.
+    return await halt_unless(run.supervisor.check if run.changed_nodes else run.supervisor.check_latest, plan.names)
 
 
 async def run_from_commit(run: RolloutRun) -> Outcome:
@@ -503,7 +533,7 @@ async def run_from_commit(run: RolloutRun) -> Outcome:
     Each step is idempotent, so this also finishes a run that was interrupted after its commit began.
     """
     if run.plan.link_move is not None:
-        run.stop = StopRequest()  # stopping now would leave the links removed
+        run.ignore_stop_requests()  # stopping now would leave the links removed
     results = await commit(run)
     if not results.failed:
         results = await remove_leaving_nodes(run)

@@ -17,9 +17,10 @@ from corotui.pacemaker.query import OUTPUT_LIMIT, STATUS, fetch_cib
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Failure
 from corotui.pacemaker.status_xml import parse_status
+from corotui.rollout.execute import settling
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.settling import AttributeWait, observations, pacemaker_nodes
-from corotui.rollout.expectation import Difference, DifferenceKind, interruptions, placement_differences
+from corotui.rollout.expectation import Difference, DifferenceKind, Expectation, interruptions, placement_differences
 from corotui.ssh.remote_script import RemoteScript
 
 _STATUS = RemoteScript(
@@ -75,16 +76,24 @@ def _can_verify(run: RolloutRun) -> bool:
 
 
 async def wait_for_planned_placement(run: RolloutRun) -> list[Difference]:
-    """Wait until Pacemaker has reached the planned placement or has stopped trying, and return what still differs."""
+    """Wait until Pacemaker has reached the planned placement or has stopped trying, and return what still differs.
+
+    A deviation ends the wait. Raises HaltedError after Ctrl+C.
+    """
     expectation = run.plan.expectation
     if expectation is None or not _can_verify(run):
         return []
+    polling = _poll_placement(run, expectation)
+    return await run.supervisor.waits.wait("Pacemaker to place the resources as planned", settling.IDLE_LIMIT, polling)
+
+
+async def _poll_placement(run: RolloutRun, expectation: Expectation) -> list[Difference]:
     attributes = AttributeWait()
     differences = [Difference(DifferenceKind.UNVERIFIED)]
     async for now in observations(run, Scenario()):
         if now is not None and attributes.is_over(now) and not now.simulation.actions:
             differences = list(placement_differences(expectation, now.simulation.before))
-        if not differences or run.stop.requested:
+        if not differences or run.stop.requested or run.supervisor.is_disturbed:
             break
     return differences
 
@@ -95,7 +104,6 @@ async def find_differences(run: RolloutRun, before: History) -> tuple[Difference
     impact = run.plan.impact
     if expectation is None or not _can_verify(run):
         return ()
-    run.note("Waiting for Pacemaker to finish, then comparing its resources with the plan.")
     differences = await wait_for_planned_placement(run)
     after = await read_history(run)
     if after == History() and not differences:

@@ -42,7 +42,7 @@ Released versions wrote these keys, so they must never change.
 """
 _NOT_STORED = (
     *("conf", "current_conf", "version_raise", "link_move", "summary", "changes", "report", "warnings"),
-    *("failed_checks", "impact", "request", "options", "directory_files"),
+    *("failed_checks", "impact", "request", "options", "directory_files", "assumed"),
     *("needs_install", "conf_owner", "diff", "is_rollback"),
 )
 """The plan fields that the journal omits, because they are needed only for approval or are stored elsewhere."""

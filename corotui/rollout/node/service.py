@@ -260,7 +260,9 @@ async def change_corosync(node: NodePlan, shell: Shell) -> str:
             await node.packages.install(shell)
     await set_boot(node, shell)
     if action not in STARTS:
-        return "stopped corosync" if action is ServiceAction.STOP else ""
+        if action is ServiceAction.STOP:
+            return "stopped corosync"
+        return "corosync is already running" if node.adds_pacemaker else ""
     await _reset_failed(node, shell)
     line = manager.command("start" if action is ServiceAction.START else "restart")
     result = await shell.run(line, privileged=True, timeout=LIMIT + node.start_delay)
@@ -271,7 +273,7 @@ async def change_corosync(node: NodePlan, shell: Shell) -> str:
         await shell.run(_START_DEVICE, privileged=True, timeout=60)
     if node.dlm:
         (await shell.run(manager.command("start", "dlm"), privileged=True, timeout=LIMIT)).expect()
-    return "started corosync"
+    return "restarted corosync" if node.rejoins else "started corosync"
 
 
 async def _kill(node: NodePlan, shell: Shell) -> None:

@@ -26,6 +26,7 @@ from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import BlockedShutdown, Impact, QuorumEffect, ServiceEffect, ServiceImpact, worst_impacts
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import Plan
+from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.maintenance import granted_tickets
 from corotui.rollout.plan.resets import ChangeContext, covers_all_nodes, stack_of
 from corotui.rollout.plan.service_impacts import simulated_impacts, untouched_impacts
@@ -381,4 +382,5 @@ async def with_prediction(plan: Plan, shells: Shells, context: ChangeContext) ->
     prediction = await predictor.predict(shells)
     impact = predictor.impact_with(prediction)
     warnings = (*plan.warnings, *prediction.warnings)
-    return replace(plan, impact=impact, expectation=prediction.expectation, warnings=warnings)
+    assumed = assumptions_of(impact, context)
+    return replace(plan, impact=impact, expectation=prediction.expectation, assumed=assumed, warnings=warnings)

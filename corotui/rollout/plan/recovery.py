@@ -10,6 +10,7 @@ from typing import NamedTuple
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.ring.model import Ring
 from corotui.rollout.approval import Fingerprint, gate_json
+from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.expectation import Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, StartOrder
@@ -37,6 +38,7 @@ _SUMMARY = {
     RecoveryAction.FINISH: "Its commit had begun. Run the remaining steps.",
     RecoveryAction.ROLL_BACK: "Roll back files and services on all nodes.",
 }
+_SET_MAINTENANCE = "Set Pacemaker's maintenance mode again, so that the resources keep running during the restarts."
 _END_MAINTENANCE = "End Pacemaker's maintenance mode, unless that would cause an action that this plan does not list."
 
 
@@ -61,6 +63,10 @@ class RecoveryPlan:
     """The predicted state of Pacemaker's resources after the recovery, or None if it is unknown."""
     ends_maintenance: bool = False
     """True if the change has left Pacemaker in maintenance mode."""
+    sets_maintenance: bool = False
+    """True if the change's maintenance mode has ended, and is set again for the remaining restarts."""
+    assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
+    """The state that the cluster is compared with during the recovery."""
 
     @property
     def fingerprint(self) -> Fingerprint:
@@ -73,6 +79,8 @@ class RecoveryPlan:
         if self.action is RecoveryAction.NONE:
             return ()
         sentence = f"{self.title} was interrupted. {_SUMMARY[self.action]}"
+        if self.sets_maintenance:
+            return (sentence, _SET_MAINTENANCE, _END_MAINTENANCE)
         return (sentence, _END_MAINTENANCE) if self.ends_maintenance else (sentence,)
 
     def to_json(self) -> dict[str, object]:

@@ -52,6 +52,8 @@ class ChangeContext:
     """The nodes in cluster.toml, which give names to nodelist entries that have only addresses."""
     ring: Ring | None = None
     """The state that the daemons report, or None if the plan does not use it."""
+    quorate_members: tuple[str, ...] = ()
+    """The members of the quorate partition according to the snapshots, for a plan that has no `ring`."""
     changes_settings: bool = False
     """True if the change reloads corosync or edits Pacemaker's settings, even if its impact does not show that."""
 
@@ -89,6 +91,7 @@ def plan_context(plan: Plan, inputs: PlanInputs) -> ChangeContext:
         was_quorate=was_quorate,
         is_quorate_after=is_quorate_after,
         ring=inputs.ring,
+        quorate_members=tuple(name for name in inputs.in_ring if was_quorate and name in inputs.main_ring),
     )
 
 

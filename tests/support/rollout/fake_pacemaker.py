@@ -26,8 +26,12 @@ STATUS = Path(__file__).parents[2] / "fixtures" / "pacemaker" / "healthy.xml"
 _CRM_MON = """
 [ ! -e {root}/lost ] || ! grep -qs "restart corosync" {root}/systemctl.log || exit 102
 [ "$1" = -1 ] && exec echo "  * Node {name}: online:"
-[ -e {mode} ] || exec cat {status}
-sed 's/managed="true"/managed="false"/; s/maintenance-mode="false"/maintenance-mode="true"/' {status}
+edits=
+[ ! -e {mode} ] || edits='s/managed="true"/managed="false"/; s/maintenance-mode="false"/maintenance-mode="true"/'
+for node in node1 node2 node3; do
+  [ -e {root}/../$node/proc/8 ] || edits="/<node name=.$node. /s/online=.true./online=\\"false\\"/; $edits"
+done
+sed "$edits" {status}
 """
 _CIB = """<cib><configuration><constraints><expression attribute="pingd"/></constraints></configuration><status>
 <node_state uname="node1" join="member"><transient_attributes><instance_attributes>{attributes}</instance_attributes>

@@ -1,0 +1,79 @@
+"""Sentences about the deviations of a change and the outages of services."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from corotui.cluster.phrasing import format_age, format_clock, format_list
+from corotui.pacemaker.status import Pacemaker
+from corotui.rollout.deviations import Deviation, DeviationKind, Downtime
+
+_MAX_SENTENCES = 6
+_MAX_NAMES = 6
+
+
+def describe_deviation(deviation: Deviation) -> str:
+    """Return one sentence about what happened."""
+    nodes = format_list(deviation.nodes, most=_MAX_NAMES)
+    sentences = {
+        DeviationKind.SERVICE_DOWN: f"{deviation.subject} is down.",
+        DeviationKind.RESOURCE_FAILED: f"{deviation.subject} has failed on {nodes}.",
+        DeviationKind.RESOURCE_STOPPED: f"{deviation.subject} stopped or was demoted on {nodes}.",
+        DeviationKind.NODE_LOST: f"{nodes} left the cluster unexpectedly.",
+        DeviationKind.FENCING: f"Pacemaker began to fence {nodes}.",
+        DeviationKind.QUORUM_LOST: "The cluster lost quorum.",
+        DeviationKind.SHUTDOWN_BLOCKED: f"{deviation.subject} blocks the shutdown of Pacemaker on {nodes}.",
+        DeviationKind.MAINTENANCE_ENDED: "Maintenance mode was ended outside this change.",
+        DeviationKind.MAINTENANCE_SET: "Maintenance mode was set outside this change.",
+        DeviationKind.PACEMAKER_STOPPED: f"Pacemaker was stopped or restarted on {nodes} outside this change.",
+        DeviationKind.NODE_WITHDRAWN: f"{nodes} was put in standby or maintenance outside this change.",
+        DeviationKind.NODE_UNREACHABLE: f"{nodes} stopped responding over SSH.",
+        DeviationKind.UNKNOWN: "Pacemaker did not report the state of its resources in time.",
+    }
+    return sentences[deviation.kind]
+
+
+def describe_deviations(deviations: Iterable[Deviation]) -> list[str]:
+    """Return the causes, most important first. `describe_downtime` reports the services that are down."""
+    order = list(DeviationKind)
+    causes = [deviation for deviation in deviations if deviation.kind is not DeviationKind.SERVICE_DOWN]
+    lost = {deviation.nodes for deviation in causes if deviation.kind is DeviationKind.NODE_LOST}
+    implied = [Deviation(DeviationKind.NODE_UNREACHABLE, nodes=nodes) for nodes in lost]
+    causes = [deviation for deviation in causes if deviation not in implied]
+    # A resource that stops is mostly a consequence of another deviation.
+    causes = [deviation for deviation in causes if deviation.kind is not DeviationKind.RESOURCE_STOPPED] or causes
+    causes.sort(key=lambda deviation: (order.index(deviation.kind), deviation.subject, deviation.nodes))
+    sentences = [describe_deviation(deviation) for deviation in causes[:_MAX_SENTENCES]]
+    if len(causes) > _MAX_SENTENCES:
+        sentences.append(f"`--json` lists all {len(causes)} deviations.")
+    return sentences
+
+
+def describe_downtime(outages: Collection[Downtime], state: Pacemaker | None = None) -> list[str]:
+    """Return sentences about every service that is down, and then about those that have recovered."""
+    by_time: dict[str, list[str]] = {}
+    for outage in outages:
+        if outage.until is None:
+            since = "before this change" if outage.since is None else format_clock(outage.since)
+            by_time.setdefault(since, []).append(outage.name)
+    sentences = []
+    for since, names in by_time.items():
+        sentences.append(f"{format_list(names)} {'has' if len(names) == 1 else 'have'} been down since {since}.")
+    ended = [outage for outage in outages if outage.until is not None]
+    sentences += [_describe_ended(outage, state) for outage in ended[:_MAX_SENTENCES]]
+    if len(ended) > _MAX_SENTENCES:
+        sentences.append(f"In total, {len(ended)} services were down and are up again.")
+    return sentences
+
+
+def _describe_ended(outage: Downtime, state: Pacemaker | None) -> str:
+    where = "is up again"
+    for service in () if state is None else state.services:
+        if service.name == outage.name and service.main.promoted:
+            where = f"is now promoted on {format_list(service.main.promoted, most=_MAX_NAMES)}"
+        elif service.name == outage.name and service.main.working:
+            where = f"is now running on {format_list(service.main.working, most=_MAX_NAMES)}"
+    if outage.since is None or outage.until is None:
+        return f"{outage.name} {where}."
+    length = format_age(outage.until - outage.since)
+    return f"{outage.name} was down for about {length} from {format_clock(outage.since)}, and {where}."

@@ -1,0 +1,187 @@
+"""Runs a change under supervision, ends its maintenance mode, and reports the state in which it leaves the services."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import replace
+
+from corotui.cluster.limits import joined
+from corotui.errors import CorotuiError, known_errors
+from corotui.rollout.deviation_text import describe_deviations, describe_downtime
+from corotui.rollout.deviations import DeviationKind
+from corotui.rollout.execute.daemons import unfinished_nodes
+from corotui.rollout.execute.halting import bring_back, wait_for_recovery
+from corotui.rollout.execute.maintenance import Hold, end_maintenance
+from corotui.rollout.execute.run import RolloutRun
+from corotui.rollout.execute.verification import History, find_differences, read_history
+from corotui.rollout.execute.waits import HaltedError
+from corotui.rollout.expectation import DifferenceKind
+from corotui.rollout.history.journal import RunState
+from corotui.rollout.impact import Rollback
+from corotui.rollout.model import Outcome, RolloutStatus
+
+_MAX_SENTENCES = 8
+_LAST_QUERY_LIMIT = 45.0
+_ALL_STEPS = "All steps of the change have run."
+_CHECK_CLUSTER = "Run `corotui doctor` to check the cluster."
+
+
+async def run_supervised(run: RolloutRun, work: Callable[[], Awaitable[Outcome]]) -> Outcome:
+    """Run `work`, end Pacemaker's maintenance mode whether or not it succeeded, and compare the result with the plan.
+
+    If `work` raises an error before the end of the run is recorded, the run stays unfinished for `recover`.
+    """
+    supervisor = run.supervisor
+    async with supervisor.watching():
+        try:
+            with run.journal.left_open_on_error(run.run_id):
+                history = await read_history(run)
+                outcome = await _until_halted(run, work)
+        except (CorotuiError, ExceptionGroup) as failure:
+            await _finish_after_error(run, failure)
+            raise
+        problems = await _react(run, outcome)
+        hold = await end_maintenance(run)
+        if hold is None and outcome.status is RolloutStatus.DONE and not supervisor.is_disturbed:
+            outcome = await _verified(run, outcome, history)
+            problems = problems or await _react(run, outcome)
+        await _observe_result(run)
+    return _reported(run, replace(outcome, problems={**outcome.problems, **problems}), hold)
+
+
+async def _until_halted(run: RolloutRun, work: Callable[[], Awaitable[Outcome]]) -> Outcome:
+    try:
+        return await work()
+    except HaltedError as halt:
+        if run.ends_as is RunState.UNDONE:
+            status = RolloutStatus.UNDONE if run.supervisor.deviations else RolloutStatus.INTERRUPTED
+            return Outcome(status, f"The change was not made. {halt.changed}", next_step=_CHECK_CLUSTER)
+        run.end(RunState.OPEN)
+        status = RolloutStatus.FAILED if run.supervisor.deviations else RolloutStatus.INTERRUPTED
+        return _unfinished(run, status)
+
+
+def _unfinished(run: RolloutRun, status: RolloutStatus) -> Outcome:
+    """Return the outcome of a change that stays open for `recover`."""
+    if run.is_rolling_back:
+        next_step = "When the cluster is stable, run `corotui recover` to complete the rollback."
+        return Outcome(status, "The rollback is not finished.", next_step=next_step)
+    left = [] if run.plan.link_detour else unfinished_nodes(run)
+    what = f"The change is not finished on {joined(left)}." if left else "The change is not finished."
+    if run.plan.impact.rollback is Rollback.AUTOMATIC:
+        other = "`corotui recover --undo` to roll back"
+    else:
+        other = "`corotui recover --forget` to close the change"
+    next_step = f"When the cluster is stable, run `corotui recover` to continue, or {other}."
+    return Outcome(status, what, generation=run.generation, next_step=next_step)
+
+
+async def _react(run: RolloutRun, outcome: Outcome | None) -> dict[str, str]:
+    """After a deviation, bring back the nodes that are down. Return the problem of each node that stays down."""
+    supervisor = run.supervisor
+    if not supervisor.deviations:
+        return {}
+    is_applied = outcome is not None and outcome.is_applied
+    return await bring_back(run, undoes_stop=supervisor.is_disturbed or not is_applied)
+
+
+async def _observe_result(run: RolloutRun) -> None:
+    """Find out which services are down at the end."""
+    supervisor = run.supervisor
+    with suppress(HaltedError):
+        await supervisor.waits.wait("the state of the services", _LAST_QUERY_LIMIT, supervisor.check_services())
+    if supervisor.is_disturbed:
+        await wait_for_recovery(run)
+    supervisor.assume_planned_outages()
+
+
+async def _finish_after_error(run: RolloutRun, failure: CorotuiError | ExceptionGroup[Exception]) -> None:
+    """Leave the cluster as safe as after an outcome, and add the state of the services to the errors."""
+    await _react(run, None)
+    if hold := await end_maintenance(run):
+        run.note(f"{hold.sentence} {hold.next_step}")
+    await _observe_result(run)
+    for error in known_errors(failure)[-1:]:
+        error.changed = " ".join(filter(None, (*_findings(run), error.changed)))
+
+
+async def _verified(run: RolloutRun, outcome: Outcome, history: History) -> Outcome:
+    supervisor = run.supervisor
+    try:
+        differences = await find_differences(run, history)
+    except HaltedError:
+        what = f"{_ALL_STEPS} The resources were not compared with the plan."
+        return replace(outcome, status=RolloutStatus.INTERRUPTED, what=what, ran_all_steps=True)
+    if not differences:
+        return outcome
+    if not run.stop.requested:
+        await supervisor.check_services()
+        supervisor.record_unplanned_outages()
+    if supervisor.is_disturbed:  # the deviations say more than the differences that they cause
+        known = tuple(difference for difference in differences if difference.kind is not DifferenceKind.UNVERIFIED)
+        return replace(outcome, differences=known)
+    run.end(RunState.FAILED)
+    sentences = " ".join(difference.sentence for difference in differences[:_MAX_SENTENCES])
+    return replace(
+        outcome,
+        status=RolloutStatus.FAILED,
+        what=f"The result differs from the plan. {sentences} {_ALL_STEPS}",
+        next_step="Run `corotui doctor` to check the resources. The change itself is in effect.",
+        differences=differences,
+        ran_all_steps=True,
+    )
+
+
+def _findings(run: RolloutRun) -> list[str]:
+    """Return the sentences with which the last message begins: the services that are down, then the deviations."""
+    supervisor = run.supervisor
+    outages = tuple(supervisor.outages.values()) if supervisor.deviations else supervisor.down
+    state = supervisor.last.state if supervisor.last else None
+    return [*describe_downtime(outages, state), *describe_deviations(supervisor.deviations)]
+
+
+def _reported(run: RolloutRun, outcome: Outcome, hold: Hold | None) -> Outcome:
+    """Return the outcome with what the supervisor has seen. A disturbed change never counts as successful."""
+    supervisor = run.supervisor
+    if outcome.status is RolloutStatus.DONE:
+        outcome = _downgraded(run, outcome, hold)
+    sentences = [*_findings(run), outcome.what]
+    if supervisor.waits.abandoned:
+        sentences.append(f"corotui stopped waiting for {supervisor.waits.abandoned}.")
+        if supervisor.away and not outcome.is_applied:
+            sentences.append(f"{joined(sorted(supervisor.away))} may be out of the cluster.")
+    next_step = outcome.next_step
+    if hold is not None:
+        sentences.append(hold.sentence)
+        next_step = hold.next_step
+    if blocked := sorted(supervisor.nodes_with(DeviationKind.SHUTDOWN_BLOCKED)):
+        next_step = (
+            f"Pacemaker cannot cancel its shutdown on {joined(blocked)}. Run `corotui doctor` to see what blocks it. "
+            f"{next_step}"
+        )
+    return replace(
+        outcome,
+        status=RolloutStatus.FAILED if hold is not None else outcome.status,
+        what=" ".join(sentences),
+        next_step=next_step,
+        prevented_actions=() if hold is None else hold.actions,
+        deviations=tuple(supervisor.deviations),
+        down_services=supervisor.down,
+    )
+
+
+def _downgraded(run: RolloutRun, done: Outcome, hold: Hold | None) -> Outcome:
+    """Return the outcome of a change whose steps have all run, given what has happened besides them."""
+    supervisor = run.supervisor
+    unreachable = supervisor.nodes_with(DeviationKind.NODE_UNREACHABLE)
+    is_reported = not supervisor.is_disturbed and unreachable <= set(done.problems)
+    if hold is None and is_reported:
+        return done
+    if hold is None and run.ends_as is RunState.OPEN:  # a stopped node was brought back
+        return replace(_unfinished(run, RolloutStatus.FAILED), problems=done.problems, differences=done.differences)
+    if hold is None:
+        run.end(RunState.FAILED)
+    return replace(
+        done, status=RolloutStatus.FAILED, what=_ALL_STEPS, next_step=_CHECK_CLUSTER, ran_all_steps=hold is None
+    )

@@ -1,0 +1,379 @@
+"""Watches the cluster while a change runs, and records where it deviates from the plan's assumptions.
+
+The supervisor only observes. The steps call `check` before they take a node down, and `halting.py` reacts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Collection, Iterable
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+
+from corotui.cluster.events import EventSink, Note, Purpose
+from corotui.cluster.phrasing import format_list
+from corotui.errors import CorotuiError
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.simulation import simulate
+from corotui.ring import query as ring_query
+from corotui.ring.expected import ExpectedRing
+from corotui.ring.model import Ring
+from corotui.rollout.assumptions import Assumptions
+from corotui.rollout.deviation_text import describe_deviations, describe_downtime
+from corotui.rollout.deviations import (
+    Deviation,
+    DeviationKind,
+    Downtime,
+    Sample,
+    down_services,
+    pacemaker_deviations,
+    ring_deviations,
+)
+from corotui.rollout.execute.instance_checks import InstanceChecks, watched_instances
+from corotui.rollout.execute.waits import Waits, cancel
+from corotui.rollout.execute.witnesses import Witnesses
+from corotui.rollout.model import Plan
+from corotui.ssh.abandonable import AbandonableShell
+from corotui.ssh.fanout import Shells, StopRequest, attempts, gather_or_raise
+
+CHECK_LIMIT = 120.0
+"""How long a step waits for Pacemaker to elect a DC and to probe a restarted node, in seconds."""
+_PAUSE = 1.5
+_CHECK_PAUSE = 0.3
+_DEAD_AFTER = 3.0
+"""Seconds after which a node that has left the membership and does not respond over SSH is given up."""
+_STALLED_AFTER = 2.0
+"""Seconds for which a shutdown must make no progress before it is simulated."""
+_VERBS = {
+    "start": "starting",
+    "stop": "stopping",
+    "promote": "promoting",
+    "demote": "demoting",
+    "migrate_to": "migrating",
+}
+_MAX_NAMES = 6
+
+
+class Supervisor:
+    """Compares the cluster with the assumptions of one run.
+
+    A deviation is recorded once two successive queries show it, because the outputs of one query are not consistent
+    with each other. It stays recorded for the rest of the run.
+    """
+
+    def __init__(self, plan: Plan, shells: Shells, report: EventSink, stop: StopRequest) -> None:
+        assumed = plan.assumed
+        self.assumed = assumed
+        self._expected_ring = plan.expected_ring
+        self._planned_outages = plan.impact.down_services
+        self._abandonable = {name: AbandonableShell(shell) for name, shell in shells.ok.items()}
+        self.shells = Shells({**shells.by_node, **self._abandonable})
+        """The shells for all work of the run. They do not wait for a node that has died."""
+        self.waits = Waits(report, stop)
+        self.deviations: list[Deviation] = []
+        self.away: set[str] = set()
+        """The nodes that the change has taken down, and that have not rejoined."""
+        self.outages: dict[str, Downtime] = {}
+        """The last outage of each service."""
+        self.last: Sample | None = None
+        """The last state of the resources that a member reported."""
+        self.shutdown_blocked = asyncio.Event()
+        self._report = report
+        pacemaker_nodes = [node.name for node in plan.nodes if node.pacemaker]
+        self._pacemaker_nodes = tuple(dict.fromkeys((*assumed.pacemaker_names, *pacemaker_nodes)))
+        self._witnesses = Witnesses(self.shells)
+        self._checks = InstanceChecks(self.shells, assumed, lambda name: name not in self.away)
+        self._maintenance = None if assumed.pacemaker is None else assumed.pacemaker.maintenance
+        self._began = time.time()
+        self._taken_down_at = self._began
+        self._phase = 0  # counts the changes of what is expected; a query that overlaps one is discarded
+        self._ring_suspects: set[Deviation] = set()
+        self._suspects: set[Deviation] = set()
+        self._seen_down: dict[str, float] = {}
+        self._pending: set[tuple[str, str, str]] = set()
+        self._stalled_since: float | None = None
+        self._one_query = asyncio.Lock()
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    @asynccontextmanager
+    async def watching(self) -> AsyncIterator[None]:
+        """Poll Pacemaker in the background within this context."""
+        if self._pacemaker_nodes:
+            self._tasks.add(asyncio.create_task(self._poll()))
+        try:
+            yield
+        finally:
+            await self._checks.stop()
+            await cancel(*self._tasks)
+
+    def take_down(self, names: Iterable[str]) -> None:
+        """Expect these nodes to leave."""
+        self.away.update(names)
+        self._taken_down_at = time.time()
+        self._phase += 1
+
+    def expect_back(self, names: Iterable[str]) -> None:
+        """Expect these nodes to stay, because they have rejoined."""
+        self.away.difference_update(names)
+        self._phase += 1
+
+    async def expect_maintenance(self, is_on: bool | None) -> None:
+        """Expect this run's maintenance mode to be on or off. None means that the mode is about to be switched."""
+        self._maintenance = is_on
+        self._phase += 1
+        await self._checks.stop()
+        if is_on and self.last is None:
+            await self.check_services()
+        if is_on and self.last is not None:
+            self._checks.start(watched_instances(self.assumed, self.last.cib.config))
+
+    def nodes_with(self, *kinds: DeviationKind) -> set[str]:
+        """Return the nodes of the recorded deviations of these kinds."""
+        return {node for deviation in self.deviations if deviation.kind in kinds for node in deviation.nodes}
+
+    def has(self, kind: DeviationKind) -> bool:
+        """True if a deviation of this kind was recorded."""
+        return any(deviation.kind is kind for deviation in self.deviations)
+
+    @property
+    def is_disturbed(self) -> bool:
+        """True after a deviation in the cluster itself. A lost SSH connection does not affect the cluster."""
+        return any(deviation.kind is not DeviationKind.NODE_UNREACHABLE for deviation in self.deviations)
+
+    @property
+    def down(self) -> tuple[Downtime, ...]:
+        """The services that are down now."""
+        return tuple(outage for outage in self.outages.values() if outage.until is None)
+
+    @property
+    def unplanned_outages(self) -> list[str]:
+        """The services that have gone down during the change, although the plan did not announce a lasting outage."""
+        return [
+            outage.name for outage in self.down if outage.since is not None and outage.name not in self._planned_outages
+        ]
+
+    def record_unplanned_outages(self) -> None:
+        """Record the services that did not return after a planned interruption. Call this once Pacemaker is idle."""
+        if self._comparable_witnesses():
+            self.record(Deviation(DeviationKind.SERVICE_DOWN, name) for name in self.unplanned_outages)
+
+    def assume_planned_outages(self) -> None:
+        """Count the services that the plan stops as down, if no Pacemaker is left to report them."""
+        if not self._comparable_witnesses() and self.away:
+            down = {outage.name for outage in self.down}
+            self.outages |= {
+                name: Downtime(name, self._taken_down_at) for name in self._planned_outages if name not in down
+            }
+
+    def raise_if_abandoned(self, name: str) -> None:
+        """Raise NodeUnreachableError if the node has left the cluster and does not respond."""
+        if name in self._abandonable:
+            self._abandonable[name].raise_if_abandoned()
+
+    def resume(self, shells: Shells) -> None:
+        """Use these new connections."""
+        for name, shell in shells.ok.items():
+            if name in self._abandonable:
+                self._abandonable[name].resume(shell)
+
+    async def check(self) -> bool:
+        """Query the cluster until its state is known. True if it is as the plan assumed.
+
+        Raises HaltedError if the operator interrupts the wait.
+        """
+        if not self.deviations and (self.assumed.members or self.assumed.pacemaker_names):
+            await self.waits.wait("the state of all nodes and resources", CHECK_LIMIT, self._check())
+        return not self.deviations
+
+    async def _check(self) -> None:
+        async for _ in attempts(CHECK_LIMIT, _CHECK_PAUSE):
+            # All queries run together, so that no result is old when the node stops.
+            is_probed, has_healthy_instances, _ring = await gather_or_raise(
+                [self._sample_is_probed(), self._check_instances(), self.query_ring()]
+            )
+            is_clear = not self._suspects and not self._ring_suspects
+            if self.deviations or (is_probed and has_healthy_instances and is_clear):
+                return
+        self.record([Deviation(DeviationKind.UNKNOWN)])
+
+    async def _check_instances(self) -> object:
+        if not self._checks.is_running:
+            return True
+        # An agent must not run next to its own probe.
+        return self._is_probed(self.last) and await self._checks.check_now()
+
+    async def _sample_is_probed(self) -> object:
+        if not self._comparable_witnesses():
+            return True
+        sample = await self._sample()
+        return sample is not None and self._is_probed(sample)
+
+    def _is_probed(self, sample: Sample | None) -> bool:
+        before = self.assumed.pacemaker
+        if sample is None or before is None or not self._comparable_witnesses():
+            return True
+        awaited = {name for own, name in self.assumed.pacemaker_names.items() if own not in self.away}
+        offline = {node.name for node in sample.state.members if not node.online}
+        return not awaited & offline.union(set(sample.state.unprobed) - set(before.unprobed))
+
+    async def check_latest(self) -> bool:
+        """True if no deviation has been recorded. Waits for no query, unless the last one looked suspicious."""
+        if self._suspects:
+            await self.check_services()
+        return not self.deviations
+
+    async def check_members(self) -> bool:
+        """Query only corosync. True if no deviation has been recorded."""
+        if not self.deviations and self.assumed.members:
+            await self.query_ring()
+        if not self.deviations and self._ring_suspects:
+            await self.query_ring()
+        return await self.check_latest()
+
+    async def check_services(self) -> Sample | None:
+        """Query only Pacemaker, and return its state. None if no member reports it."""
+        if not self._comparable_witnesses():
+            return None
+        sample = await self._sample()
+        if self._suspects or self._seen_down.keys() - {outage.name for outage in self.down}:
+            sample = await self._sample()
+        return sample
+
+    async def query_ring(self, expected: ExpectedRing | None = None) -> Ring:
+        """Query corosync on the nodes of the plan or of `expected`, compare the result, and return it."""
+        phase = self._phase
+        expected = expected or self._expected_ring
+        ring = await ring_query.query_ring(self.shells.for_nodes(expected.nodes), expected, purpose=Purpose.POLL)
+        if phase == self._phase:
+            found = ring_deviations(self.assumed, ring, self.away)
+            self.record(found & self._ring_suspects)
+            self._ring_suspects = found.difference(self.deviations)
+        return ring
+
+    def record(self, found: Iterable[Deviation]) -> None:
+        """Record deviations, and report those that are new."""
+        new = [deviation for deviation in found if deviation not in self.deviations]
+        if not new:
+            return
+        is_first = not self.deviations
+        self.deviations += sorted(new, key=lambda deviation: (deviation.kind, deviation.subject, deviation.nodes))
+        went_down = {deviation.subject for deviation in new if deviation.kind is DeviationKind.SERVICE_DOWN}
+        sentences = describe_downtime([outage for outage in self.down if is_first or outage.name in went_down])
+        if is_first or any(deviation.kind is not DeviationKind.RESOURCE_STOPPED for deviation in new):
+            sentences += describe_deviations(new)
+        if is_first:
+            sentences.append("corotui takes no further node down.")
+        if sentences:
+            self._report(Note(text=" ".join(sentences), is_warning=True))
+        for deviation in new:
+            if deviation.kind is DeviationKind.NODE_LOST and deviation.nodes[0] in self._abandonable:
+                self._tasks.add(asyncio.create_task(self._abandon_if_dead(deviation.nodes[0])))
+
+    async def _abandon_if_dead(self, name: str) -> None:
+        shell = self._abandonable[name]
+        try:
+            async with asyncio.timeout(_DEAD_AFTER):
+                await shell.run("true", purpose=Purpose.POLL)
+        except (CorotuiError, TimeoutError):
+            shell.abandon()
+            self.record([Deviation(DeviationKind.NODE_UNREACHABLE, nodes=(name,))])
+
+    def _comparable_witnesses(self) -> list[str]:
+        """Return the nodes whose view can be compared. A node that is leaving or joining has an incomplete view."""
+        return [name for name in self.assumed.pacemaker_names if name not in self.away]
+
+    async def _poll(self) -> None:
+        while True:
+            await asyncio.sleep(_CHECK_PAUSE if self._suspects else max(_PAUSE, 3 * self._witnesses.seconds))
+            if not self._one_query.locked():
+                await self._sample()
+
+    async def _sample(self) -> Sample | None:
+        """Query Pacemaker and evaluate the result. Return None if there is no result that can be compared."""
+        async with self._one_query:
+            phase = self._phase
+            comparable = self._comparable_witnesses()
+            sample = await self._witnesses.sample(comparable or self._pacemaker_nodes)
+            if sample is None or phase != self._phase:
+                return None
+            self._report_pending(sample)
+            if comparable:
+                self._compare(sample)
+            await self._detect_blocked_shutdown(sample)
+            return sample if comparable else None
+
+    def _compare(self, sample: Sample) -> None:
+        self.last = sample
+        self._track_outages(sample)
+        found = pacemaker_deviations(self.assumed, sample, self.away, self._maintenance)
+        self.record(found & self._suspects)
+        self._suspects = found.difference(self.deviations)
+
+    def _track_outages(self, sample: Sample) -> None:
+        now = sample.state.taken_at
+        down = down_services(self.assumed, sample, self.nodes_with(DeviationKind.NODE_LOST))
+        ongoing = {outage.name for outage in self.down}
+        for name in ongoing.difference(down):
+            self.outages[name] = replace(self.outages[name], until=now)
+        for name in down:
+            if name in self._seen_down and name not in ongoing:
+                self.outages[name] = Downtime(name, self._down_since(name, sample))
+        self._seen_down = {name: self._seen_down.get(name, now) for name in down}
+
+    def _down_since(self, name: str, sample: Sample) -> float | None:
+        """Return when a service was first seen down or failing, or None if it was down before the change."""
+        before = self.assumed.pacemaker
+        earlier = [service for service in before.services if service.name == name] if before else []
+        if earlier and not earlier[0].is_working and name not in self.outages:
+            return None
+        resources = {resource.name for service in earlier for resource in service.resources}
+        times = [float(failure.at) for failure in sample.cib.history.failures if failure.resource in resources]
+        for resource in resources:
+            times += self._checks.suspected_at(resource)
+        seen = self._seen_down[name]
+        # An older failure belongs to another outage, or has the time of a node whose clock is wrong.
+        earliest = max(self._began, seen - 2 * CHECK_LIMIT, self.outages.get(name, Downtime(name)).until or 0.0)
+        return min([seen, *(at for at in times if at >= earliest)])
+
+    def _report_pending(self, sample: Sample) -> None:
+        """Report the actions that Pacemaker has begun since the last query."""
+        history = sample.cib.history
+        pending = {(item.task, item.node, item.resource) for item in history.pending if item.node in history.online}
+        resources: dict[tuple[str, str], list[str]] = {}
+        for task, node, resource in sorted(pending - self._pending):
+            if task in _VERBS:
+                resources.setdefault((task, node), []).append(resource)
+        self._pending = pending
+        for (task, node), names in resources.items():
+            listed = format_list(names, most=_MAX_NAMES)
+            self._report(Note(text=f"Pacemaker is {_VERBS[task]} {listed} on {self.assumed.own_name(node)}."))
+
+    async def _detect_blocked_shutdown(self, sample: Sample) -> None:
+        is_stopping = any(node.shutting_down for node in sample.state.members)
+        is_busy = sample.cib.history.has_pending_operations or bool(sample.state.pending_fencing)
+        if not is_stopping or is_busy or self.shutdown_blocked.is_set():
+            self._stalled_since = None
+            return
+        if self._stalled_since is None:
+            self._stalled_since = time.monotonic()
+        if time.monotonic() - self._stalled_since < _STALLED_AFTER:
+            return
+        self._stalled_since = None
+        with suppress(CorotuiError):  # the wait for the shutdown has its own timeout
+            simulation = await simulate(self.shells.shell(sample.state.asked), sample.cib, Scenario())
+            blocked = _blocked_deviations(self.assumed, simulation.blocked_shutdowns.items(), self.away)
+            if blocked and not simulation.actions:
+                self.record(blocked)
+                self.shutdown_blocked.set()
+
+
+def _blocked_deviations(
+    assumed: Assumptions, shutdowns: Iterable[tuple[str, tuple[str, ...]]], away: Collection[str]
+) -> list[Deviation]:
+    deviations = []
+    for node, resources in shutdowns:
+        name = assumed.own_name(node)
+        if name in away:
+            deviations.append(Deviation(DeviationKind.SHUTDOWN_BLOCKED, resources[0], (name,)))
+    return deviations

@@ -1,0 +1,78 @@
+"""Reports what a change is waiting for, and ends the wait if the operator interrupts the change."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Coroutine
+from typing import TypeVar
+
+from corotui.cluster.events import EventSink, Waiting
+from corotui.errors import WorkError
+from corotui.ssh.fanout import StopRequest
+
+T = TypeVar("T")
+
+GRACE = 8.0
+"""Seconds for which each wait continues after Ctrl+C. That is usually enough to bring a node back."""
+_PAUSE = 0.2
+
+
+class HaltedError(WorkError):
+    """corotui did not begin or finish a step, because of a deviation or an interruption. The step did not fail."""
+
+
+class Waits:
+    """The waits of one run."""
+
+    def __init__(self, report: EventSink, stop: StopRequest) -> None:
+        self._report = report
+        self._stop = stop
+        self._ignored = 0
+        self._active: list[Waiting] = []
+        self.abandoned = ""
+        """What the change was waiting for when the operator's interruption ended a wait, or ""."""
+
+    def ignore_earlier_interruptions(self) -> None:
+        """Let the following waits run until the operator interrupts again."""
+        self._ignored = len(self._stop.interruptions)
+        self.abandoned = ""
+
+    def _is_overdue(self, began: float) -> bool:
+        times = self._stop.interruptions[self._ignored :]
+        if not times:
+            return False
+        return bool(self.abandoned) or len(times) > 1 or time.monotonic() >= max(began, times[0]) + GRACE
+
+    async def wait(
+        self, what: str, limit: float, work: Coroutine[object, object, T], *, unless: asyncio.Event | None = None
+    ) -> T:
+        """Return the result of `work`, which must be safe to cancel and must end after about `limit` seconds.
+
+        `what` follows "waiting for". Raises HaltedError after the operator's interruption, or once `unless` is set.
+        """
+        waiting = Waiting(what=what, limit=limit)
+        self._active.append(waiting)
+        self._report(waiting)
+        began = time.monotonic()
+        task = asyncio.ensure_future(work)
+        try:
+            while not (await asyncio.wait([task], timeout=_PAUSE))[0]:
+                is_overdue = self._is_overdue(began)
+                if is_overdue:
+                    self.abandoned = self.abandoned or what
+                if is_overdue or (unless is not None and unless.is_set()):
+                    raise HaltedError(f"Stopped waiting for {what}", changed="")
+            return task.result()
+        finally:
+            await cancel(task)
+            self._active.remove(waiting)
+            self._report(self._active[-1] if self._active else Waiting())
+
+
+async def cancel(*tasks: asyncio.Future[T]) -> None:
+    """Cancel tasks and wait until they have ended. Their results and errors are discarded."""
+    for task in tasks:
+        task.cancel()
+    ended: Awaitable[object] = asyncio.gather(*tasks, return_exceptions=True)
+    await ended
