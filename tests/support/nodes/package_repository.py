@@ -11,6 +11,7 @@ _PREPARE = r"""
 version=$1
 repository=/var/local/corosync-repository
 rm -rf $repository.new && mkdir -p $repository.new && cd $repository.new
+chmod g-s .  # inherited from /var/local on Debian 12; dpkg-deb rejects it
 names=$(dpkg-query -W -f '${source:Package} ${Package}\n' | sed -n 's/^corosync //p')
 """
 _DOWNLOAD = r"""
