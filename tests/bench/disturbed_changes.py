@@ -54,7 +54,7 @@ _DURATIONS = {
     Change.RESTART_ALL: 36,
     Change.KEY_ROTATION: 36,
     Change.APPLY: 36,
-    Change.UPGRADE: 50,
+    Change.UPGRADE: 70,
     Change.STOP: 6,
     Change.MEMBER_REMOVE: 10,
 }

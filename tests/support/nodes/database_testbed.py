@@ -76,6 +76,7 @@ class DatabaseTestbed:
         self._name = name
         self._folder = folder
         self._release = release
+        self._compiled: set[Path] = set()
         self._files: str | None = None
         """The files and the package version that all daemons run with, or None if there is no cluster."""
 
@@ -118,12 +119,15 @@ class DatabaseTestbed:
         folder = Path(mkdtemp(prefix=f"{change}-", dir=self._folder))
         directory = self._new_directory(folder / "db", order or self.database.nodes)
         words = [sys.executable, "-m", "corotui", *self._arguments(change, directory, target), "--yes", "--json"]
-        # Every checkout gets a bytecode cache, so that their start times can be compared.
+        # A dry run fills the bytecode cache of each checkout, so that their start times can be compared.
         environment = os.environ | {
             "PYTHONPATH": str(checkout),
             "PYTHONPYCACHEPREFIX": str(self._folder / "bytecode"),
             "PYTHONDONTWRITEBYTECODE": "",
         }
+        if checkout not in self._compiled:
+            subprocess.run([*words, "--dry-run"], capture_output=True, check=False, cwd=checkout, env=environment)
+            self._compiled.add(checkout)
         with (folder / "events.jsonl").open("wb") as out, (folder / "stderr").open("wb") as err:
             process = subprocess.Popen(
                 words, stdin=subprocess.DEVNULL, stdout=out, stderr=err, cwd=checkout, env=environment
