@@ -113,6 +113,8 @@ async def test_rolling_restart_takes_no_further_node_down_after_pmxcfs_fails(
 async def test_restart_of_all_nodes_does_not_begin_after_pmxcfs_fails(running: Machines, pmxcfs: FakePmxcfs) -> None:
     plan = await restart_plan(running, StartOrder.TOGETHER)
     pmxcfs.freeze("node2")
+    pmxcfs.block_writes("node1")
     outcome = await running.apply(plan, allow={Override.QUORUM})
-    assert (outcome.status, outcome.problems) == (RolloutStatus.FAILED, {"node2": FROZEN})
+    assert outcome.status is RolloutStatus.FAILED
+    assert list(outcome.problems.items()) == [("node2", FROZEN), ("node1", describe_fault(PmxcfsState.BLOCKED))]
     assert not any(map(commands, running.values()))

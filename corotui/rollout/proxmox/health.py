@@ -95,9 +95,14 @@ async def wait_until_writable(run: RolloutRun, name: str) -> None:
 
 
 async def wait_for_pmxcfs(run: RolloutRun, names: Sequence[str], *, quorate: Collection[str]) -> NodeResults[None]:
-    """Like `wait_for_states`, but return an error for each node whose pmxcfs does not work."""
+    """Like `wait_for_states`, but return an error for each node whose pmxcfs does not work.
+
+    Nodes whose pmxcfs is dead or hung come first, because they can be the cause of the other errors.
+    """
+    states = await wait_for_states(run, names, quorate=quorate)
     results: dict[str, CorotuiError | None] = {}
-    for name, state in (await wait_for_states(run, names, quorate=quorate)).by_node.items():
+    for name in sorted(names, key=lambda name: states.ok.get(name) not in DOWN_STATES):
+        state = states.by_node[name]
         if isinstance(state, CorotuiError):
             what = f"The state of pmxcfs is unknown, because the query failed: {state.what.rstrip('.')}"
             results[name] = WorkError(what, node=name, changed="")

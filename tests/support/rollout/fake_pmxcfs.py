@@ -38,7 +38,7 @@ class FakePmxcfs:
 
     def start(self, name: str) -> None:
         root = self._machines[name].root
-        for path in ("etc/pve", "bin/head", "bin/stat", "no-copy"):
+        for path in ("etc/pve", "bin/head", "bin/mkdir", "bin/stat", "no-copy"):
             (root / path).unlink(missing_ok=True)
         (root / "etc/pve").symlink_to(self.folder)
         (root / "mounts").write_text(f"/dev/fuse {root}/etc/pve fuse rw 0 0\n")
@@ -62,6 +62,11 @@ class FakePmxcfs:
         (machine.root / "etc/pve").unlink(missing_ok=True)
         machine.install("head", _TIMES_OUT)
         machine.write("no-copy")
+
+    def block_writes(self, name: str) -> None:
+        """Make the creation of locks time out on a node, as it does while pmxcfs waits for another node."""
+        times_out = f'case "$*" in *" lock"*) exit {TIMEOUT_EXIT_CODE} ;; esac'
+        self._machines[name].install("mkdir", f'{times_out}\nexec {shutil.which("mkdir")} "$@"')
 
     async def copy_forever(self) -> None:
         while True:
