@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from contextlib import suppress
 from dataclasses import replace
@@ -23,6 +24,9 @@ RECONNECT_LIMIT = 60.0
 """How long to try to reach a member on which the change has left Pacemaker stopped, in seconds."""
 QUIET_LIMIT = 20.0
 """How long Pacemaker may stay idle while a service is down, in seconds. Agents need time to choose a new primary."""
+ABSENCE_LIMIT = 6.0
+"""Seconds for which an unreachable node must be out of the membership to count as lost. A restart takes about 3 s."""
+_CONNECT_LIMIT = 5.0
 _PAUSE = 1.0
 
 
@@ -67,7 +71,10 @@ async def bring_back(run: RolloutRun, *, undoes_stop: bool) -> dict[str, str]:
         results = await supervisor.waits.wait(f"{joined(list(nodes))} to come back", service.START_LIMIT, work)
     except HaltedError:
         return {}
-    return {name: error.what for name, error in results.errors.items()}
+    lost = supervisor.nodes_with(DeviationKind.NODE_LOST)
+    return {
+        name: f"could not be brought back ({error.what})" for name, error in results.errors.items() if name not in lost
+    }
 
 
 async def _bring_back_node(run: RolloutRun, node: NodePlan) -> None:
@@ -120,23 +127,38 @@ async def _reconnect(run: RolloutRun, node: NodePlan) -> None:
     """Make sure that the node responds. Raises the connection's error if it does not, and records a lost node."""
     supervisor = run.supervisor
     deadline = time.monotonic() + RECONNECT_LIMIT
+    member_at = time.monotonic()
     while True:
         try:
             await run.shells.shell(node.name).run("true", purpose=Purpose.POLL)
         except NodeUnreachableError:
             ring = await supervisor.query_ring()
-            # The change never leaves corosync stopped during a restart, except while it replaces the packages.
-            stays_running = node.service_action is ServiceAction.RESTART and node.packages is None
-            if ring.quorate and node.name not in ring.members and stays_running:
-                supervisor.record([Deviation(DeviationKind.NODE_LOST, nodes=(node.name,))])
+            if node.name in ring.members or not ring.quorate:
+                member_at = time.monotonic()
+            if time.monotonic() - member_at >= ABSENCE_LIMIT + node.start_delay:
+                if _restarts_by_itself(node):
+                    supervisor.record([Deviation(DeviationKind.NODE_LOST, nodes=(node.name,))])
+                    raise
+                if node.service_action is ServiceAction.STOP:
+                    raise
+            if run.callbacks.reconnect is None or time.monotonic() >= deadline:
                 raise
-            is_stopped = node.service_action is ServiceAction.STOP and node.name not in ring.members
-            if run.callbacks.reconnect is None or is_stopped or time.monotonic() >= deadline:
-                raise
-            supervisor.resume(await run.callbacks.reconnect([node.name]))
-            await run.stop.wait_for(_PAUSE)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_CONNECT_LIMIT):
+                    supervisor.resume(await run.callbacks.reconnect([node.name]))
+            await asyncio.sleep(_PAUSE)
         else:
             return
+
+
+def _restarts_by_itself(node: NodePlan) -> bool:
+    """True if corosync restarts in one command, which completes even if the connection is lost.
+
+    Otherwise the change may have left corosync stopped on a healthy node, which must not be fenced for that.
+    """
+    if node.service_action is not ServiceAction.RESTART:
+        return False
+    return node.packages is None and not node.replaces_unmanaged and not node.kills_corosync
 
 
 async def wait_for_recovery(run: RolloutRun) -> None:

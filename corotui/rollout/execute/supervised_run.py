@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from corotui.cluster.limits import joined
+from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError, known_errors
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import DeviationKind
@@ -68,7 +69,11 @@ def _unfinished(run: RolloutRun, status: RolloutStatus) -> Outcome:
         next_step = "When the cluster is stable, run `corotui recover` to complete the rollback."
         return Outcome(status, "The rollback is not finished.", next_step=next_step)
     left = [] if run.plan.link_detour else unfinished_nodes(run)
-    what = f"The change is not finished on {joined(left)}." if left else "The change is not finished."
+    what = (
+        f"The change is not finished on {format_list(left, most=_MAX_SENTENCES)}."
+        if left
+        else "The change is not finished."
+    )
     if run.plan.impact.rollback is Rollback.AUTOMATIC:
         other = "`corotui recover --undo` to roll back"
     else:

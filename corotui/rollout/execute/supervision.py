@@ -91,6 +91,7 @@ class Supervisor:
         self._ring_suspects: set[Deviation] = set()
         self._suspects: set[Deviation] = set()
         self._seen_down: dict[str, float] = {}
+        self._first_trouble: dict[str, float] = {}  # by node, in Unix seconds
         self._pending: set[tuple[str, str, str]] = set()
         self._stalled_since: float | None = None
         self._one_query = asyncio.Lock()
@@ -267,6 +268,8 @@ class Supervisor:
         if sentences:
             self._report(Note(text=" ".join(sentences), is_warning=True))
         for deviation in new:
+            if deviation.kind in (DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE):
+                self._first_trouble.setdefault(deviation.nodes[0], time.time())
             if deviation.kind is DeviationKind.NODE_LOST and deviation.nodes[0] in self._abandonable:
                 self._tasks.add(asyncio.create_task(self._abandon_if_dead(deviation.nodes[0])))
 
@@ -331,6 +334,9 @@ class Supervisor:
         times = [float(failure.at) for failure in sample.cib.history.failures if failure.resource in resources]
         for resource in resources:
             times += self._checks.suspected_at(resource)
+        hosts = {node for service in earlier for node in service.main.promoted or service.main.working}
+        lost = self.nodes_with(DeviationKind.NODE_LOST).intersection(map(self.assumed.own_name, hosts))
+        times += [self._first_trouble[node] for node in lost]
         seen = self._seen_down[name]
         # An older failure belongs to another outage, or has the time of a node whose clock is wrong.
         earliest = max(self._began, seen - 2 * CHECK_LIMIT, self.outages.get(name, Downtime(name)).until or 0.0)
