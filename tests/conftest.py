@@ -40,6 +40,7 @@ def _real_nodes() -> Iterator[None]:
 LONGEST = (
     "test_source.py",
     "test_source_rpm.py",
+    "test_disturbed.py",
     "test_rollout.py",
     "test_lifecycle.py",
     "test_qdevice.py",

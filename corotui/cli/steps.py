@@ -187,5 +187,5 @@ class StepReporter:
         if state is ProgressState.SKIPPED and not detail:
             return
         severity, meaning = _ENDED.get(state, ("warning", "did not finish"))
-        text = ": ".join(filter(None, (format_list(names, most=_MAX_NAMES), meaning, detail))) or "done"
+        text = ": ".join(filter(None, (format_list(names, most=_MAX_NAMES), meaning, detail))) or state.value
         self._out.info(f"{self._out.mark(severity)} {title:{_COLUMN}}  {text}  {format_duration(seconds)}")
