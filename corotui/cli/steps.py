@@ -55,6 +55,7 @@ class StepReporter:
         self._steps: dict[str, dict[str, ProgressCell]] = {}
         self._written: set[str] = set()
         self._limits: dict[str, float] = {}
+        self._last_step = ""
         self._waiting = Waiting(at=0.0)
         self._last_wait: tuple[str, float] = ("", 0.0)  # the wait that was printed last, and when
         self._timer: asyncio.TimerHandle | None = None
@@ -112,22 +113,22 @@ class StepReporter:
             self._out.show_status(line)
 
     def _running_step(self) -> Waiting | None:
-        """Return the last step that is still running as a wait, or None if there is none."""
-        for step, cells in reversed(self._steps.items()):
-            running = {name: cell for name, cell in cells.items() if cell.state not in _ENDED and cell.since}
-            names = [name for name in running if name]
-            nodes = format_list(names, most=_MAX_NAMES)
-            if step in _DAEMON_STEPS and names:
-                what = f"corosync on {nodes}"
-                since = max(running[name].since or 0.0 for name in names)
-            elif step not in _DAEMON_STEPS and running:
-                detail = next((cell.detail for cell in running.values() if cell.detail), "")
-                what = f'the step "{step}"' + (f" on {nodes}" if nodes else "") + (f": {detail}" if detail else "")
-                since = max(cell.since or 0.0 for cell in running.values())
-            else:
-                continue
-            return Waiting(what=what, limit=self._limits.get(step), at=since)
-        return None
+        """Return the step of the last event as a wait, or None if that step is not running."""
+        step = self._last_step
+        cells = self._steps.get(step, {})
+        running = {name: cell for name, cell in cells.items() if cell.state not in _ENDED and cell.since}
+        names = [name for name in running if name]
+        nodes = format_list(names, most=_MAX_NAMES)
+        if step in _DAEMON_STEPS and names:
+            what = f"corosync on {nodes}"
+            since = max(running[name].since or 0.0 for name in names)
+        elif step not in _DAEMON_STEPS and running:
+            detail = next((cell.detail for cell in running.values() if cell.detail), "")
+            what = f'the step "{step}"' + (f" on {nodes}" if nodes else "") + (f": {detail}" if detail else "")
+            since = max(cell.since or 0.0 for cell in running.values())
+        else:
+            return None
+        return Waiting(what=what, limit=self._limits.get(step), at=since)
 
     def _print_node_line(self, node: str | None, text: str) -> None:
         self._out.info(f"  {node or 'all':{_COLUMN}} {text}")
@@ -142,6 +143,7 @@ class StepReporter:
             return  # some steps report their completion twice
         cells = self._steps.setdefault(event.step, {})
         cell = cells[event.node or ""] = cells.get(event.node or "", ProgressCell()).after(event)
+        self._last_step = event.step
         if event.limit is not None:
             self._limits[event.step] = event.limit
         if is_over:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager
 
 from corotui.cluster.events import Purpose
@@ -14,8 +14,10 @@ from corotui.ssh.shell import CommandResult, LineSession, Shell
 class AbandonableShell:
     """Forwards to another shell. After `abandon`, running and later calls of `run` raise NodeUnreachableError."""
 
-    def __init__(self, shell: Shell) -> None:
+    def __init__(self, shell: Shell, on_lost: Callable[[str], None]) -> None:
+        """`on_lost` is called with the node's name whenever `run` finds that the connection is lost."""
         self._shell = shell
+        self._on_lost = on_lost
         self._is_abandoned = False
         self._running: set[asyncio.Timeout] = set()
 
@@ -64,6 +66,9 @@ class AbandonableShell:
                     purpose=purpose,
                     reuse_shell=reuse_shell,
                 )
+        except NodeUnreachableError:
+            self._on_lost(self.node)
+            raise
         except TimeoutError:
             if not scope.expired():
                 raise

@@ -40,9 +40,6 @@ async def is_halted(run: RolloutRun, failures: NodeResults[str]) -> bool:
         return True
     if not any(node.name in supervisor.assumed.members and node.service_action in STOPS for node in run.plan.nodes):
         return False
-    for name, error in failures.errors.items():
-        if isinstance(error, NodeUnreachableError):
-            supervisor.record([Deviation(DeviationKind.NODE_UNREACHABLE, nodes=(name,))])
     await supervisor.check_members()
     failed_nodes = supervisor.nodes_with(DeviationKind.NODE_UNREACHABLE, DeviationKind.FENCING)
     for name, error in failures.errors.items():

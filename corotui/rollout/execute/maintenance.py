@@ -22,7 +22,7 @@ from corotui.pacemaker.query import fetch_pacemaker
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker, PacemakerStatus
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
-from corotui.rollout.deviations import Deviation, DeviationKind, unrelated_actions
+from corotui.rollout.deviations import DeviationKind, unrelated_actions
 from corotui.rollout.execute import settling
 from corotui.rollout.execute.phases import halt_unless
 from corotui.rollout.execute.run import RolloutRun
@@ -187,7 +187,6 @@ async def _missing_nodes(run: RolloutRun) -> list[str]:
     known = {name: state for name, state in answers.ok.items() if state and state.quorate}
     # The other members can vouch for a node whose connection has failed.
     vouched = [name for name, error in answers.errors.items() if isinstance(error, NodeUnreachableError) and known]
-    supervisor.record(Deviation(DeviationKind.NODE_UNREACHABLE, nodes=(name,)) for name in vouched)
     missing = [name for name in names if name not in known and name not in vouched]
     for state in known.values():
         missing += [supervisor.assumed.own_name(node.name) for node in state.members if not node.online]

@@ -67,7 +67,7 @@ class Supervisor:
         self.assumed = assumed
         self._expected_ring = plan.expected_ring
         self._planned_outages = plan.impact.down_services
-        self._abandonable = {name: AbandonableShell(shell) for name, shell in shells.ok.items()}
+        self._abandonable = {name: AbandonableShell(shell, self._lose_connection) for name, shell in shells.ok.items()}
         self.shells = Shells({**shells.by_node, **self._abandonable})
         """The shells for all work of the run. They do not wait for a node that has died."""
         self.waits = Waits(report, stop)
@@ -272,6 +272,10 @@ class Supervisor:
                 self._first_trouble.setdefault(deviation.nodes[0], time.time())
             if deviation.kind is DeviationKind.NODE_LOST and deviation.nodes[0] in self._abandonable:
                 self._tasks.add(asyncio.create_task(self._abandon_if_dead(deviation.nodes[0])))
+
+    def _lose_connection(self, name: str) -> None:
+        if name in self.assumed.members and name not in self.assumed.resets:
+            self.record([Deviation(DeviationKind.NODE_UNREACHABLE, nodes=(name,))])
 
     async def _abandon_if_dead(self, name: str) -> None:
         shell = self._abandonable[name]
