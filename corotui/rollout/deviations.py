@@ -104,7 +104,7 @@ def pacemaker_deviations(
     if before is None:
         return set()
     state = sample.state
-    found = {*_node_deviations(assumed, before, state, away), *_resource_deviations(assumed, before, sample)}
+    found = {*_node_deviations(assumed, before, state, away), *_resource_deviations(assumed, sample)}
     if assumed.keeps_quorum and before.quorate and not state.quorate:
         found.add(Deviation(DeviationKind.QUORUM_LOST))
     if maintenance is True and not state.maintenance:
@@ -145,7 +145,7 @@ def _node_deviations(
             yield Deviation(DeviationKind.NODE_WITHDRAWN, nodes=(name,))
 
 
-def _resource_deviations(assumed: Assumptions, before: Pacemaker, sample: Sample) -> Iterator[Deviation]:
+def _resource_deviations(assumed: Assumptions, sample: Sample) -> Iterator[Deviation]:
     failed = new_failures(assumed, sample)
     for resource, node in failed:
         yield Deviation(DeviationKind.RESOURCE_FAILED, resource, (assumed.own_name(node),))
@@ -153,7 +153,7 @@ def _resource_deviations(assumed: Assumptions, before: Pacemaker, sample: Sample
         return
     online = {node.name for node in sample.state.nodes if node.online}
     current = {resource.name: resource for resource in sample.state.service_resources}
-    for earlier in before.service_resources:
+    for earlier in _protected_resources(assumed).values():
         # An operator may stop an unmanaged resource by hand. Pacemaker learns of that only in the next probe.
         if earlier.name in assumed.interrupted or earlier.name not in current or not earlier.managed:
             continue
@@ -166,12 +166,25 @@ def _resource_deviations(assumed: Assumptions, before: Pacemaker, sample: Sample
                 yield Deviation(DeviationKind.RESOURCE_STOPPED, earlier.name, (assumed.own_name(node),))
 
 
+def _protected_resources(assumed: Assumptions) -> dict[str, Resource]:
+    """Return the resources of the services that were not down, by name.
+
+    A service that keeps failing must not prevent the changes with which the operator repairs it.
+    """
+    before = assumed.pacemaker
+    if before is None:
+        return {}
+    return {
+        item.name: item for item in before.service_resources if before.service_of(item).state is not ServiceState.DOWN
+    }
+
+
 def new_failures(assumed: Assumptions, sample: Sample) -> set[Instance]:
     """Return the instances that have failed since the plan was made, even if Pacemaker has recovered them.
 
     A restart of Pacemaker erases a node's failures, so an instance that could not start before fails there again.
     """
-    before = {} if assumed.pacemaker is None else {item.name: item for item in assumed.pacemaker.service_resources}
+    before = _protected_resources(assumed)
     current = {resource.name: resource for resource in sample.state.service_resources}
     found = set()
     for failure in sample.state.failures:

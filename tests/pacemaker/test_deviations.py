@@ -140,3 +140,10 @@ async def test_planned_interruption_and_earlier_failure_are_no_deviations(tools:
         tools, assumed, failed_before
     )
     assert not await deviations(tools, known, failed_before)
+
+
+async def test_further_failure_of_a_service_that_was_down_is_no_deviation(tools: Tools) -> None:
+    assumed, text = await before_restart(tools)
+    down = with_result(text, "db", "node1", "monitor", FAILED_PRIMARY)
+    assumed = replace(assumed, pacemaker=(await sample_of(tools, edited(down, MODE, value="false"))).state)
+    assert not await deviations(tools, assumed, with_result(down, "db", "node2", "monitor", 1))

@@ -71,6 +71,7 @@ async def observations(run: RolloutRun, scenario: Scenario) -> AsyncIterator[Obs
         yield observation
         if observation is not None and observation.cib.history.has_pending_operations:
             deadline = time.monotonic() + IDLE_LIMIT
+            run.supervisor.waits.extend(IDLE_LIMIT)
         if time.monotonic() >= deadline:
             return
 

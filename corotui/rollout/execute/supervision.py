@@ -15,6 +15,7 @@ from corotui.cluster.events import EventSink, Note, Purpose
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError
 from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.simulation import simulate
 from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
@@ -41,6 +42,8 @@ CHECK_LIMIT = 120.0
 """How long a step waits for Pacemaker to elect a DC and to probe a restarted node, in seconds."""
 _PAUSE = 1.5
 _CHECK_PAUSE = 0.3
+_FRESH_FOR = 1.0
+"""Seconds for which the check before the commit also counts for the first node."""
 _DEAD_AFTER = 3.0
 """Seconds after which a node that has left the membership and does not respond over SSH is given up."""
 _STALLED_AFTER = 2.0
@@ -91,6 +94,8 @@ class Supervisor:
         self._ring_suspects: set[Deviation] = set()
         self._suspects: set[Deviation] = set()
         self._seen_down: dict[str, float] = {}
+        self._reported: set[Downtime] = set()
+        self._checked = (-1, 0.0)  # the phase and the end of the last complete check
         self._first_trouble: dict[str, float] = {}  # by node, in Unix seconds
         self._pending: set[tuple[str, str, str]] = set()
         self._stalled_since: float | None = None
@@ -183,8 +188,12 @@ class Supervisor:
 
         Raises HaltedError if the operator interrupts the wait.
         """
+        phase, checked_at = self._checked
+        if phase == self._phase and time.monotonic() - checked_at < _FRESH_FOR:
+            return await self.check_latest()
         if not self.deviations and (self.assumed.members or self.assumed.pacemaker_names):
             await self.waits.wait("the state of all nodes and resources", CHECK_LIMIT, self._check())
+            self._checked = (self._phase, time.monotonic())
         return not self.deviations
 
     async def _check(self) -> None:
@@ -259,8 +268,8 @@ class Supervisor:
             return
         is_first = not self.deviations
         self.deviations += sorted(new, key=lambda deviation: (deviation.kind, deviation.subject, deviation.nodes))
-        went_down = {deviation.subject for deviation in new if deviation.kind is DeviationKind.SERVICE_DOWN}
-        sentences = describe_downtime([outage for outage in self.down if is_first or outage.name in went_down])
+        sentences = describe_downtime([outage for outage in self.down if outage not in self._reported])
+        self._reported.update(self.down)
         if is_first or any(deviation.kind is not DeviationKind.RESOURCE_STOPPED for deviation in new):
             sentences += describe_deviations(new)
         if is_first:
@@ -321,7 +330,8 @@ class Supervisor:
         now = sample.state.taken_at
         down = down_services(self.assumed, sample, self.nodes_with(DeviationKind.NODE_LOST))
         ongoing = {outage.name for outage in self.down}
-        for name in ongoing.difference(down):
+        unknown = {service.name for service in sample.state.services if service.state is ServiceState.UNKNOWN}
+        for name in ongoing.difference(down, unknown):
             self.outages[name] = replace(self.outages[name], until=now)
         for name in down:
             if name in self._seen_down and name not in ongoing:

@@ -523,8 +523,7 @@ async def _check_cluster(run: RolloutRun) -> NodeResults[str]:
     affects_members = any(node.was_in_ring and node.service_action is not ServiceAction.NONE for node in plan.nodes)
     if plan.links_back or not (affects_members or plan.members.leaving):
         return NodeResults()
-    # Without files, the check before the first node stops follows immediately.
-    return await halt_unless(run.supervisor.check if run.changed_nodes else run.supervisor.check_latest, plan.names)
+    return await halt_unless(run.supervisor.check, plan.names)
 
 
 async def run_from_commit(run: RolloutRun) -> Outcome:

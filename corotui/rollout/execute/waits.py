@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Coroutine
+from dataclasses import replace
 from typing import TypeVar
 
 from corotui.cluster.events import EventSink, Waiting
@@ -16,6 +17,7 @@ T = TypeVar("T")
 GRACE = 8.0
 """Seconds for which each wait continues after Ctrl+C. That is usually enough to bring a node back."""
 _PAUSE = 0.2
+_EXTENSION_STEP = 5.0
 
 
 class HaltedError(WorkError):
@@ -37,6 +39,14 @@ class Waits:
         """Let the following waits run until the operator interrupts again."""
         self._ignored = len(self._stop.interruptions)
         self.abandoned = ""
+
+    def extend(self, seconds: float) -> None:
+        """Report that the current wait may take this much longer from now, because the work makes progress."""
+        for waiting in self._active[-1:]:
+            limit = time.time() - waiting.at + seconds
+            if limit > (waiting.limit or 0.0) + _EXTENSION_STEP:
+                self._active[-1] = replace(waiting, limit=limit)
+                self._report(self._active[-1])
 
     def _is_overdue(self, began: float) -> bool:
         times = self._stop.interruptions[self._ignored :]
@@ -66,7 +76,7 @@ class Waits:
             return task.result()
         finally:
             await cancel(task)
-            self._active.remove(waiting)
+            self._active = [other for other in self._active if (other.what, other.at) != (what, waiting.at)]
             self._report(self._active[-1] if self._active else Waiting())
 
 
