@@ -65,10 +65,9 @@ async def test_rolling_restart_halts_and_recover_continues(
     assert running.interrupted
 
     running[victim].lost = False
-    (await running[victim].run("systemctl start corosync")).expect()
-    running.clear_logs()
     assert (await running.recover()).status is RolloutStatus.DONE
     assert [commands(running[name]) for name in NAMES[1:]] == [RESTART, RESTART]
+    assert running[victim].running
 
 
 async def test_deviation_before_the_commit_changes_no_node(running: Machines) -> None:

@@ -98,7 +98,9 @@ def finishing_impact(
     plan: Plan, finished: Collection[str], ring: Ring, snapshots: Mapping[str, NodeSnapshot], *, is_unmanaged: bool
 ) -> RemainingWork:
     """Return the impact of the steps of `plan` that have not run yet. `finished` names the completed nodes."""
-    pending = [node for node in plan.nodes if node.name not in finished]
+    # A completed node whose corosync has failed since is started again.
+    failed = {node.name for node in plan.nodes if node.service_action in STARTS and _is_stopped(node.name, snapshots)}
+    pending = [node for node in plan.nodes if node.name not in finished or node.name in failed]
     change = plan.service_change
     return _impact(
         pending,
@@ -113,6 +115,10 @@ def finishing_impact(
         reloads=any(node.service_action is ServiceAction.RELOAD for node in pending),
         rollback=plan_rollback(plan),
     )
+
+
+def _is_stopped(name: str, snapshots: Mapping[str, NodeSnapshot]) -> bool:
+    return name in snapshots and not snapshots[name].running
 
 
 def rollback_impact(
