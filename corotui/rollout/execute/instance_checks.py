@@ -2,20 +2,23 @@
 
 corotui runs the monitor action of each instance with `crm_resource --force-check`. Some agents behave differently
 outside Pacemaker, so a bad result is only a hint: Pacemaker is told to probe that instance, and its result counts.
+If an agent does not work outside Pacemaker at all, its instances are probed at intervals.
 """
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
 
 from corotui.cluster.events import Purpose
+from corotui.cluster.text import parse_int
 from corotui.errors import CorotuiError
 from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.resource import Resource
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.execute.waits import cancel
 from corotui.ssh.fanout import Shells
@@ -33,12 +36,23 @@ _PROMOTED = 8
 _STATES = (_RUNNING, 1, 7, _PROMOTED, 9)
 """The exit codes that describe an instance (OCF resource agent API 1.1). Others describe the agent's environment."""
 
-_PREAMBLE = '[ -n "$(daemon_pids pacemakerd)" ] || exit 102\n'
+_NOT_CONNECTED = 102
+_BLIND_PAUSE = 10.0
+"""Seconds between two probes of an instance whose agent does not work outside Pacemaker."""
+
+_PREAMBLE = f'[ -n "$(daemon_pids pacemakerd)" ] || exit {_NOT_CONNECTED}\n'
 _CHECK = RemoteScript(
-    _PREAMBLE + 'limit 60 crm_resource --force-check --resource "$2" </dev/null >/dev/null 2>&1\n',
+    _PREAMBLE
+    + """\
+resource=$2
+shift 2
+for setting; do export "OCF_RESKEY_CRM_meta_$setting"; done
+limit 60 crm_resource --force-check --resource "$resource" </dev/null >/dev/null 2>&1
+""",
     timeout=70.0,
     name="check-resource",
 )
+"""Script that runs a resource's monitor action. The arguments after the resource are meta attributes as NAME=VALUE."""
 # Without --force, Pacemaker would probe the whole group or clone.
 _PROBE = RemoteScript(
     _PREAMBLE + 'limit 60 crm_resource --refresh --force --resource "$2" --node "$3" </dev/null >&2\n',
@@ -54,8 +68,16 @@ class WatchedInstance:
     resource: str
     node: str
     """corotui's name of the node."""
-    known_results: set[int]
-    """The exit code of a healthy instance, and the exit codes for which Pacemaker has already probed it."""
+    healthy_result: int
+    """The exit code of a healthy instance."""
+    settings: tuple[str, ...] = ()
+    """The meta attributes that the agent needs, as NAME=VALUE."""
+    probed_results: set[int] = field(default_factory=set)
+    """The other exit codes for which Pacemaker has already probed the instance."""
+    probed_at: float = field(default_factory=time.monotonic)
+    """The time.monotonic() value when Pacemaker was last told to probe the instance, or when the checks began."""
+    needs_probes: bool = False
+    """True if the last check did not return the exit code of a healthy instance."""
     suspected_at: float | None = None
     """When a check last returned a new bad result, in Unix seconds."""
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -72,15 +94,33 @@ def watched_instances(assumed: Assumptions, cib: Cib) -> list[WatchedInstance]:
             continue
         if resource.is_clone and not resource.needs_promotion:
             continue
+        settings = _clone_settings(resource, cib) if resource.is_clone else ()
         for node in resource.working:
             healthy = _PROMOTED if node in resource.promoted else _RUNNING
-            instances.append(WatchedInstance(resource.name, assumed.own_name(node), {healthy}))
-    instances.sort(key=lambda instance: _PROMOTED not in instance.known_results)
+            instances.append(WatchedInstance(resource.name, assumed.own_name(node), healthy, settings))
+    instances.sort(key=lambda instance: instance.healthy_result != _PROMOTED)
     by_node: dict[str, list[WatchedInstance]] = {name: [] for name in assumed.pacemaker_names}
     for instance in instances:
         if instance.node in by_node:
             by_node[instance.node].append(instance)
     return [instance for own in by_node.values() for instance in own[:MAX_PER_NODE]]
+
+
+def _clone_settings(resource: Resource, cib: Cib) -> tuple[str, ...]:
+    """Return the settings that the scheduler passes to each instance of a promotable clone.
+
+    `crm_resource` passes only those that are in the CIB, and agents such as pgsqlms refuse to run without them.
+    """
+    config = cib.config(resource.name)
+    values = {
+        "clone_max": parse_int(config.meta_value("clone-max")) or len(cib.node_names),
+        "clone_node_max": parse_int(config.meta_value("clone-node-max")) or 1,
+        "promoted_max": config.promoted_max,
+        "promoted_node_max": 1,
+        "master_max": config.promoted_max,
+        "master_node_max": 1,
+    }
+    return tuple(f"{name}={value}" for name, value in values.items())
 
 
 class InstanceChecks:
@@ -92,6 +132,8 @@ class InstanceChecks:
         self._assumed = assumed
         self._is_available = is_available
         self._slots: dict[str, asyncio.Semaphore] = defaultdict(lambda: asyncio.Semaphore(_AT_ONCE))
+        self.may_probe_blindly = True
+        """False once probes without a hint would only delay the end of maintenance mode."""
         self._instances: list[WatchedInstance] = []
         self._checked: dict[WatchedInstance, float] = {}
         self._tasks: set[asyncio.Task[None]] = set()
@@ -99,6 +141,7 @@ class InstanceChecks:
     def start(self, instances: Iterable[WatchedInstance]) -> None:
         """Begin to check these instances."""
         self._instances = list(instances)
+        self.may_probe_blindly = True
         self._tasks |= {asyncio.create_task(self._repeat(instance)) for instance in self._instances}
 
     async def stop(self) -> None:
@@ -110,6 +153,12 @@ class InstanceChecks:
         """Return the times at which the checks of a resource first went wrong, in Unix seconds."""
         times = [instance.suspected_at for instance in self._instances if instance.resource == resource]
         return [at for at in times if at is not None]
+
+    def unverified_nodes(self) -> set[str]:
+        """Return the nodes on which only Pacemaker's probes can show whether all instances work."""
+        counts = Counter(instance.node for instance in self._instances)
+        crowded = {node for node, count in counts.items() if count >= MAX_PER_NODE}
+        return crowded | {instance.node for instance in self._instances if instance.needs_probes}
 
     @property
     def is_running(self) -> bool:
@@ -139,10 +188,21 @@ class InstanceChecks:
                 return
             with suppress(CorotuiError):  # the supervision reports a node that does not respond
                 shell = self._shells.shell(instance.node)
-                code = (await _CHECK.run(shell, instance.resource, purpose=Purpose.POLL)).exit_code
+                result = await _CHECK.run(shell, instance.resource, *instance.settings, purpose=Purpose.POLL)
                 self._checked[instance] = time.monotonic()
-                if code in _STATES and code not in instance.known_results and self._is_available(instance.node):
-                    instance.suspected_at = time.time()
-                    node = self._assumed.pacemaker_names[instance.node]
-                    if (await _PROBE.run(shell, instance.resource, node)).ok:
-                        instance.known_results.add(code)
+                if self._is_available(instance.node):
+                    await self._probe_if_needed(instance, result.exit_code)
+
+    async def _probe_if_needed(self, instance: WatchedInstance, code: int | None) -> None:
+        instance.needs_probes = code != instance.healthy_result
+        if code is None or code in (instance.healthy_result, _NOT_CONNECTED, *instance.probed_results):
+            return
+        if code in _STATES:
+            instance.suspected_at = time.time()
+        elif not self.may_probe_blindly or time.monotonic() < instance.probed_at + _BLIND_PAUSE:
+            return
+        instance.probed_at = time.monotonic()
+        node = self._assumed.pacemaker_names[instance.node]
+        result = await _PROBE.run(self._shells.shell(instance.node), instance.resource, node)
+        if result.ok and code in _STATES:
+            instance.probed_results.add(code)

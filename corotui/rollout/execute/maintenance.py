@@ -96,6 +96,7 @@ async def end_maintenance(run: RolloutRun) -> Hold | None:
     """End the maintenance mode that this run has set, as soon as that is safe. Return the reason if it stays on."""
     if not run.is_detached:
         return None
+    run.supervisor.prepare_end_of_maintenance()
     try:
         hold = await _find_hold(run)
         if hold is not None and hold.actions and await _is_accepted(run, hold):

@@ -208,10 +208,7 @@ class Supervisor:
         self.record([Deviation(DeviationKind.UNKNOWN)])
 
     async def _check_instances(self) -> object:
-        if not self._checks.is_running:
-            return True
-        # An agent must not run next to its own probe.
-        return self._is_probed(self.last) and await self._checks.check_now()
+        return not self._checks.is_running or await self._checks.check_now()
 
     async def _sample_is_probed(self) -> object:
         if not self._comparable_witnesses():
@@ -219,13 +216,23 @@ class Supervisor:
         sample = await self._sample()
         return sample is not None and self._is_probed(sample)
 
-    def _is_probed(self, sample: Sample | None) -> bool:
+    def _is_probed(self, sample: Sample) -> bool:
+        """True if the state of the resources is known on all nodes that the change has not taken down."""
         before = self.assumed.pacemaker
-        if sample is None or before is None or not self._comparable_witnesses():
-            return True
-        awaited = {name for own, name in self.assumed.pacemaker_names.items() if own not in self.away}
-        offline = {node.name for node in sample.state.members if not node.online}
-        return not awaited & offline.union(set(sample.state.unprobed) - set(before.unprobed))
+        names = {name: self.assumed.own_name(name) for name in self.assumed.pacemaker_names.values()}
+        present = {name for name, own in names.items() if own not in self.away}
+        if any(node.name in present and not node.online for node in sample.state.members):
+            return False
+        awaited = present.intersection(sample.state.unprobed).difference(before.unprobed if before else ())
+        if self._checks.is_running:
+            # The probes of a restarted node take several seconds, and the instance checks have the same result.
+            unverified = self._checks.unverified_nodes()
+            awaited = {name for name in awaited if names[name] in unverified}
+        return not awaited
+
+    def prepare_end_of_maintenance(self) -> None:
+        """Start no further probes without a reason, because maintenance mode cannot end while one is pending."""
+        self._checks.may_probe_blindly = False
 
     async def check_latest(self) -> bool:
         """True if no deviation has been recorded. Waits for no query, unless the last one looked suspicious."""
