@@ -78,7 +78,7 @@ class DatabaseTestbed:
         self._release = release
         self._compiled: set[Path] = set()
         self._files: str | None = None
-        """The files and the package version that all daemons run with, or None if there is no cluster."""
+        """The files and the package version that all daemons run with, or None if a new cluster is needed."""
 
     def close(self) -> None:
         practice_clusters.down(self._name)
@@ -99,6 +99,10 @@ class DatabaseTestbed:
         self._files = inside(self.practice, self.database.nodes[0], _FILES)
 
     def _restore(self) -> bool:
+        # With different files, `heal` would wait minutes for a membership that cannot form.
+        running = {output_of(self.practice, node, _FILES) for node in self.database.nodes} - {""}
+        if running != {self._files}:
+            return False
         with suppress(AssertionError, WorkError):
             practice_clusters.heal(name=self._name)
             if set(on_all(self.practice, _FILES).values()) != {self._files}:
@@ -137,7 +141,9 @@ class DatabaseTestbed:
         finally:
             process.kill()
             process.wait()
-        if process.returncode == 0 and not change.has_target:
+        if change is Change.MEMBER_REMOVE:
+            self._files = None
+        elif process.returncode == 0:
             self._files = output_of(self.practice, self.database.nodes[0], _FILES)
 
     def _new_directory(self, directory: Path, order: Sequence[str]) -> Path:
