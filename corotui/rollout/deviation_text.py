@@ -20,7 +20,7 @@ def describe_deviation(deviation: Deviation) -> str:
         DeviationKind.RESOURCE_FAILED: f"{deviation.subject} has failed on {nodes}.",
         DeviationKind.RESOURCE_STOPPED: f"{deviation.subject} stopped or was demoted on {nodes}.",
         DeviationKind.NODE_LOST: f"{nodes} left the cluster unexpectedly.",
-        DeviationKind.FENCING: f"Pacemaker began to fence {nodes}.",
+        DeviationKind.FENCING: f"Pacemaker decided to fence {nodes}.",
         DeviationKind.QUORUM_LOST: "The cluster lost quorum.",
         DeviationKind.SHUTDOWN_BLOCKED: f"{deviation.subject} blocks the shutdown of Pacemaker on {nodes}.",
         DeviationKind.MAINTENANCE_ENDED: "Maintenance mode was ended outside this change.",

@@ -165,7 +165,8 @@ class Progress:
 
     def ended(self, error: str = "") -> Progress:
         """Return a copy of the progress table marked as ended. Steps that were running keep their state."""
-        return replace(self, running=False, error=error, waiting=None, warnings=())
+        warnings = (error,) if self.warnings and error else ()  # the error has the final state of the services
+        return replace(self, running=False, error=error, waiting=None, warnings=warnings)
 
 
 @dataclass(frozen=True, slots=True)

@@ -33,7 +33,7 @@ def is_restart_of_a_node(event: dict[str, Any]) -> bool:
     [
         (Disturbance.MAINTENANCE_ENDED, {"maintenance-ended"}),
         (Disturbance.PRIMARY_CRASH, {"service-down"}),
-        (Disturbance.POWER_LOSS, {"node-lost"}),
+        (Disturbance.POWER_LOSS, {"node-lost", "fencing"}),
     ],
 )
 def test_rolling_restart_halts_and_the_database_recovers(

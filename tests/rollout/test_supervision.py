@@ -12,6 +12,8 @@ import pytest
 from corotui.cli import exit_codes
 from corotui.cli.session import exit_code
 from corotui.cluster.events import Event, Note, ProgressState, Waiting
+from corotui.pacemaker.graph import Action, ActionKind
+from corotui.pacemaker.status import MAINTENANCE_OFF
 from corotui.rollout.approval import all_overrides
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute import halting, waits
@@ -155,3 +157,29 @@ async def test_ctrl_c_ends_a_wait(
     assert (outcome.status, outcome.deviations) == (RolloutStatus.FAILED, ())
     assert pacemaker.mode.exists()
     assert running.interrupted
+
+
+@pytest.mark.parametrize("answer", [True, False, None])
+async def test_more_than_a_recovery_needs_the_operators_answer(
+    running: Machines, pacemaker: FakePacemaker, answer: bool | None
+) -> None:
+    """None stands for a change that cannot prompt."""
+    fence_lost_node = Action(ActionKind.FENCE, "", "node3")
+    stop_database = Action(ActionKind.STOP, "db", "node1")
+    prompts: list[str] = []
+
+    async def confirm(question: str, _: str) -> bool:
+        prompts.append(question)
+        return bool(answer)
+
+    def disturb() -> None:
+        crash(running["node3"])
+        pacemaker.actions = (fence_lost_node, stop_database)
+
+    report = at(disturb, START, node="node1", state=ProgressState.DONE)
+    callbacks = Callbacks(confirm=None if answer is None else confirm)
+    outcome = await running.apply(await plan_of(running, "restart"), report, callbacks=callbacks)
+    assert len(prompts) == (answer is not None)
+    assert pacemaker.mode.exists() == (not answer)
+    assert outcome.prevented_actions == (() if answer else (stop_database,))
+    assert (MAINTENANCE_OFF in outcome.next_step) == (not answer)

@@ -69,6 +69,7 @@ def _render_details(progress: Progress, context: RenderContext) -> list[Row]:
         wait = format_wait(progress.waiting.at, progress.waiting.limit, context.now)
         rows += context.text(f"Waiting for {progress.waiting.what}  {wait}", first=mark(ProgressState.WAITING))
     details = [cell.detail for cells in progress.cells.values() for cell in cells.values() if cell.detail]
-    if progress.error and not any(detail in progress.error for detail in details):
+    is_shown = progress.error in progress.warnings or any(detail in progress.error for detail in details)
+    if progress.error and not is_shown:
         rows += context.text(progress.error, first=mark("failed"))
     return rows

@@ -10,12 +10,12 @@ from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError, known_errors
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
-from corotui.rollout.deviations import DeviationKind
+from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute.daemons import unfinished_nodes
 from corotui.rollout.execute.halting import bring_back, wait_for_recovery
 from corotui.rollout.execute.maintenance import Hold, end_maintenance
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.execute.verification import History, find_differences, read_history
+from corotui.rollout.execute.verification import History, find_differences, newly_fenced, read_history
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import DifferenceKind
 from corotui.rollout.history.journal import RunState
@@ -48,6 +48,7 @@ async def run_supervised(run: RolloutRun, work: Callable[[], Awaitable[Outcome]]
             outcome = await _verified(run, outcome, history)
             problems = problems or await _react(run, outcome)
         await _observe_result(run)
+        await _record_fencings(run, history)
     return _reported(run, replace(outcome, problems={**outcome.problems, **problems}), hold)
 
 
@@ -99,6 +100,16 @@ async def _observe_result(run: RolloutRun) -> None:
     if supervisor.is_disturbed:
         await wait_for_recovery(run)
     supervisor.assume_planned_outages()
+
+
+async def _record_fencings(run: RolloutRun, before: History) -> None:
+    """After a deviation, add the fencings from Pacemaker's history. A poll misses those that take only a moment."""
+    supervisor = run.supervisor
+    if not supervisor.deviations or not before.node_time or supervisor.waits.abandoned:
+        return
+    fenced = map(supervisor.assumed.own_name, newly_fenced(before, await read_history(run)))
+    unplanned = sorted(set(fenced) - supervisor.assumed.resets)
+    supervisor.record(Deviation(DeviationKind.FENCING, nodes=(name,)) for name in unplanned)
 
 
 async def _finish_after_error(run: RolloutRun, failure: CorotuiError | ExceptionGroup[Exception]) -> None:

@@ -14,7 +14,7 @@ from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulation
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.rollout.execute import maintenance, settling, verification
+from corotui.rollout.execute import halting, maintenance, settling, verification
 from corotui.rollout.node import service
 from corotui.rollout.plan import prediction
 from corotui.ssh.shell import Shell
@@ -76,6 +76,7 @@ async def start_fake_pacemaker(machines: Machines, folder: Path, monkeypatch: py
     fake = FakePacemaker(folder / "maintenance")
     monkeypatch.setattr(service, "START_LIMIT", 1.0)
     monkeypatch.setattr(maintenance, "BACK_LIMIT", 0.0)
+    monkeypatch.setattr(halting, "QUIET_LIMIT", 0.0)
     monkeypatch.setattr(settling, "IDLE_LIMIT", 0.0)
     monkeypatch.setattr(settling, "ATTRIBUTE_LIMIT", 0.0)
     for module in (prediction, settling, verification):
