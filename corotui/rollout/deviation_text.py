@@ -6,7 +6,8 @@ from collections.abc import Collection, Iterable
 
 from corotui.cluster.phrasing import format_age, format_clock, format_list
 from corotui.pacemaker.status import Pacemaker
-from corotui.rollout.deviations import Deviation, DeviationKind, Downtime
+from corotui.rollout.deviations import Deviation, DeviationKind
+from corotui.rollout.downtime import Downtime
 
 _MAX_SENTENCES = 6
 _MAX_NAMES = 6

@@ -49,17 +49,6 @@ class Deviation:
 
 
 @dataclass(frozen=True, slots=True)
-class Downtime:
-    """A time during which a service was down."""
-
-    name: str
-    since: float | None = None
-    """When the outage was first recorded or seen, in Unix seconds. None if it began before the change."""
-    until: float | None = None
-    """When the service was seen working again, or None if it is still down."""
-
-
-@dataclass(frozen=True, slots=True)
 class Sample:
     """One node's view of Pacemaker, while Pacemaker has a DC."""
 

@@ -16,7 +16,8 @@ from corotui.pacemaker.graph import Action
 from corotui.ring.expected import ExpectedRing, ring_from_conf
 from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
-from corotui.rollout.deviations import Deviation, Downtime
+from corotui.rollout.deviations import Deviation
+from corotui.rollout.downtime import Downtime
 from corotui.rollout.expectation import Difference, Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import describe_quorum, describe_rollback, impact_lines

@@ -16,6 +16,7 @@ from corotui.rollout.deviations import (
     pacemaker_deviations,
     unrelated_actions,
 )
+from corotui.rollout.downtime import Downtime, DowntimeTracker
 from tests.support.cibs import (
     NODES,
     PAF_CONSTRAINTS,
@@ -147,3 +148,17 @@ async def test_further_failure_of_a_service_that_was_down_is_no_deviation(tools:
     down = with_result(text, "db", "node1", "monitor", FAILED_PRIMARY)
     assumed = replace(assumed, pacemaker=(await sample_of(tools, edited(down, MODE, value="false"))).state)
     assert not await deviations(tools, assumed, with_result(down, "db", "node2", "monitor", 1))
+
+
+async def test_outage_begins_with_its_first_sign_and_ends_with_the_recovery(tools: Tools) -> None:
+    assumed, text = await before_restart(tools)
+    down = await sample_of(tools, with_result(text, "db", "node1", "monitor", FAILED_PRIMARY))
+    up = await sample_of(tools, text)
+    failed_check = down.state.taken_at - 5
+    tracker = DowntimeTracker(assumed, (), began=failed_check - 1)
+    tracker.update(down, {}, lambda _: [failed_check])
+    assert (tracker.ongoing, tracker.needs_confirmation) == ((), True)
+    tracker.update(down, {}, lambda _: [failed_check])
+    assert (tracker.ongoing, tracker.unplanned) == ((Downtime("db", failed_check),), ["db"])
+    tracker.update(up, {}, lambda _: [])
+    assert (tracker.ongoing, tracker.latest) == ((), (Downtime("db", failed_check, up.state.taken_at),))

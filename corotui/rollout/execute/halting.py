@@ -176,5 +176,5 @@ async def _poll_recovery(run: RolloutRun) -> None:
             continue
         sample = await supervisor.check_services()
         is_settled = now is not None and sample is not None and not sample.state.in_transition
-        if (is_settled and not supervisor.unplanned_outages) or time.monotonic() >= active_at + QUIET_LIMIT:
+        if (is_settled and not supervisor.downtime.unplanned) or time.monotonic() >= active_at + QUIET_LIMIT:
             return

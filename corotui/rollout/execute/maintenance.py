@@ -137,7 +137,7 @@ async def _is_accepted(run: RolloutRun, hold: Hold) -> bool:
     if run.callbacks.confirm is None or not supervisor.is_disturbed or run.stop.requested:
         return False
     sentences = [
-        *describe_downtime(supervisor.down),
+        *describe_downtime(supervisor.downtime.ongoing),
         *describe_deviations(supervisor.deviations),
         f"Pacemaker recovers nothing in maintenance mode. Ending the mode would {describe_actions(hold.actions)}.",
     ]
@@ -208,7 +208,7 @@ async def _wait_until_safe(run: RolloutRun, accepted: Collection[Action]) -> Hol
         if observation is None or observation.is_busy:
             continue
         is_settled = attributes.is_over(observation)
-        if not is_settled and not supervisor.unplanned_outages:
+        if not is_settled and not supervisor.downtime.unplanned:
             continue
         unannounced = unannounced_actions(observation.simulation, run.plan.impact, expectation)
         unplanned = await _beyond_recovery(run, [action for action in unannounced if action not in accepted])

@@ -113,7 +113,7 @@ async def _wait_until_stop_is_safe(run: RolloutRun, node: NodePlan, expectation:
     async for now in observations(run, Scenario()):
         if run.stop.requested or supervisor.deviations:
             return None  # the caller checks both before it stops the node
-        if now is None or not attributes.is_over(now) or now.simulation.actions or supervisor.unplanned_outages:
+        if now is None or not attributes.is_over(now) or now.simulation.actions or supervisor.downtime.unplanned:
             continue
         if stop := await observe(run, Scenario(stopping=(node.pacemaker_name,))):
             unplanned = unannounced_interruptions(stop.simulation, run.plan.impact, expectation)

@@ -152,9 +152,12 @@ async def _verified(run: RolloutRun, outcome: Outcome, history: History) -> Outc
 def _findings(run: RolloutRun) -> list[str]:
     """Return the sentences with which the last message begins: the services that are down, then the deviations."""
     supervisor = run.supervisor
-    outages = tuple(supervisor.outages.values()) if supervisor.deviations else supervisor.down
+    outages = supervisor.downtime.latest if supervisor.deviations else supervisor.downtime.ongoing
     state = supervisor.last.state if supervisor.last else None
-    return [*describe_downtime(outages, state), *describe_deviations(supervisor.deviations)]
+    sentences = describe_downtime(outages, state)
+    if supervisor.deviations and supervisor.is_blind:
+        sentences.append("The current state of the services is unknown.")
+    return [*sentences, *describe_deviations(supervisor.deviations)]
 
 
 def _reported(run: RolloutRun, outcome: Outcome, hold: Hold | None) -> Outcome:
@@ -183,7 +186,7 @@ def _reported(run: RolloutRun, outcome: Outcome, hold: Hold | None) -> Outcome:
         next_step=next_step,
         prevented_actions=() if hold is None else hold.actions,
         deviations=tuple(supervisor.deviations),
-        down_services=supervisor.down,
+        down_services=supervisor.downtime.ongoing,
     )
 
 

@@ -7,30 +7,24 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Collection, Iterable
-from contextlib import asynccontextmanager, suppress
-from dataclasses import replace
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
 
 from corotui.cluster.events import EventSink, Note, Purpose
-from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError
-from corotui.pacemaker.scenario import Scenario
-from corotui.pacemaker.services import ServiceState
-from corotui.pacemaker.simulation import simulate
 from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
-from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import (
     Deviation,
     DeviationKind,
-    Downtime,
     Sample,
-    down_services,
     pacemaker_deviations,
     ring_deviations,
 )
+from corotui.rollout.downtime import Downtime, DowntimeTracker
+from corotui.rollout.execute.actions import ActionWatch
 from corotui.rollout.execute.instance_checks import InstanceChecks, watched_instances
 from corotui.rollout.execute.waits import Waits, cancel
 from corotui.rollout.execute.witnesses import Witnesses
@@ -46,16 +40,6 @@ _FRESH_FOR = 1.0
 """Seconds for which the check before the commit also counts for the first node."""
 _DEAD_AFTER = 3.0
 """Seconds after which a node that has left the membership and does not respond over SSH is given up."""
-_STALLED_AFTER = 2.0
-"""Seconds for which a shutdown must make no progress before it is simulated."""
-_VERBS = {
-    "start": "starting",
-    "stop": "stopping",
-    "promote": "promoting",
-    "demote": "demoting",
-    "migrate_to": "migrating",
-}
-_MAX_NAMES = 6
 
 
 class Supervisor:
@@ -69,7 +53,6 @@ class Supervisor:
         assumed = plan.assumed
         self.assumed = assumed
         self._expected_ring = plan.expected_ring
-        self._planned_outages = plan.impact.down_services
         self._abandonable = {name: AbandonableShell(shell, self._lose_connection) for name, shell in shells.ok.items()}
         self.shells = Shells({**shells.by_node, **self._abandonable})
         """The shells for all work of the run. They do not wait for a node that has died."""
@@ -77,10 +60,11 @@ class Supervisor:
         self.deviations: list[Deviation] = []
         self.away: set[str] = set()
         """The nodes that the change has taken down, and that have not rejoined."""
-        self.outages: dict[str, Downtime] = {}
-        """The last outage of each service."""
+        self.downtime = DowntimeTracker(assumed, plan.impact.down_services, time.time())
         self.last: Sample | None = None
         """The last state of the resources that a member reported."""
+        self.is_blind = False
+        """True if the cluster runs Pacemaker, but the last query of its state had no result."""
         self.shutdown_blocked = asyncio.Event()
         self._report = report
         pacemaker_nodes = [node.name for node in plan.nodes if node.pacemaker]
@@ -88,17 +72,14 @@ class Supervisor:
         self._witnesses = Witnesses(self.shells)
         self._checks = InstanceChecks(self.shells, assumed, lambda name: name not in self.away)
         self._maintenance = None if assumed.pacemaker is None else assumed.pacemaker.maintenance
-        self._began = time.time()
-        self._taken_down_at = self._began
+        self._actions = ActionWatch(assumed, self.shells, report)
+        self._taken_down_at = time.time()
         self._phase = 0  # counts the changes of what is expected; a query that overlaps one is discarded
         self._ring_suspects: set[Deviation] = set()
         self._suspects: set[Deviation] = set()
-        self._seen_down: dict[str, float] = {}
         self._reported: set[Downtime] = set()
         self._checked = (-1, 0.0)  # the phase and the end of the last complete check
         self._first_trouble: dict[str, float] = {}  # by node, in Unix seconds
-        self._pending: set[tuple[str, str, str]] = set()
-        self._stalled_since: float | None = None
         self._one_query = asyncio.Lock()
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -147,30 +128,15 @@ class Supervisor:
         """True after a deviation in the cluster itself. A lost SSH connection does not affect the cluster."""
         return any(deviation.kind is not DeviationKind.NODE_UNREACHABLE for deviation in self.deviations)
 
-    @property
-    def down(self) -> tuple[Downtime, ...]:
-        """The services that are down now."""
-        return tuple(outage for outage in self.outages.values() if outage.until is None)
-
-    @property
-    def unplanned_outages(self) -> list[str]:
-        """The services that have gone down during the change, although the plan did not announce a lasting outage."""
-        return [
-            outage.name for outage in self.down if outage.since is not None and outage.name not in self._planned_outages
-        ]
-
     def record_unplanned_outages(self) -> None:
         """Record the services that did not return after a planned interruption. Call this once Pacemaker is idle."""
         if self._comparable_witnesses():
-            self.record(Deviation(DeviationKind.SERVICE_DOWN, name) for name in self.unplanned_outages)
+            self.record(Deviation(DeviationKind.SERVICE_DOWN, name) for name in self.downtime.unplanned)
 
     def assume_planned_outages(self) -> None:
         """Count the services that the plan stops as down, if no Pacemaker is left to report them."""
         if not self._comparable_witnesses() and self.away:
-            down = {outage.name for outage in self.down}
-            self.outages |= {
-                name: Downtime(name, self._taken_down_at) for name in self._planned_outages if name not in down
-            }
+            self.downtime.assume_planned(self._taken_down_at)
 
     def raise_if_abandoned(self, name: str) -> None:
         """Raise NodeUnreachableError if the node has left the cluster and does not respond."""
@@ -250,10 +216,10 @@ class Supervisor:
 
     async def check_services(self) -> Sample | None:
         """Query only Pacemaker, and return its state. None if no member reports it."""
-        if not self._comparable_witnesses():
-            return None
-        sample = await self._sample()
-        if self._suspects or self._seen_down.keys() - {outage.name for outage in self.down}:
+        sample = await self._sample() if self._comparable_witnesses() else None
+        if sample is None:
+            self.is_blind = bool(self.assumed.pacemaker_names)
+        elif self._suspects or self.downtime.needs_confirmation:
             sample = await self._sample()
         return sample
 
@@ -275,8 +241,8 @@ class Supervisor:
             return
         is_first = not self.deviations
         self.deviations += sorted(new, key=lambda deviation: (deviation.kind, deviation.subject, deviation.nodes))
-        sentences = describe_downtime([outage for outage in self.down if outage not in self._reported])
-        self._reported.update(self.down)
+        sentences = describe_downtime([outage for outage in self.downtime.ongoing if outage not in self._reported])
+        self._reported.update(self.downtime.ongoing)
         if is_first or any(deviation.kind is not DeviationKind.RESOURCE_STOPPED for deviation in new):
             sentences += describe_deviations(new)
         if is_first:
@@ -320,7 +286,7 @@ class Supervisor:
             sample = await self._witnesses.sample(comparable or self._pacemaker_nodes)
             if sample is None or phase != self._phase:
                 return None
-            self._report_pending(sample)
+            self._actions.report_pending(sample)
             if comparable:
                 self._compare(sample)
             await self._detect_blocked_shutdown(sample)
@@ -328,79 +294,17 @@ class Supervisor:
 
     def _compare(self, sample: Sample) -> None:
         self.last = sample
-        self._track_outages(sample)
+        self.is_blind = False
+        lost = {name: self._first_trouble[name] for name in self.nodes_with(DeviationKind.NODE_LOST)}
+        self.downtime.update(sample, lost, self._checks.suspected_at)
         found = pacemaker_deviations(self.assumed, sample, self.away, self._maintenance)
         self.record(found & self._suspects)
         self._suspects = found.difference(self.deviations)
 
-    def _track_outages(self, sample: Sample) -> None:
-        now = sample.state.taken_at
-        down = down_services(self.assumed, sample, self.nodes_with(DeviationKind.NODE_LOST))
-        ongoing = {outage.name for outage in self.down}
-        unknown = {service.name for service in sample.state.services if service.state is ServiceState.UNKNOWN}
-        for name in ongoing.difference(down, unknown):
-            self.outages[name] = replace(self.outages[name], until=now)
-        for name in down:
-            if name in self._seen_down and name not in ongoing:
-                self.outages[name] = Downtime(name, self._down_since(name, sample))
-        self._seen_down = {name: self._seen_down.get(name, now) for name in down}
-
-    def _down_since(self, name: str, sample: Sample) -> float | None:
-        """Return when a service was first seen down or failing, or None if it was down before the change."""
-        before = self.assumed.pacemaker
-        earlier = [service for service in before.services if service.name == name] if before else []
-        if earlier and not earlier[0].is_working and name not in self.outages:
-            return None
-        resources = {resource.name for service in earlier for resource in service.resources}
-        times = [float(failure.at) for failure in sample.cib.history.failures if failure.resource in resources]
-        for resource in resources:
-            times += self._checks.suspected_at(resource)
-        hosts = {node for service in earlier for node in service.main.promoted or service.main.working}
-        lost = self.nodes_with(DeviationKind.NODE_LOST).intersection(map(self.assumed.own_name, hosts))
-        times += [self._first_trouble[node] for node in lost]
-        seen = self._seen_down[name]
-        # An older failure belongs to another outage, or has the time of a node whose clock is wrong.
-        earliest = max(self._began, seen - 2 * CHECK_LIMIT, self.outages.get(name, Downtime(name)).until or 0.0)
-        return min([seen, *(at for at in times if at >= earliest)])
-
-    def _report_pending(self, sample: Sample) -> None:
-        """Report the actions that Pacemaker has begun since the last query."""
-        history = sample.cib.history
-        pending = {(item.task, item.node, item.resource) for item in history.pending if item.node in history.online}
-        resources: dict[tuple[str, str], list[str]] = {}
-        for task, node, resource in sorted(pending - self._pending):
-            if task in _VERBS:
-                resources.setdefault((task, node), []).append(resource)
-        self._pending = pending
-        for (task, node), names in resources.items():
-            listed = format_list(names, most=_MAX_NAMES)
-            self._report(Note(text=f"Pacemaker is {_VERBS[task]} {listed} on {self.assumed.own_name(node)}."))
-
     async def _detect_blocked_shutdown(self, sample: Sample) -> None:
-        is_stopping = any(node.shutting_down for node in sample.state.members)
-        is_busy = sample.cib.history.has_pending_operations or bool(sample.state.pending_fencing)
-        if not is_stopping or is_busy or self.shutdown_blocked.is_set():
-            self._stalled_since = None
+        if self.shutdown_blocked.is_set():
             return
-        if self._stalled_since is None:
-            self._stalled_since = time.monotonic()
-        if time.monotonic() - self._stalled_since < _STALLED_AFTER:
-            return
-        self._stalled_since = None
-        with suppress(CorotuiError):  # the wait for the shutdown has its own timeout
-            simulation = await simulate(self.shells.shell(sample.state.asked), sample.cib, Scenario())
-            blocked = _blocked_deviations(self.assumed, simulation.blocked_shutdowns.items(), self.away)
-            if blocked and not simulation.actions:
-                self.record(blocked)
-                self.shutdown_blocked.set()
-
-
-def _blocked_deviations(
-    assumed: Assumptions, shutdowns: Iterable[tuple[str, tuple[str, ...]]], away: Collection[str]
-) -> list[Deviation]:
-    deviations = []
-    for node, resources in shutdowns:
-        name = assumed.own_name(node)
-        if name in away:
-            deviations.append(Deviation(DeviationKind.SHUTDOWN_BLOCKED, resources[0], (name,)))
-    return deviations
+        blocked = [found for found in await self._actions.blocked_shutdowns(sample) if found.nodes[0] in self.away]
+        if blocked:
+            self.record(blocked)
+            self.shutdown_blocked.set()
