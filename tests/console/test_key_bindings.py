@@ -356,7 +356,7 @@ async def test_escape_stops_a_running_operation() -> None:
     async with console(console_states.rolling()) as ui:
         assert "Esc stop " in ui.text
         await ui.press("escape")
-        assert "stop" in ui.called
+        assert "interrupt" in ui.called
         assert "next safe point" in ui.words
 
 
@@ -380,7 +380,7 @@ async def test_escape_does_not_stop_a_rollout_of_another_process() -> None:
         assert "Esc stop" not in ui.text
         await ui.press("escape")
         assert ui.step == "configuration"
-        assert "stop" not in ui.called
+        assert "interrupt" not in ui.called
 
 
 async def test_doctor_starts_after_other_background_tasks_have_ended() -> None:

@@ -25,7 +25,7 @@ async def test_background_task_survives_sighup_and_stops_on_sigterm(tmp_path: Pa
         for number in (signal.SIGHUP, signal.SIGTERM):
             os.kill(os.getpid(), number)
             await asyncio.sleep(0.05)
-            seen.append(("stop",) in workflow.calls)
+            seen.append(("interrupt",) in workflow.calls)
 
     background.start(work)
     async with asyncio.timeout(60):
@@ -60,7 +60,7 @@ async def test_signal_during_shutdown_of_monitoring_stops_the_running_operation(
             await finish(workflow, background, report=True)
     finally:
         signal.signal(number, before)
-    assert (("stop",) in workflow.calls, unhandled) == (True, [])
+    assert (("interrupt",) in workflow.calls, unhandled) == (True, [])
 
 
 async def test_refused_errors_from_several_nodes_are_not_reported_as_an_internal_error(tmp_path: Path) -> None:

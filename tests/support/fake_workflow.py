@@ -250,6 +250,9 @@ class FakeWorkflow(Workflow):
 
     def stop(self) -> None:
         self._call("stop")
+
+    def interrupt(self) -> None:
+        self._call("interrupt")
         if self.gate is not None:
             self.gate.set()
 
