@@ -24,6 +24,7 @@ EXEMPT_MODULES = {
     "cli/completion.py": "prints completions and omits invalid node names",
     "console/style.py": "reads the encoding",
     "console/terminal/driver.py": "writes Textual's frames to the terminal",
+    "practice/write_client.py": "is a separate program that writes numbers to its log file",
 }
 
 

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from corotui.cluster.phrasing import format_age, format_clock, format_list
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.deviations import Deviation, DeviationKind
-from corotui.rollout.downtime import Downtime
+from corotui.rollout.downtime import ServiceDowntime
 
 _MAX_SENTENCES = 6
 _MAX_NAMES = 6
@@ -50,7 +50,7 @@ def describe_deviations(deviations: Iterable[Deviation]) -> list[str]:
     return sentences
 
 
-def describe_downtime(outages: Collection[Downtime], state: Pacemaker | None = None) -> list[str]:
+def describe_downtime(outages: Collection[ServiceDowntime], state: Pacemaker | None = None) -> list[str]:
     """Return sentences about every service that is down, and then about those that have recovered."""
     by_time: dict[str, list[str]] = {}
     for outage in outages:
@@ -67,7 +67,7 @@ def describe_downtime(outages: Collection[Downtime], state: Pacemaker | None = N
     return sentences
 
 
-def _describe_ended(outage: Downtime, state: Pacemaker | None) -> str:
+def _describe_ended(outage: ServiceDowntime, state: Pacemaker | None) -> str:
     where = "is up again"
     for service in () if state is None else state.services:
         if service.name == outage.name and service.main.promoted:

@@ -14,7 +14,7 @@ _MAX_DELAY = 240.0
 
 
 @dataclass(frozen=True, slots=True)
-class Downtime:
+class ServiceDowntime:
     """A time during which a service was down."""
 
     name: str
@@ -32,16 +32,16 @@ class DowntimeTracker:
         self._assumed = assumed
         self._planned = planned
         self._began = began
-        self._last: dict[str, Downtime] = {}
+        self._last: dict[str, ServiceDowntime] = {}
         self._seen_down: dict[str, float] = {}
 
     @property
-    def latest(self) -> tuple[Downtime, ...]:
+    def latest(self) -> tuple[ServiceDowntime, ...]:
         """The last outage of each service, whether or not it has ended."""
         return tuple(self._last.values())
 
     @property
-    def ongoing(self) -> tuple[Downtime, ...]:
+    def ongoing(self) -> tuple[ServiceDowntime, ...]:
         """The services that are down now."""
         return tuple(outage for outage in self._last.values() if outage.until is None)
 
@@ -58,7 +58,7 @@ class DowntimeTracker:
     def assume_planned(self, since: float) -> None:
         """Count the services that the plan stops as down, although no sample shows that."""
         ongoing = {outage.name for outage in self.ongoing}
-        self._last |= {name: Downtime(name, since) for name in self._planned if name not in ongoing}
+        self._last |= {name: ServiceDowntime(name, since) for name in self._planned if name not in ongoing}
 
     def update(self, sample: Sample, lost: Mapping[str, float], suspected_at: Callable[[str], Iterable[float]]) -> None:
         """Evaluate the next sample.
@@ -74,7 +74,7 @@ class DowntimeTracker:
             self._last[name] = replace(self._last[name], until=now)
         for name in down:
             if name in self._seen_down and name not in ongoing:
-                self._last[name] = Downtime(name, self._down_since(name, sample, lost, suspected_at))
+                self._last[name] = ServiceDowntime(name, self._down_since(name, sample, lost, suspected_at))
         self._seen_down = {name: self._seen_down.get(name, now) for name in down}
 
     def _down_since(
@@ -93,5 +93,5 @@ class DowntimeTracker:
         times += [lost[node] for node in map(self._assumed.own_name, hosts) if node in lost]
         seen = self._seen_down[name]
         # An older failure belongs to another outage, or has the time of a node whose clock is wrong.
-        earliest = max(self._began, seen - _MAX_DELAY, self._last.get(name, Downtime(name)).until or 0.0)
+        earliest = max(self._began, seen - _MAX_DELAY, self._last.get(name, ServiceDowntime(name)).until or 0.0)
         return min([seen, *(at for at in times if at >= earliest)])

@@ -17,7 +17,7 @@ from corotui.ring.expected import ExpectedRing, ring_from_conf
 from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.deviations import Deviation
-from corotui.rollout.downtime import Downtime
+from corotui.rollout.downtime import ServiceDowntime
 from corotui.rollout.expectation import Difference, Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import describe_quorum, describe_rollback, impact_lines
@@ -649,7 +649,7 @@ class Outcome:
     """The unplanned actions that Pacemaker would take, and because of which maintenance mode is still on."""
     deviations: tuple[Deviation, ...] = ()
     """What happened in the cluster during the change, although the plan did not announce it."""
-    down_services: tuple[Downtime, ...] = ()
+    down_services: tuple[ServiceDowntime, ...] = ()
     ran_all_steps: bool = False
     """True if the change itself is complete, although it has failed because of `differences` or `deviations`."""
 

@@ -16,7 +16,7 @@ from corotui.rollout.deviations import (
     pacemaker_deviations,
     unrelated_actions,
 )
-from corotui.rollout.downtime import Downtime, DowntimeTracker
+from corotui.rollout.downtime import DowntimeTracker, ServiceDowntime
 from tests.support.cibs import (
     NODES,
     PAF_CONSTRAINTS,
@@ -159,6 +159,6 @@ async def test_outage_begins_with_its_first_sign_and_ends_with_the_recovery(tool
     tracker.update(down, {}, lambda _: [failed_check])
     assert (tracker.ongoing, tracker.needs_confirmation) == ((), True)
     tracker.update(down, {}, lambda _: [failed_check])
-    assert (tracker.ongoing, tracker.unplanned) == ((Downtime("db", failed_check),), ["db"])
+    assert (tracker.ongoing, tracker.unplanned) == ((ServiceDowntime("db", failed_check),), ["db"])
     tracker.update(up, {}, lambda _: [])
-    assert (tracker.ongoing, tracker.latest) == ((), (Downtime("db", failed_check, up.state.taken_at),))
+    assert (tracker.ongoing, tracker.latest) == ((), (ServiceDowntime("db", failed_check, up.state.taken_at),))

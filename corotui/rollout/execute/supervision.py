@@ -23,7 +23,7 @@ from corotui.rollout.deviations import (
     pacemaker_deviations,
     ring_deviations,
 )
-from corotui.rollout.downtime import Downtime, DowntimeTracker
+from corotui.rollout.downtime import DowntimeTracker, ServiceDowntime
 from corotui.rollout.execute.actions import ActionWatch
 from corotui.rollout.execute.instance_checks import InstanceChecks, watched_instances
 from corotui.rollout.execute.waits import Waits, cancel
@@ -77,7 +77,7 @@ class Supervisor:
         self._phase = 0  # counts the changes of what is expected; a query that overlaps one is discarded
         self._ring_suspects: set[Deviation] = set()
         self._suspects: set[Deviation] = set()
-        self._reported: set[Downtime] = set()
+        self._reported: set[ServiceDowntime] = set()
         self._checked = (-1, 0.0)  # the phase and the end of the last complete check
         self._first_trouble: dict[str, float] = {}  # by node, in Unix seconds
         self._one_query = asyncio.Lock()
