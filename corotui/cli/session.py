@@ -141,7 +141,7 @@ def stop_on_signals(
 ) -> Iterator[Callable[[], bool]]:
     """Make SIGINT, SIGTERM and SIGHUP call `request_stop` instead of terminating the process, within this context.
 
-    SIGINT and SIGTERM call `interrupt` instead, if it is given. After SIGHUP, nobody is waiting for the process to end.
+    SIGINT and SIGTERM call `interrupt` instead, if it is given. SIGHUP does not, because the terminal is gone.
     A closed output pipe does not terminate the process either. Yields a function that returns True after a signal.
     """
     received: list[signal.Signals] = []

@@ -257,6 +257,11 @@ class NodePlan:
         return self.was_in_ring and self.service_action is ServiceAction.RESTART
 
     @property
+    def stops_separately(self) -> bool:
+        """True if a restart needs a stop and a start, instead of one command of the service manager."""
+        return self.packages is not None or self.replaces_unmanaged or self.kills_corosync
+
+    @property
     def starts_daemons(self) -> bool:
         """True if corosync starts or restarts, or if only Pacemaker starts."""
         return self.service_action in STARTS or self.adds_pacemaker

@@ -39,8 +39,8 @@ async def pacemaker(running: Machines, tmp_path: Path, monkeypatch: pytest.Monke
     return await start_fake_pacemaker(running, tmp_path, monkeypatch)
 
 
-async def plan_of(running: Machines, verb: str, nodes: tuple[str, ...] = NAMES) -> Plan:
-    return await plan_service_change(Shells(running), CLUSTER, CONF, FACTS, ServiceRequest(verb, nodes))
+async def plan_of(running: Machines, command: str, nodes: tuple[str, ...] = NAMES) -> Plan:
+    return await plan_service_change(Shells(running), CLUSTER, CONF, FACTS, ServiceRequest(command, nodes))
 
 
 def crash(machine: Machine) -> None:

@@ -153,9 +153,7 @@ def _restarts_by_itself(node: NodePlan) -> bool:
 
     Otherwise the change may have left corosync stopped on a healthy node, which must not be fenced for that.
     """
-    if node.service_action is not ServiceAction.RESTART:
-        return False
-    return node.packages is None and not node.replaces_unmanaged and not node.kills_corosync
+    return node.service_action is ServiceAction.RESTART and not node.stops_separately
 
 
 async def wait_for_recovery(run: RolloutRun) -> None:

@@ -147,7 +147,7 @@ async def _is_accepted(run: RolloutRun, hold: Hold) -> bool:
 async def _switch_off(run: RolloutRun) -> Hold | None:
     """End maintenance mode through the first node that responds."""
     if run.supervisor.has(DeviationKind.MAINTENANCE_ENDED):
-        return None  # the option now belongs to whoever changed it
+        return None  # keep the value that another operator has set
     avoided = run.supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
     for name in sorted(pacemaker_nodes(run), key=lambda name: name in avoided):
         with suppress(CorotuiError):

@@ -181,7 +181,7 @@ async def _wait_for_membership(run: RolloutRun, step: str, names: Sequence[str])
         ring = await run.supervisor.query_ring(run.plan.expected_ring)
         members = ring.members or max((view.members for view in ring.nodes), key=len, default=())
         missing = [name for name in names if name not in members]
-        # A node that has not joined in the time that its connection needed to time out will not join anymore.
+        # Pacemaker cannot be started on an unreachable node. `halting.py` reconnects to it later.
         if run.supervisor.nodes_with(DeviationKind.NODE_UNREACHABLE).issuperset(missing):
             break
     return missing

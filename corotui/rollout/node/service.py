@@ -247,8 +247,7 @@ async def change_corosync(node: NodePlan, shell: Shell) -> str:
         (await shell.run(RESET_AND_START_DEVICE, privileged=True, timeout=LIMIT)).expect()
     if node.kills_corosync:
         await _kill(node, shell)
-    stops_first = node.packages is not None or node.replaces_unmanaged or node.kills_corosync
-    if action is ServiceAction.RESTART and stops_first:
+    if action is ServiceAction.RESTART and node.stops_separately:
         await _stop(node, shell)
         action = ServiceAction.START
     elif action is ServiceAction.STOP:

@@ -12,6 +12,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError, WorkError
 from corotui.facts.pmxcfs import PmxcfsState, parse_pmxcfs
 from corotui.rollout.execute.run import RolloutRun
+from corotui.rollout.execute.waits import cancel
 from corotui.rollout.history.journal import PROXMOX
 from corotui.rollout.proxmox.faults import DOWN_STATES, GRACE, describe_fault, fault_advice
 from corotui.ssh.fanout import NodeResults, attempts, on_each
@@ -76,8 +77,7 @@ async def unless_down(shell: Shell, work: Coroutine[Any, Any, T]) -> T:  # Any: 
             elif time.monotonic() - working_at >= GRACE and not task.done():
                 raise pmxcfs_error(shell.node, state)
     finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+        await cancel(task)
 
 
 def supervised_nodes(run: RolloutRun) -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""A PostgreSQL practice cluster on which changes run one after another, each from a healthy state."""
+"""A PostgreSQL practice cluster on which changes run one at a time, each from a healthy state."""
 
 from __future__ import annotations
 
