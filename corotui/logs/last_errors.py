@@ -1,0 +1,110 @@
+"""Rank log messages by how well they explain a failure, without knowing the program that wrote them. Pure.
+
+A message ranks by the level that it states, or else by its words. A message that names an error of the operating system
+ranks higher, and one that only reports the failure itself ranks last.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from enum import IntEnum
+
+from corotui.logs.formats import parse_line
+
+_MAX_LENGTH = 1000  # characters; bounds the time that the patterns can take
+
+
+class Gravity(IntEnum):
+    """How likely a message is to state the cause of a failure."""
+
+    NONE = 0
+    AFTERMATH = 1
+    """It reports that something failed, but not why."""
+    WARNING = 2
+    ERROR = 3
+    FATAL = 4
+    """A fatal error, or any error that names what the operating system refused."""
+
+
+_LEVELS = {
+    **dict.fromkeys(("emerg", "alert", "crit", "critical", "fatal", "panic"), Gravity.FATAL),
+    **dict.fromkeys(("error", "err", "severe", "ocf-exit-reason"), Gravity.ERROR),
+    **dict.fromkeys(("warning", "warn"), Gravity.WARNING),
+    **dict.fromkeys(("notice", "info", "note", "debug", "statement", "context"), Gravity.NONE),
+}
+_NAMES = "|".join(_LEVELS)
+# "ERROR: ", "[emerg] " and "[core:error] ", after at most a time, a process ID and a subsystem
+_LEVEL = re.compile(rf"(?i).{{0,100}}?(?:(?<![\w./-])({_NAMES}):|\[(?:\w*:)?({_NAMES})\])")
+_TIME = re.compile(r"[\[(]?(?:\d+:[A-Z] )?(?:[A-Za-z]{3} |[\d/.-]+[ T_]+){0,4}\d?\d:\d\d:\d\d[\d.,:+Z-]*(?: \d{4})?")
+_DECORATION = re.compile(
+    rf"(?i)(?:[\s\]):#-]+|[A-Z]{{3,4}} (?=\[)|\[(?:(?:\w*:)?(?:{_NAMES})|\d+|pid [^\]]*)\]|\d+#\d+:|\d+ (?=\[)"
+    rf"|(?:{_NAMES}):)+"
+)
+# strerror(3) and gai_strerror(3)
+_SYSTEM_ERROR = re.compile(
+    r"(?i)no such (?:file|device|process|user)|permission denied|not permitted|already in use|cannot assign requested"
+    r"|no space left|quota exceeded|read-only file system|input/output error|i/o error|(?:resource|target|is) busy"
+    r"|too many open files|cannot allocate memory|out of memory|oom.kill|connection refused|no route to host"
+    r"|network is unreachable|name or service not known|failure in name resolution|exec format error|bad interpreter"
+    r"|command not found|not a directory|is a directory|stale file handle|segfault|segmentation fault"
+)
+_PROBLEM = re.compile(
+    r"(?i)error|fail|fatal|panic|cannot|can't|can not|could ?n[o']t|denied|no such|invalid|unable|refus|reject|in use"
+    r"|\bnot (?:\w+ )?(?:found|exist|permitted|allowed|supported|installed|configured|valid|set|active|available)"
+    r"|n't exist|missing|unknown|unrecognized|unexpected|busy|timed? ?out|corrupt|exception|expired|mismatch|illegal"
+    r"|malformed|incompatible|insufficient|exceed|\bmust\b|\bbad\b|\bwrong\b|\babort|unmet condition|is masked"
+)
+_AFTERMATH = re.compile(
+    r"(?i)failed with result|^failed to start |process exited|repeated too quickly|scheduled restart job"
+    r"|exiting with (?:status|code)|exited with |^traceback|^see .* for details|(?:examine|check|see) the .*log"
+    r"|test failed$|^(?:action '\w+'|\w+) failed\.?$|^aborting$"
+)
+
+
+def message_of(line: str) -> str:
+    """Return the message of a line in any known log format. Any other text is returned whole."""
+    parsed = parse_line(line)
+    return (line if parsed is None else parsed.text).strip()
+
+
+def gravity(message: str) -> Gravity:
+    """Return how likely a message is to state the cause of a failure."""
+    message = message[:_MAX_LENGTH]
+    level = _LEVEL.match(message)
+    stated = _LEVELS[(level[1] or level[2]).lower()] if level else None
+    if stated is Gravity.NONE:
+        return stated
+    if _SYSTEM_ERROR.search(message):
+        return Gravity.ERROR if stated is Gravity.WARNING else Gravity.FATAL
+    if _AFTERMATH.search(without_decoration(message)):
+        return Gravity.AFTERMATH
+    if stated is not None:
+        return stated
+    return Gravity.ERROR if _PROBLEM.search(message) else Gravity.NONE
+
+
+def without_decoration(message: str) -> str:
+    """Return a message without the time, process ID and level at its beginning."""
+    text = message.strip()
+    if time := _TIME.match(text):
+        text = text[time.end() :]
+    if decoration := _DECORATION.match(text):
+        text = text[decoration.end() :]
+    return text
+
+
+def most_severe(messages: Iterable[str], least: Gravity = Gravity.AFTERMATH) -> list[str]:
+    """Return the distinct messages of at least a gravity, without their decoration, the most severe first.
+
+    Equal messages keep their order, because the first error of a run usually causes the others.
+    """
+    rated = [(gravity(message), message) for message in messages]
+    rated.sort(key=lambda pair: -pair[0])
+    texts = (without_decoration(message) for rating, message in rated if rating >= least)
+    return list(dict.fromkeys(filter(None, texts)))
+
+
+def last_errors(lines: Iterable[str]) -> list[str]:
+    """Return the messages of log lines that describe a problem, the most severe first."""
+    return most_severe(map(message_of, lines))
