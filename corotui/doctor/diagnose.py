@@ -12,6 +12,7 @@ from corotui.cluster.finding import (
     PACKET_LOSS,
     SETTLING,
     TOOL_HUNG,
+    TRANSIENT_CODES,
     UNEXPLAINED,
     Evidence,
     Finding,
@@ -35,6 +36,7 @@ from corotui.doctor.causes import (
     packets,
     path_hints,
     proxmox,
+    qnetd,
     quorum,
 )
 from corotui.doctor.context import DiagnosisContext, addresses_of, affected_nodes
@@ -216,6 +218,8 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(_per_node(quorum.answer_unusable, lambda node: node.is_responsive)),
     KnownCause(quorum.split_brain),
     KnownCause(quorum.unexpected_members_or_votes),
+    # While qnetd withholds its decision, a new membership cannot form.
+    KnownCause(qnetd.name_clash, explains_everywhere=(*qnetd.SYMPTOMS, *TRANSIENT_CODES)),
     KnownCause(quorum.qdevice_faults),
     KnownCause(quorum.unhealthy_without_cause),
     KnownCause(quorum.membership_forming),

@@ -20,6 +20,7 @@ from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import NodeView
 from corotui.ring.node_report import KnetCounters, NodeReport
 from corotui.ring.qdevice import QdeviceReport
+from corotui.ring.qnetd import QnetdReport
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +103,8 @@ class NodeEvidence:
     """The daemon's scheduling policy as in sched(7): 0 is normal, 2 is real-time. None if unknown."""
     qdevice: QdeviceReport | None = None
     """The state of the quorum device on this node, or None if it was not reported."""
+    qnetd: QnetdReport | None = None
+    """The state of the qnetd host, on one of the nodes. It is queried only if the quorum device has a fault."""
     pacemaker: Pacemaker | None = None
     """The state of Pacemaker. Only one node is queried for it, so this is None for all other nodes."""
     scheduler_input: Cib | None = None

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 
 from corotui.cluster.finding import NODE_UNREACHABLE, PACKET_LOSS, RESPONSE_PENDING, Finding, Severity
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.causes.packets import size_trials
+from corotui.doctor.causes.qnetd import device_to_examine
 from corotui.doctor.causes.quorum import is_settling
 from corotui.doctor.context import DiagnosisContext, build_context
 from corotui.doctor.diagnose import diagnose, needs_second_sample
@@ -20,6 +21,8 @@ from corotui.doctor.pacemaker.gather import with_pacemaker_evidence
 from corotui.doctor.traffic import suspects_packet_loss
 from corotui.ring.expected import names_from_conf
 from corotui.ring.membership import SPLIT_BRAIN
+from corotui.ring.qdevice import QdeviceReport
+from corotui.ring.qnetd import QnetdReport
 from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes, prevailing
 from corotui.ssh.fanout import Shells
 
@@ -27,6 +30,9 @@ _SETTLING_INTERVAL = 2.0  # seconds between samples while the membership is form
 _LOSS_INTERVAL = 7.0  # additional seconds needed to distinguish packet loss from delays
 _MAX_SAMPLES = 8  # with typical timeouts, all nodes agree on a new membership within 15 s
 _MAX_SECONDS = 30.0  # limit for all of these samples together, in case nodes respond slowly
+
+QnetdQuery = Callable[[str, str], Awaitable[QnetdReport]]
+"""A function that examines a qnetd host. Its arguments are the host and the cluster name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +59,7 @@ async def examine(
     baseline: Baseline | None = None,
     is_conf_from_node: bool = False,
     runs_agents: bool = False,
+    query_qnetd: QnetdQuery | None = None,
     early: Callable[[Examination], None] = _ignore,
     sleep: Sleep = asyncio.sleep,
 ) -> Examination:
@@ -69,7 +76,8 @@ async def examine(
     `is_conf_from_node` means that `conf` is only one node's file, which may be the faulty one. The nodes are then
     compared with the file that prevails among them.
 
-    `runs_agents` allows the monitor actions of the resources that Pacemaker does not monitor.
+    `runs_agents` allows the monitor actions of the resources that Pacemaker does not monitor. `query_qnetd` is
+    called only if the quorum device has a fault, and after the preliminary result.
 
     If `baseline` shows that another tool added or removed nodes, that finding is second only to a split brain. The
     cluster is then diagnosed as the nodes define it, without the removed nodes.
@@ -90,8 +98,13 @@ async def examine(
     async def conclude(nodes: tuple[NodeEvidence, ...]) -> Examination:
         """Diagnose the evidence, and sample the nodes again if that can improve the diagnosis."""
         context, findings = await evaluate(nodes)
-        if needs_second_sample(context, findings):
+        is_inconclusive = needs_second_sample(context, findings)
+        device = device_to_examine(context, findings) if query_qnetd else None
+        if is_inconclusive or device:
             early(Examination(_early_findings(context, findings), nodes))
+        if query_qnetd and device:
+            context, findings = await evaluate(await _with_qnetd(context, device, query_qnetd))
+        if is_inconclusive:
             context, findings = await resample(context, INTERVAL)
             if suspects_packet_loss(context) and not any(finding.code == PACKET_LOSS for finding in findings):
                 context, findings = await resample(context, _LOSS_INTERVAL)
@@ -113,6 +126,13 @@ async def examine(
         early(replace(found, findings=_summarize_pending(found.findings, nodes)))
 
     return await conclude(await gather(shells, cluster=cluster, conf=conf, on_partial=report_partial))
+
+
+async def _with_qnetd(context: DiagnosisContext, device: QdeviceReport, query: QnetdQuery) -> list[NodeEvidence]:
+    """Return the evidence with the state of the qnetd host that `device` uses."""
+    sent_name = device.status.cluster_name if device.status else ""
+    report = await query(device.host, sent_name or context.reference_summary.cluster_name or "")
+    return [replace(node, qnetd=report) if node.name == device.node else node for node in context.nodes]
 
 
 def diagnose_against(context: DiagnosisContext, baseline: Baseline | None) -> tuple[Finding, ...]:

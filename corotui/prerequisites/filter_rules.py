@@ -19,7 +19,7 @@ from corotui.facts.model import IpAddress, IpNetwork
 
 @dataclass(frozen=True, slots=True)
 class Packet:
-    """A UDP packet sent between two nodes to one of the cluster's ports."""
+    """A packet that a node sends to one of the cluster's ports."""
 
     port: int
     """Destination port."""
@@ -33,6 +33,8 @@ class Packet:
     """True if this node sends the packet, in which case `sources` are this node's addresses."""
     is_reply: bool = False
     """True if the packet is a reply to a packet between the same two ports. A stateful firewall accepts replies."""
+    protocol: str = "udp"
+    """The transport protocol: "udp" or "tcp"."""
 
     def is_seen_by(self, family: str) -> bool:
         """Return True if `family`, an nftables family or iptables tool, filters packets of this packet's IP version."""
@@ -42,6 +44,7 @@ class Packet:
 
 _FAMILIES = {4: ("inet", "netdev", "ip", "iptables"), 6: ("inet", "netdev", "ip6", "ip6tables")}
 _PROTOCOLS = {4: "ip", 6: "ip6"}
+_PROTOCOL_NUMBERS = {"tcp": "6", "udp": "17"}
 
 
 class Condition(NamedTuple):
@@ -65,7 +68,7 @@ class Condition(NamedTuple):
         values = self.values
         match self.what:
             case "l4proto" | "protocol" | "nexthdr":
-                return not {"udp", "17", "all"}.isdisjoint(values)
+                return not {packet.protocol, _PROTOCOL_NUMBERS[packet.protocol], "all"}.isdisjoint(values)
             case "ct state":
                 return ("established" if packet.is_reply else "new") in values
             case "ct status" | "fib saddr":
@@ -280,7 +283,7 @@ def _read_nftables(text: str) -> Iterator[tuple[str, Mapping[str, Chain]]]:
 _TOKEN = re.compile(r'"[^"]*"|\{|\}|,|!=|<=|>=|==|<|>|[^\s{},"]+')
 _VERDICTS = frozenset({"accept", "drop", "reject", "return", "jump", "goto", "queue"})
 _OTHER_PACKETS = frozenset(
-    {"tcp", "icmp", "icmpv6", "icmpx", "sctp", "igmp", "esp", "ah", "udplite", "dccp", "rt", "vlan", "arp"}
+    {"icmp", "icmpv6", "icmpx", "sctp", "igmp", "esp", "ah", "udplite", "dccp", "rt", "vlan", "arp"}
 )
 
 
@@ -331,7 +334,9 @@ def _nft_conditions(tokens: list[str]) -> Iterator[Condition]:
                 what = "fib daddr type"
             case ["meta", "protocol", *rest]:
                 what = "meta protocol"
-            case ["meta" | "ip" | "ip6" | "udp" | "th", what, *rest]:
+            case [("tcp" | "udp") as protocol, what, *rest]:
+                yield Condition("l4proto", (protocol,))
+            case ["meta" | "ip" | "ip6" | "th", what, *rest]:
                 pass
             case [("iif" | "iifname" | "oif" | "oifname") as what, *rest]:
                 pass

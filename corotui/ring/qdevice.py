@@ -14,9 +14,14 @@ from corotui.cluster.limits import bounded_lines, joined
 from corotui.cluster.text import parse_int
 from corotui.conf.constants import QNETD_PORT
 from corotui.facts import daemons
+from corotui.messages import last_line
 from corotui.ring import tools
 from corotui.ring.qnetd_handshake import HANDSHAKE_FUNCTIONS, uses_other_authority
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_of
+
+UNREACHABLE = "qnetd-unreachable"
+NOT_CONNECTED = "qdevice-not-connected"
+VOTE_NOT_CAST = "qdevice-vote-not-cast"
 
 _PRINTED = {
     "ffsplit": "Fifty-Fifty split",
@@ -200,7 +205,7 @@ device_unit() {
 device_certificate() { limit 5 certutil -L -d /etc/corosync/qdevice/net/nssdb -n "$1" 2>&1 | head -n 12; }
 device_log() {
     [ -d /run/systemd/system ] || return 127
-    limit 5 journalctl -q --no-pager -o short-iso --since -30min _SYSTEMD_UNIT=corosync-qdevice.service | tail -n 20
+    limit 5 journalctl -q --no-pager -o short-iso --since -30min _SYSTEMD_UNIT=corosync-qdevice.service | tail -n 80
 }
 # Every distribution that ships corosync has bash, which can open a TCP connection. Without bash the test is skipped.
 device_reach() {
@@ -267,7 +272,7 @@ def parse_report(node: str, sections: Mapping[str, OutputSection]) -> QdeviceRep
         ca=parse_certificate(text("device-ca")),
         clock=parse_int(text("device-clock").strip()),
         unreachable=_connection_error(reach.text) if failed else "",
-        log=tuple(line for line in bounded_lines(text("device-log"), 20) if line.strip()),
+        log=tuple(line for line in bounded_lines(text("device-log"), 80) if line.strip()),
         timeout=parse_int(keys.get("quorum.device.timeout")) or _DEFAULT_TIMEOUT,
         sync_timeout=parse_int(keys.get("quorum.device.sync_timeout")) or _DEFAULT_SYNC_TIMEOUT,
         tie_breaker=keys.get("quorum.device.net.tie_breaker", "lowest").lstrip("0"),
@@ -551,7 +556,7 @@ def _unreachable(reports: Sequence[QdeviceReport], count: int) -> Finding:
         why = "Other nodes can reach qnetd. Check the network path from these nodes and the firewall on the qnetd host."
     return Finding(
         Severity.ERROR,
-        "qnetd-unreachable",
+        UNREACHABLE,
         f"qnetd on {first.host}, TCP port {first.port}, cannot be reached from {names}.",
         node=None if everywhere or len(reports) > 1 else first.node,
         why=why,
@@ -573,12 +578,18 @@ def _unreachable(reports: Sequence[QdeviceReport], count: int) -> Finding:
 
 
 def _not_connected(report: QdeviceReport) -> Finding:
+    why = "qnetd is rejecting the connection. Run `journalctl -u corosync-qnetd` on that host to see the reason."
+    if last_line(report.log[-2:], "duplicate-client"):
+        why = (
+            "qnetd already has a client with this node ID and cluster name. After a crash, this ends within "
+            "30 s. If it lasts longer, another cluster with the same name uses this qnetd."
+        )
     return Finding(
         Severity.ERROR,
-        "qdevice-not-connected",
+        NOT_CONNECTED,
         f"corosync-qdevice on {report.node} is not connected to qnetd on {report.host}, although the port is open.",
         node=report.node,
-        why="qnetd is rejecting the connection. Run `journalctl -u corosync-qnetd` on that host to see the reason.",
+        why=why,
         evidence=(*_state(report), *_log(report)),
         certain=False,
     )
@@ -588,13 +599,14 @@ def _no_vote(report: QdeviceReport, *, inside: bool) -> Finding:
     if inside:
         why = (
             "qnetd is voting for another partition, or for none. "
-            "Check that all nodes can reach each other and use the same algorithm."
+            "Check that all nodes can reach each other and use the same algorithm, and that no other cluster with the "
+            "same name uses this qnetd."
         )
     else:
         why = "qnetd is voting for another partition, because this node is isolated from the other nodes."
     return Finding(
         Severity.ERROR if inside else Severity.INFO,
-        "qdevice-vote-not-cast",
+        VOTE_NOT_CAST,
         f"{report.node} is connected to qnetd on {report.host} but does not receive its vote.",
         node=report.node,
         why=why,

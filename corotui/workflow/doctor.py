@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 
 from corotui import __version__
 from corotui.cluster.events import Note, ProgressState
@@ -38,6 +39,7 @@ from corotui.workflow.local_state import LocalState
 from corotui.workflow.missed_changes import missed_change_findings
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
+from corotui.workflow.qnetd_host import examine_qnetd
 from corotui.workflow.state import WorkflowState
 from corotui.workflow.unfinished import find_unfinished
 
@@ -164,6 +166,7 @@ class Doctor(Operations):
             baseline=baseline,
             is_conf_from_node=not self.directory.is_saved,
             runs_agents=self.runs_agents,
+            query_qnetd=partial(examine_qnetd, self.directory, state.cluster),
             early=show_early,
         )
         self.local.follow_nodes(found.conf)

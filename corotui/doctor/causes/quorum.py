@@ -23,6 +23,7 @@ from corotui.cluster.finding import (
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.doctor.causes.daemon import unit_changes
+from corotui.doctor.causes.qnetd import with_host_state
 from corotui.doctor.context import DiagnosisContext, logged_at
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.remedies import reload_remedy
@@ -105,11 +106,11 @@ def qdevice_faults(context: DiagnosisContext) -> Iterator[Finding]:
     """`qnetd-unreachable`, `qdevice-…`: the quorum device is not voting, or is about to lose its vote."""
     reports = [node.qdevice for node in context.nodes if node.qdevice is not None]
     findings = find_qdevice_faults(reports, context.reference_summary.cluster_name or "", context.ring.members)
-    yield from findings
     if not any(finding.severity is Severity.ERROR for finding in findings):
         # The explanation of `corotui status` refers the user to the doctor.
         why = "The cluster tolerates fewer failures than intended. Run `journalctl -u corosync-qdevice` on the nodes."
-        yield from (replace(finding, why=why) for finding in context.ring.findings if finding.code == DEVICE_NOT_VOTING)
+        findings += tuple(replace(item, why=why) for item in context.ring.findings if item.code == DEVICE_NOT_VOTING)
+    yield from with_host_state(context, findings)
 
 
 def unexplained(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -24,6 +23,7 @@ from corotui.prerequisites.packages import install_packages
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
 from corotui.ring.qdevice import parse_certificate
+from corotui.ring.qnetd import parse_clients
 from corotui.ring.query import query_ring
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import UNDO, Journal, RunRecord, RunState, RunSubject
@@ -182,7 +182,7 @@ INSTALL_LIMIT = 1800.0
 """The timeout for the package manager, in seconds. It allows for a slow connection."""
 CA_PATH = "/etc/corosync/qnetd/nssdb/qnetd-cacert.crt"
 """The public qnetd CA certificate, as exported by corosync-qnetd-certutil."""
-_CLIENT = re.compile(r"^\s*Client address:\s*(?:::ffff:)?(\S+):\d{1,5}\s*$")
+_MAX_RUNS = 20  # the changes of the quorum device that are searched for a login
 
 _QUERY_HOST = FramedScript(
     r"""
@@ -234,7 +234,6 @@ async def query_host(shell: Shell, cluster_name: str) -> QnetdHost:
     text = partial(text_of, sections)
     unit = daemons.service(text("unit"))
     status = dict(line.split(":", 1) for line in bounded_lines(text("status"), 20) if ":" in line)
-    matches = (_CLIENT.match(line) for line in bounded_lines(text("clients"), 5_000))
     return QnetdHost(
         name=shell.node,
         facts=facts,
@@ -243,7 +242,7 @@ async def query_host(shell: Shell, cluster_name: str) -> QnetdHost:
         enabled=unit.enabled == "enabled",
         ca=parse_certificate(text("ca")),
         tls=status.get("TLS", "").strip(),
-        clients=tuple(match[1] for match in matches if match is not None),
+        clients=tuple(client.address for client in parse_clients(text("clients")) if client.address),
     )
 
 
@@ -434,6 +433,15 @@ def interrupted_change(directory: Directory) -> DeviceChange | None:
         steps = [entry.step for entry in journal.entries(run.id)]
     last_step = next((step for step in reversed(steps) if step != UNDO), "")
     return replace(decode(DeviceChange, run.plan), last_step=last_step, undo_began=UNDO in steps)
+
+
+def recorded_login(directory: Directory, host: str) -> Ssh | None:
+    """Return the SSH settings with which a quorum device on `host` was last added, or None if there are none."""
+    if not (directory.state_dir / "state.db").exists():
+        return None
+    with Journal(directory, RunSubject.QUORUM_DEVICE) as journal:
+        plans = [run.plan for run in journal.runs(_MAX_RUNS)]
+    return next((decode(Ssh, plan["ssh"]) for plan in plans if plan.get("host") == host and plan.get("ssh")), None)
 
 
 def close_interrupted(directory: Directory) -> None:
