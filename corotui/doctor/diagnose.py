@@ -73,6 +73,8 @@ class KnownCause:
     """Finding codes of the symptoms that this cause produces on the affected nodes. Those findings are omitted."""
     explains_everywhere: Collection[str] = ()
     """Finding codes of the symptoms that this cause can produce on any node."""
+    explains_in_evidence: Collection[str] = ()
+    """Finding codes of the symptoms that this cause produces on the nodes that its evidence comes from."""
 
 
 def _per_node(check: NodeCheck, applies_to: Callable[[NodeEvidence], bool]) -> ClusterCheck:
@@ -97,6 +99,10 @@ _CAUSES: tuple[KnownCause, ...] = (
     # A node that Proxmox VE has removed must stay off, so nothing else is reported or offered for it.
     KnownCause(proxmox.removed_nodes, explains=(_EVERYTHING,)),
     KnownCause(_per_node(files.not_a_member, lambda node: node.has_complete_facts), explains=(_EVERYTHING,)),
+    # On Proxmox VE, these causes would otherwise get a fix that pmxcfs undoes or that cannot work.
+    KnownCause(proxmox.local_edit, explains_in_evidence=(start_reasons.VERSION, "conf-differs", "running-differs")),
+    KnownCause(proxmox.own_name_wrong, explains=("name-wrong", "name-on-loopback")),
+    KnownCause(proxmox.shared_address),
     # Faults that prevent corosync from starting.
     KnownCause(_per_node(daemon.service_unusable, lambda node: node.is_down)),
     KnownCause(_per_node(_start_failure(start_reasons.NAME), lambda node: node.reachable)),
@@ -311,6 +317,7 @@ def _without_symptoms(found: Sequence[tuple[Finding, KnownCause]]) -> list[Findi
     sources: dict[tuple[str, str], int] = {}
     for number, (finding, cause) in enumerate(found):
         keys = [(code, name) for code in cause.explains for name in affected_nodes(finding)]
+        keys += [(code, item.node) for code in cause.explains_in_evidence for item in finding.evidence if item.node]
         for key in (*keys, *((code, "") for code in cause.explains_everywhere)):
             sources.setdefault(key, number)
     kept = dict(enumerate(finding for finding, _ in found))

@@ -38,6 +38,12 @@ CODES: Final = frozenset(
     }
 )
 
+EDIT_IS_LOST: Final = (
+    "Proxmox VE bases its next change on the file in /etc/pve, which discards any edit of the local file."
+)
+_NAME_HINT = (
+    "If the service fails, check /etc/hosts: the node's name must resolve to its own address, and not to 127.0.1.1."
+)
 _MEMBERS = "/etc/pve/.members"
 _KEYS_IN_PVE = "Root's authorized_keys file is stored in /etc/pve, so SSH logins with a key depend on pmxcfs."
 
@@ -55,7 +61,7 @@ def pmxcfs_findings(views: Sequence[NodeView], *, is_proxmox: bool = False) -> t
             *_daemon_findings(states),
             *_hang_findings(states, views),
             *_read_only_findings(states, views),
-            *_conf_findings(states),
+            *_conf_findings(states, views),
             *_unreachable_findings(states, views),
         ]
     )
@@ -128,7 +134,7 @@ def _daemon_findings(states: Mapping[str, Pmxcfs]) -> Iterator[Finding]:
 def _stopped(name: str, evidence: Evidence) -> Finding:
     why = (
         f"Guests on {name} cannot be started or managed. {_KEYS_IN_PVE} Run `systemctl start pve-cluster` on {name}, "
-        "from its console if necessary."
+        f"from its console if necessary. {_NAME_HINT}"
     )
     what = f"pmxcfs is not running on {name}, so /etc/pve is unavailable there."
     return Finding(Severity.ERROR, STOPPED, what, node=name, why=why, evidence=(evidence,))
@@ -180,16 +186,38 @@ def _read_only_findings(states: Mapping[str, Pmxcfs], views: Sequence[NodeView])
         yield Finding(Severity.WARNING, READ_ONLY, what, node=_only(names), why=why)
 
 
-def _conf_findings(states: Mapping[str, Pmxcfs]) -> Iterator[Finding]:
+def shared_version(views: Sequence[NodeView]) -> int | None:
+    """Return the config_version in /etc/pve, or None if it is unknown. A node without quorum may have an older one."""
+    versions = [pmxcfs.conf_version for pmxcfs in _states(views).values() if pmxcfs.conf_version is not None]
+    return max(versions, default=None)
+
+
+def edited_nodes(views: Sequence[NodeView]) -> dict[str, int]:
+    """Return the config_version of each local corosync.conf that is newer than /etc/pve, unless all are the same."""
+    shared = shared_version(views)
+    local = {name: pmxcfs.local_version or 0 for name, pmxcfs in _states(views).items()}
+    if shared is None or (len(local) == len(views) and len(set(local.values())) == 1):
+        return {}
+    return {name: version for name, version in local.items() if version > shared}
+
+
+def describe_local_edit(edited: Mapping[str, int]) -> str:
+    """Return the warning about the nodes of `edited_nodes`."""
+    return (
+        f"Do not reboot another node or restart its corosync. Once {joined(list(edited))} has loaded the higher "
+        "config_version, corosync exits on every node that joins with a lower one. pmxcfs does not overwrite a newer "
+        "local file."
+    )
+
+
+def _conf_findings(states: Mapping[str, Pmxcfs], views: Sequence[NodeView]) -> Iterator[Finding]:
     settled = (PmxcfsState.OK, PmxcfsState.READ_ONLY)
     names = [name for name, pmxcfs in states.items() if pmxcfs.conf_differs and pmxcfs.state in settled]
     if not names:
         return
     what = f"/etc/corosync/corosync.conf on {joined(names)} differs from /etc/pve/corosync.conf."
-    why = (
-        "Proxmox VE bases its next change on the file in /etc/pve, which discards any edit of the local file. Check "
-        "that the cluster directory has the file that you want, then run `corotui apply` to write it to both places."
-    )
+    edited = edited_nodes(views)
+    why = f"{describe_local_edit(edited) if edited else EDIT_IS_LOST} Run `corotui doctor` for the fix."
     evidence = tuple(Evidence(_describe_versions(states[name]), name) for name in names)
     yield Finding(Severity.ERROR, CONF_DIFFERS, what, node=_only(names), why=why, evidence=evidence)
 
@@ -216,5 +244,5 @@ def _unreachable_findings(states: Mapping[str, Pmxcfs], views: Sequence[NodeView
     if suspects:
         what = f"The login on {joined(suspects)} may have failed because pmxcfs is stopped or frozen there."
         why = f"{_KEYS_IN_PVE} Run `timeout 5 ls /etc/pve` on the node's console. If it fails or lists nothing, run "
-        why += "`systemctl restart pve-cluster`."
+        why += f"`systemctl restart pve-cluster`. {_NAME_HINT}"
         yield Finding(Severity.WARNING, LOGIN_FAILED, what, node=_only(suspects), why=why, certain=False)
