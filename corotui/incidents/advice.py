@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
+from corotui.incidents.commands import is_unit_stop
 from corotui.incidents.coverage import Topic
 from corotui.incidents.episodes import Episode
 from corotui.incidents.index import EventIndex
 from corotui.incidents.model import (
+    ChangeKind,
     Confidence,
     FenceMethod,
     Fencing,
@@ -35,10 +38,12 @@ _BY_TRIGGER = {
     TriggerKind.DAEMON_DIED: PreventionKind.INVESTIGATE_DAEMON,
     TriggerKind.NEVER_JOINED: PreventionKind.START_ALL_NODES,
     TriggerKind.SBD_DISK_LOST: PreventionKind.ADD_SBD_DISKS,
+    TriggerKind.PACKAGE: PreventionKind.STOP_BEFORE_UPGRADE,
     TriggerKind.QDEVICE_LOST: PreventionKind.CHECK_QDEVICE,
 }
 _NETWORK_TRIGGERS = (TriggerKind.NETWORK, TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG)
-_AGENT_RUN = 5.0  # seconds between an agent's error message and the result of its operation
+_SEARCHES = (PreventionKind.FIX_RESOURCE, PreventionKind.FIX_STOP, PreventionKind.RAISE_TIMEOUT)
+_AGENT_RUN = 5.0  # seconds between a timeout and the result of its operation
 _LINKS_FAIL = 15.0  # seconds within which all links to a lost node go down
 
 
@@ -57,6 +62,24 @@ def find_prevention(index: EventIndex, episode: Episode, incident: Incident) -> 
     return tuple(distinct.values())
 
 
+def with_known_cause(incident: Incident) -> Iterator[Prevention]:
+    """Yield the measures of an incident. An error or a change replaces the advice to look for the cause."""
+    causes = [change for change in incident.changes if change.is_cause]
+    reasons = [error for error in incident.errors if error.gives_reason]
+    was_stopped = any(change.kind is ChangeKind.UNIT or is_unit_stop(change.detail) for change in causes)
+    for measure in incident.prevention:
+        if measure.kind is PreventionKind.FIX_RESOURCE and was_stopped:
+            yield replace(measure, kind=PreventionKind.USE_PACEMAKER, evidence=causes[0].evidence)
+        elif measure.kind in _SEARCHES and reasons:
+            kind = PreventionKind.FIX_STOP if measure.kind is PreventionKind.FIX_STOP else PreventionKind.FIX_RESOURCE
+            evidence = (*reasons[0].evidence, measure.evidence[-1])
+            yield Prevention(kind, measure.node, measure.subject, reasons[0].text, evidence=evidence)
+        elif measure.kind is not PreventionKind.CHECK_PLACEMENT or not causes:
+            yield measure
+        elif any(change.kind is ChangeKind.CONFIGURATION for change in causes):
+            yield replace(measure, kind=PreventionKind.SIMULATE_CHANGE, evidence=causes[0].evidence)
+
+
 def _for_trigger(index: EventIndex, incident: Incident) -> Iterator[Prevention]:
     trigger = incident.trigger
     if trigger.kind in (TriggerKind.STOP_FAILED, TriggerKind.RESOURCE_FAILED):
@@ -66,7 +89,7 @@ def _for_trigger(index: EventIndex, incident: Incident) -> Iterator[Prevention]:
         yield Prevention(PreventionKind.AVOID_PAUSES, trigger.node, evidence=trigger.evidence)
     elif trigger.kind in _BY_TRIGGER:
         yield Prevention(_BY_TRIGGER[trigger.kind], trigger.node, trigger.subject, evidence=trigger.evidence)
-    elif trigger.kind is TriggerKind.ADMINISTRATOR and not incident.planned:
+    elif trigger.kind is TriggerKind.ADMINISTRATOR and not incident.is_orderly:
         decisions = [item.evidence[0] for item in incident.fencings if left_with_resources(item.evidence[0])]
         if decisions:
             yield Prevention(PreventionKind.KEEP_MAINTENANCE, decisions[0].target, evidence=tuple(decisions))
@@ -77,7 +100,7 @@ def _for_trigger(index: EventIndex, incident: Incident) -> Iterator[Prevention]:
 
 
 def _for_resource(index: EventIndex, trigger: Trigger) -> Prevention:
-    """Return the advice for a failed operation, with the agent's own error message or the timeout."""
+    """Return the advice for a failed operation, with its timeout if it was too slow."""
     failure = trigger.evidence[-1]
     node = trigger.node
     resource = trigger.subject
@@ -89,8 +112,7 @@ def _for_resource(index: EventIndex, trigger: Trigger) -> Prevention:
         evidence = (*timeouts, failure)
         return Prevention(PreventionKind.RAISE_TIMEOUT, node, resource, trigger.action, seconds, evidence=evidence)
     kind = PreventionKind.FIX_STOP if trigger.kind is TriggerKind.STOP_FAILED else PreventionKind.FIX_RESOURCE
-    errors = [event for event in nearby if event.kind is LogKind.AGENT_ERROR][-1:]
-    return Prevention(kind, node, resource, errors[0].detail if errors else "", evidence=(*errors, failure))
+    return Prevention(kind, node, resource, evidence=(failure,))
 
 
 def _for_on_fail(index: EventIndex, incident: Incident) -> Iterator[Prevention]:

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from corotui.cluster.phrasing import excerpt, format_clock
+from corotui.cluster.phrasing import format_clock
 from corotui.incidents.model import Prevention, PreventionKind, Unknown, UnknownKind
 from corotui.incidents.time_text import format_seconds
-
-_MAX_QUOTE = 200
 
 # The placeholders are fields of Prevention.
 _PREVENTION = {
@@ -65,6 +63,17 @@ _PREVENTION = {
         "End that mode only when all nodes have rejoined."
     ),
     PreventionKind.STOP_CLEANLY: "Use `corotui stop` or `corotui restart`, which show the effect before they act.",
+    PreventionKind.STOP_BEFORE_UPGRADE: (
+        "Take {node} out of the cluster with `corotui stop` before its cluster packages change, and exclude them from "
+        "unattended upgrades."
+    ),
+    PreventionKind.USE_PACEMAKER: (
+        "Stop and restart {subject} through Pacemaker, or put it in maintenance mode first. Pacemaker takes any other "
+        "stop for a failure."
+    ),
+    PreventionKind.SIMULATE_CHANGE: (
+        "Test changes with `crm_simulate` first. A new parameter restarts its resource and all that depend on it."
+    ),
     PreventionKind.READ_LOG: "Find the cause first: run `corotui why` with the log of {node}, if it still exists.",
     PreventionKind.KEEP_JOURNAL: "Keep the journal of {node} across boots: set Storage=persistent in journald.conf.",
 }
@@ -92,6 +101,7 @@ _UNKNOWNS = {
     UnknownKind.WHERE_PACKETS_LOST: "The logs do not show whether a cable, switch, firewall or load dropped packets.",
     UnknownKind.WHO_SENT_SIGNAL: "The logs do not show who sent the signal.",
     UnknownKind.WHICH_USER: "The logs do not show who requested it.",
+    UnknownKind.ERRORS_UNREAD: "The logs of {node} could not be searched for the errors before the failure.",
     UnknownKind.FENCE_RESULT: "The logs do not show whether {node} was fenced.",
     UnknownKind.CLOCK_SKEW: (
         "{node} logged the same membership {duration} {direction} than another node, so their clocks or time zones "
@@ -101,15 +111,13 @@ _UNKNOWNS = {
 
 
 def prevention_text(prevention: Prevention) -> str:
-    """Describe a measure. If a resource agent has logged an error, the advice begins with it."""
+    """Describe a measure."""
     kind = prevention.kind
     node = prevention.node or "the nodes"
     timeout = f"the timeout of {format_seconds(prevention.seconds)}" if prevention.seconds else "its timeout"
-    advice = _PREVENTION[kind].format(node=node, subject=prevention.subject, detail=prevention.detail, timeout=timeout)
-    if not prevention.detail or kind not in (PreventionKind.FIX_RESOURCE, PreventionKind.FIX_STOP):
-        return advice
-    quote = f'The agent of {prevention.subject} on {node} logged "{excerpt(prevention.detail, _MAX_QUOTE)}".'
-    return f"{quote} {advice if kind is PreventionKind.FIX_STOP else 'Find the cause of that error.'}"
+    if prevention.detail and kind in (PreventionKind.FIX_RESOURCE, PreventionKind.FIX_STOP):
+        return f"Correct the cause of the error of {prevention.subject} on {node}."
+    return _PREVENTION[kind].format(node=node, subject=prevention.subject, detail=prevention.detail, timeout=timeout)
 
 
 def unknown_text(unknown: Unknown) -> str:

@@ -9,14 +9,18 @@ from itertools import pairwise
 from math import inf
 
 from corotui.incidents.advice import find_prevention
+from corotui.incidents.background import logged_errors, with_background
+from corotui.incidents.changes import find_changes
 from corotui.incidents.downtime import service_downtime
 from corotui.incidents.episodes import QUIET, Episode, Signal, find_episodes
 from corotui.incidents.fencing import WATCHDOG_METHODS, find_fencings
-from corotui.incidents.index import EventIndex
+from corotui.incidents.index import TIME, EventIndex
 from corotui.incidents.interruptions import group_interruptions, interruption_trigger
 from corotui.incidents.link_failures import find_link_failures
 from corotui.incidents.loss import LOOKBACK, Loss
 from corotui.incidents.model import (
+    Change,
+    ChangeKind,
     Confidence,
     Downtime,
     DowntimeEnding,
@@ -44,6 +48,7 @@ _REACTION_KINDS = (LogKind.OPERATION_STARTED, LogKind.OPERATION_RESULT, LogKind.
 _LONGEST_REACTION = 1800.0  # seconds after the last signal; later operations count only if they end a downtime
 _MAX_OVERLAPPING = 20  # the number of recent incidents that can explain an outage
 _AFTER_REJOIN = 15.0  # seconds; a later move may have any other reason
+_AFTER_UPDATE = 2.0  # seconds from an update of the CIB until Pacemaker stops a resource
 _PLANNED_KINDS = {"reboot": IncidentKind.PLANNED_REBOOT, "restart": IncidentKind.PLANNED_RESTART}
 
 
@@ -65,10 +70,16 @@ class _Draft:
 
 def analyse(logs: LogSet, since: float | None = None) -> IncidentReport:
     """Return the incidents in the logs. Incidents that ended before `since` are omitted."""
-    index = EventIndex(logs)
+    return analyse_index(EventIndex(logs), since)
+
+
+def analyse_index(index: EventIndex, since: float | None) -> IncidentReport:
+    """Return what `analyse` returns, for logs that are already indexed."""
+    logs = index.logs
+    changes = find_changes(index)
     episodes = find_episodes(index)
     drafts = _drafts(index, episodes)
-    unexplained = _assign_outages(index, drafts)
+    unexplained = _assign_outages(index, drafts, changes)
     for group in group_interruptions(unexplained):
         trigger = interruption_trigger(index, group[0])
         reacted = _end_of_reaction(index, trigger.at, group[-1].start)
@@ -77,7 +88,8 @@ def analyse(logs: LogSet, since: float | None = None) -> IncidentReport:
     incidents = []
     for draft in drafts:
         events = [event for event in _events_of(index, draft) if owners.get(id(event), draft.episode) is draft.episode]
-        incidents.append(_incident(index, draft, events))
+        incident = _incident(index, draft, events)
+        incidents.append(with_background(index, incident, changes, logged_errors(index, draft.trigger)))
     incidents.sort(key=lambda incident: incident.start)
     return IncidentReport(
         incidents=tuple(incident for incident in incidents if since is None or _lasted_until(incident) >= since),
@@ -87,6 +99,7 @@ def analyse(logs: LogSet, since: float | None = None) -> IncidentReport:
         gaps=logs.gaps,
         since=since,
         link_failures=find_link_failures(index, episodes, since),
+        changes=tuple(changes),
     )
 
 
@@ -128,7 +141,7 @@ def _end_of_reaction(index: EventIndex, first: float, last: float) -> float:
     return end
 
 
-def _assign_outages(index: EventIndex, drafts: Sequence[_Draft]) -> list[Downtime]:
+def _assign_outages(index: EventIndex, drafts: Sequence[_Draft], changes: Sequence[Change]) -> list[Downtime]:
     """Give each draft the downtimes that it caused. Return the other downtimes."""
     by_failure = {id(failure): draft for draft in drafts for failure in draft.failures}
     by_event = {id(event): draft for draft in drafts for _, event in draft.episode.signals}
@@ -140,7 +153,8 @@ def _assign_outages(index: EventIndex, drafts: Sequence[_Draft]) -> list[Downtim
         if downtime is None:
             continue
         cause = by_failure.get(id(outage.node_failure)) or by_event.get(id(outage.evidence[0]))
-        cause = cause or _reacting(drafts, outage)
+        if cause is None and not _follows_reconfiguration(changes, outage):
+            cause = _reacting(drafts, outage)
         # A start that fails during the recovery prolongs the outage, and may be an incident of its own.
         prolonging = [by_event.get(id(event)) for event in outage.evidence if event.ok is False]
         owners = {id(draft): draft for draft in (cause, *prolonging) if draft is not None}
@@ -149,6 +163,13 @@ def _assign_outages(index: EventIndex, drafts: Sequence[_Draft]) -> list[Downtim
         if not owners and not downtime.may_be_clone:
             unexplained.append(downtime)
     return unexplained
+
+
+def _follows_reconfiguration(changes: Sequence[Change], outage: TrackedOutage) -> bool:
+    """True if an outage immediately follows a change of the configuration, and so is no reaction to a failure."""
+    first = bisect_right(changes, outage.noticed - _AFTER_UPDATE, key=TIME)
+    recent = changes[first : bisect_right(changes, outage.noticed, key=TIME)]
+    return any(change.kind is ChangeKind.CONFIGURATION and not change.during_corotui for change in recent)
 
 
 def _reacting(drafts: Sequence[_Draft], outage: TrackedOutage) -> _Draft | None:
@@ -224,6 +245,26 @@ def _is_formality(fencing: Fencing, trigger: Trigger) -> bool:
     return is_assumed and is_shutdown and fencing.target == trigger.node
 
 
+def _orderly_kind(trigger: Trigger) -> IncidentKind:
+    """Return the kind of an orderly stop. It is planned only if the logs show who requested it."""
+    if trigger.kind is TriggerKind.ADMINISTRATOR and (trigger.user or trigger.confidence is Confidence.CERTAIN):
+        return _PLANNED_KINDS.get(trigger.action, IncidentKind.PLANNED_STOP)
+    return IncidentKind.DAEMON_STOPPED if trigger.subject else IncidentKind.ORDERLY_REBOOT
+
+
+def _failed_starts(index: EventIndex, episode: Episode) -> list[str]:
+    """Return the nodes on which a daemon was started again after an orderly stop, and failed."""
+    nodes = []
+    for crash in episode.of(Signal.CRASH):
+        job = index.latest((LogKind.COROSYNC_STOPPING, LogKind.PACEMAKER_STOPPING), crash.node, crash.at)
+        if job is None or crash.kind not in (LogKind.UNIT_DIED, LogKind.COROSYNC_FAILED):
+            continue
+        starts = index.find((LogKind.UNIT_STARTING, LogKind.COROSYNC_STARTED), job.at, crash.at, crash.node)
+        if any(start.unit in ("", crash.unit) for start in starts):
+            nodes.append(crash.node)
+    return nodes
+
+
 def _classify(index: EventIndex, draft: _Draft, inquorate: Sequence[str]) -> tuple[IncidentKind, Sequence[str]]:
     """Return the most severe result of an episode, and the nodes that it affected."""
     episode = draft.episode
@@ -238,7 +279,7 @@ def _classify(index: EventIndex, draft: _Draft, inquorate: Sequence[str]) -> tup
         for fencing in succeeded
         if fencing.method in WATCHDOG_METHODS and fencing.confidence is not Confidence.UNKNOWN
     ]
-    is_orderly = trigger.kind is TriggerKind.ADMINISTRATOR and not fencings
+    is_orderly = trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE) and not fencings
     is_unexplained_stop = trigger.kind is TriggerKind.UNKNOWN and bool(trigger.subject)
     stopped = [trigger.node, *(event.node for event in episode.of(Signal.STOP))]
     has_majority = any(node not in inquorate for node in index.nodes if node not in draft.lost_nodes)
@@ -247,7 +288,8 @@ def _classify(index: EventIndex, draft: _Draft, inquorate: Sequence[str]) -> tup
         (IncidentKind.FENCED, [fencing.target for fencing in succeeded]),
         (IncidentKind.FENCING_FAILED, [item.target for item in fencings if item.outcome is FenceOutcome.FAILED]),
         (IncidentKind.UNEXPECTED_REBOOT, [reboot.node for reboot in episode.reboots if reboot.orderly is False]),
-        (_PLANNED_KINDS.get(trigger.action, IncidentKind.PLANNED_STOP), stopped if is_orderly else []),
+        (IncidentKind.DAEMON_FAILED, _failed_starts(index, episode) if is_orderly else []),
+        (_orderly_kind(trigger), stopped if is_orderly else []),
         (IncidentKind.FENCING_DECIDED, [item.target for item in fencings if trigger.kind is TriggerKind.ADMINISTRATOR]),
         (IncidentKind.DAEMON_STOPPED, stopped if is_unexplained_stop else []),
         (IncidentKind.QUORUM_LOST, [] if has_majority and draft.lost_nodes else inquorate),

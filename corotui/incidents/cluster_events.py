@@ -100,7 +100,7 @@ def fenced_departures(incidents: Sequence[Incident], *, ahead: float = 0.0) -> I
     """Yield the departures of fenced nodes, unless corosync really had stopped or crashed there."""
     for incident in incidents:
         trigger = incident.trigger
-        has_ended = trigger.kind is TriggerKind.ADMINISTRATOR or (
+        has_ended = trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE) or (
             trigger.kind in (TriggerKind.DAEMON_DIED, TriggerKind.OUT_OF_MEMORY) and trigger.subject == "corosync"
         )
         losses = (entry.at for entry in incident.timeline if entry.event.left or entry.event.kind is LogKind.TOKEN_LOST)

@@ -1,5 +1,6 @@
 # Prints the log lines that can be events. Arguments: the age of the oldest line in seconds, the maximum number of
-# lines per log, and the syslog tags. The caller sets `mark` (starts a section) and `phrases` (one per line).
+# lines per log, and the syslog tags. The caller sets `mark` (starts a section), `phrases` (one per line) and
+# `own_attributes`.
 shift
 age=$1
 most=$2
@@ -16,11 +17,11 @@ relevant() { grep -a $1 -F -e "$phrases" | grep -a -v 'COMMAND=.*corotui-[0-9a-f
 # thin_out journal|syslog|daemon: keep frequent lines from displacing the events. The argument is the kind of log.
 #
 # - Of a flood of corosync, one line in 10 s is kept.
-# - Other units' lines are kept only if an event follows them closely. The same applies to an agent after 10 lines in
-#   10 minutes, and to a sudo command after 3.
+# - Other units' lines are kept only if an event follows them closely. The same applies to an agent and to node
+#   attributes after 10 lines in 10 minutes, and to a sudo command after 3.
 # - Logins and other programs are never events. In a file, a few of their lines show when the node was running.
 thin_out() {
-    awk -v kind="$1" -v tags=" $tags " '
+    awk -v kind="$1" -v tags=" $tags " -v own="$own_attributes" '
         # The time of a line. Only differences count, so each new date is taken for the next day.
         function seconds(line, day) {
             if ($1 ~ /^[0-9]+\.[0-9]+$/) return $1 + 0
@@ -55,6 +56,7 @@ thin_out() {
             is_other = kind == "syslog" && tag != "" && !is_agent && !index(tags, " " program " ") && !/Journal started/
             is_routine = is_unit && message ~ /^St(arting|arted|opping) / && !/[Cc]orosync|[Pp]acemaker|sbd|fencing|dlm/
         }
+        program ~ /attrd$/ && message ~ "Setting (" own ")" { next }
         is_login || is_other || is_routine {
             if (kind != "journal" && !within(sign_of_life, 600)) { sign_of_life = now; keep(); next }
             if (kind != "journal") last = $0
@@ -66,7 +68,7 @@ thin_out() {
             if (within(flood, 10)) next
             flood = now
         }
-        is_agent && ++seen[program] > 10 || program == "sudo" && ++seen[message] > 3 { hold(); next }
+        (is_agent || program ~ /attrd$/) && ++seen[program] > 10 || program == "sudo" && ++seen[message] > 3 { hold(); next }
         { keep() }
         END { if (last != "") print last }'
 }
@@ -125,6 +127,45 @@ if [ -n "$read_files" ]; then
         esac 2>/dev/null | relevant -n | thin_out "$kind" | tail -n "$most"
     done
 fi
+
+# The CIB manager logs the changes of the configuration only to its file.
+if [ -z "$read_files" ]; then
+    part cib-log
+    for file in /var/log/pacemaker/pacemaker.log.1 /var/log/pacemaker/pacemaker.log /var/log/pacemaker.log; do
+        [ ! -f "$file" ] || limit 5 tail -c 50000000 "$file"
+    done 2>/dev/null | grep -a -F -e /cib/configuration -e '<nvpair ' -e '<primitive ' -e '.0)' |
+        grep -a -v 'id="status-\|@id=[^/]*, @\|section status' | tail -n 2000
+fi
+
+part packages
+{
+    cat /var/log/dpkg.log.1 /var/log/dpkg.log | grep -aE '^.{19} (install|upgrade|remove|purge) ' | tail -n 1000
+    [ -z "$(find /var/lib/rpm/ -mmin "-$((age / 60 + 1))" -type f)" ] ||
+        limit 10 rpm -qa --qf '%{INSTALLTIME} %{NAME} %{VERSION}-%{RELEASE}\n' | sort -n | tail -n 1000
+} 2>/dev/null
+
+# /etc/pve can hang. The other files that are left out are rewritten by the system.
+part changed-files
+limit 5 find /etc /usr/lib/ocf /usr/local/bin /usr/local/sbin /usr/sbin/fence_* -xdev -path /etc/pve -prune \
+    -o -cmin "-$((age / 60 + 1))" -printf '%C@ %y %p\n' 2>/dev/null |
+    grep -avE ' /etc(/(ld.so.cache|adjtime|mtab|lvm/.*|\..*|.*[-~]|.*\.sw.))?$' | sort -rn | head -n 500
+
+# own_client: print the address from which corotui has logged in. sudo removes it from the environment.
+own_client() {
+    pid=$$
+    while [ "${pid:-0}" -gt 1 ]; do
+        tr '\0' '\n' <"/proc/$pid/environ" | sed -n 's/^SSH_CLIENT=\([^ ]*\).*/\1/p' | grep . && return
+        pid=$(sed -n 's/^PPid:\s*//p' "/proc/$pid/status")
+    done
+    echo none
+}
+# corotui's own logins are not an operator's. They come from this address, and have no terminal.
+part logins
+{
+    newest_entries 3000 limit 5 journalctl -q --no-pager -o short-iso --since="-${age}s" _UID=0 _COMM=sshd \
+        _COMM=sshd-session | grep -F ': Accepted ' | grep -vF " from $(own_client) " | tail -n 200
+    limit 3 last -w -n 100 --time-format iso
+} 2>/dev/null
 
 part nodes
 grep -E '^[[:space:]]*(node[[:space:]]*\{|(name|nodeid|ring0_addr):)' /etc/corosync/corosync.conf 2>/dev/null

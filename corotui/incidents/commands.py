@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from corotui.incidents.changes import corotui_change
 from corotui.incidents.coverage import Topic
 from corotui.incidents.episodes import Episode, Signal
 from corotui.incidents.index import EventIndex
@@ -13,8 +14,11 @@ from corotui.logs.model import LogEvent
 
 _SHUTDOWN = re.compile(r"\b(?:reboot|shutdown|poweroff|halt|kexec|sysrq-trigger|init [06])(?![\w.=/-])")
 _SERVICE = re.compile(r"\b(?:systemctl|service) .*\b(?:corosync|pacemaker|sbd|pve-cluster)(?![\w-])|cfgtool .*-H")
+_UNIT_STOP = re.compile(r"\b(?:systemctl|service|pg_ctl\w*) .*\b(?:stop|restart)\b")
 _CLUSTER_SHELL = re.compile(r"\b(?:pcs|crm) .*\bcluster (?:stop|restart)")
 _PACKAGES = re.compile(r"\b(?:apt|apt-get|dnf|yum|zypper) ")
+_STACK_PACKAGE = re.compile(r"(?:lib)?(?:corosync|pacemaker|knet|qb|crm)|pve-cluster|sbd")
+_INSTALLATION = 300.0  # seconds from unpacking a package until its scripts restart the daemon
 _FENCE = re.compile(r"stonith_admin |stonith (?:fence|confirm)|node fence|sbd .*message")
 _RESOURCE = re.compile(r"\b(?:pcs|crm) .*\b(?:resource|standby)\b|crm_resource |crm_standby|ha-manager ")
 _ERROR_TO_STOP = 10.0  # seconds from a fatal error until Pacemaker has stopped itself and corosync
@@ -27,6 +31,11 @@ _NETWORK = re.compile(r"\b(?:iptables|nft|ip|ifdown|ifreload) |\b(?:networking|n
 def _latest(index: EventIndex, pattern: re.Pattern[str], at: float, seconds: float, node: str = "") -> LogEvent | None:
     commands = index.find((LogKind.SUDO_COMMAND,), at - seconds, at + 1, node)
     return next((command for command in reversed(commands) if pattern.search(command.detail)), None)
+
+
+def is_unit_stop(command: str) -> bool:
+    """True for a command that stops or restarts a service behind Pacemaker's back."""
+    return _UNIT_STOP.search(command) is not None
 
 
 def fence_command(index: EventIndex, at: float) -> LogEvent | None:
@@ -77,7 +86,7 @@ def orderly_stop(index: EventIndex, episode: Episode, first: LogEvent) -> Trigge
         action = "restart" if index.find((started,), first.at, last + _LONGEST_RESTART, node) else "stop"
     command = _stop_command(index, first, shutdowns)
     if command is None:
-        return _without_command(index, stops or [first], subject, action)
+        return _by_package(index, first, subject, action) or _without_command(index, stops or [first], subject, action)
     return Trigger(
         TriggerKind.ADMINISTRATOR,
         node,
@@ -91,6 +100,29 @@ def orderly_stop(index: EventIndex, episode: Episode, first: LogEvent) -> Trigge
     )
 
 
+def _by_package(index: EventIndex, first: LogEvent, subject: str, action: str) -> Trigger | None:
+    """Return the trigger if a package of the cluster stack was being changed, whose scripts stop its daemon."""
+    if not subject:
+        return None
+    packages = index.find((LogKind.PACKAGE_CHANGED,), first.at - _INSTALLATION, first.at + 5, first.node)
+    packages = [package for package in packages if _STACK_PACKAGE.match(package.unit)]
+    command = _latest(index, _PACKAGES, first.at, _INSTALLATION, first.node)
+    evidence = tuple(filter(None, (command, *packages[-1:])))
+    if not evidence:
+        return None
+    return Trigger(
+        TriggerKind.PACKAGE,
+        first.node,
+        first.at,
+        Confidence.LIKELY,
+        subject,
+        action,
+        detail=command.detail if command else "",
+        user=command.user if command else "",
+        evidence=(*evidence, first),
+    )
+
+
 def _without_command(index: EventIndex, stops: list[LogEvent], subject: str, action: str) -> Trigger:
     """Return the trigger for a stop that no logged command explains. Pacemaker also stops itself after an error."""
     first = stops[0]
@@ -100,7 +132,7 @@ def _without_command(index: EventIndex, stops: list[LogEvent], subject: str, act
         if event.at - first.at <= 2 and (is_signal or event.kind in (LogKind.UNIT_STOPPING, LogKind.SHUTDOWN)):
             evidence = tuple(dict.fromkeys((first, event)))
             return Trigger(
-                TriggerKind.ADMINISTRATOR, node, first.at, Confidence.CERTAIN, subject, action, evidence=evidence
+                TriggerKind.ADMINISTRATOR, node, first.at, Confidence.LIKELY, subject, action, evidence=evidence
             )
     topic = Topic.COROSYNC if first.kind is LogKind.COROSYNC_STOPPING else Topic.MANAGER
     silence = index.coverage.silence(node, topic, first.at - _ERROR_TO_STOP, first.at)
@@ -131,11 +163,4 @@ def _stop_command(index: EventIndex, first: LogEvent, shutdowns: list[LogEvent])
         shell = None
     if local or shell or shutdowns:
         return local or shell
-    changes = index.find((LogKind.COROTUI_CHANGE, LogKind.BOOT), first.at - 3600, first.at, node)
-    if changes and changes[-1].action == "begin":
-        return changes[-1]
-    # The lock logs in the background, so its line can follow the stop of the first node.
-    for change in index.find((LogKind.COROTUI_CHANGE,), first.at, first.at + first.line.resolution + 1, node):
-        if change.action == "begin":
-            return change
-    return _latest(index, _PACKAGES, first.at, 300, node)
+    return corotui_change(index, node, first.at)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_left, bisect_right, insort
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -61,6 +61,9 @@ class EventIndex:
             self._by_kind[event.kind, ""].append(event)
             self._by_kind[event.kind, event.node].append(event)
             self._by_node[event.node].append(event)
+        for event in map(self._correct, map(self.names.rename, logs.changes)):
+            insort(self._by_kind[event.kind, ""], event, key=TIME)
+            insort(self._by_kind[event.kind, event.node], event, key=TIME)
         node_ids = {node_id for event in self.events for node_id in (*event.members, *event.left)}
         members = {self.names.of_id(node_id) for node_id in node_ids}
         members.update(event.target for event in self.find((LogKind.NODE_LOST, LogKind.NODE_JOINED)))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from corotui.incidents.change_text import dated_change_text
 from corotui.incidents.model import ClockOffset, Incident, IncidentReport, LinkFailures
 from corotui.incidents.presentation import link_sentences
 from corotui.incidents.text import entry_text, headline, summary
@@ -13,6 +14,8 @@ from corotui.ring.json_form import json_schema, to_json_form
 
 _SECTION_KEYS = {
     "Cause": "trigger",
+    "Error": "errors",
+    "Changed": "changes",
     "Fencing": "fencings",
     "Outage": "downtimes",
     "Promoted": "promotions",
@@ -42,10 +45,14 @@ def _incident_document(incident: Incident, report: IncidentReport) -> dict[str, 
     document: dict[str, Any] = to_json_form(incident)
     for entry, item in zip(incident.timeline, document["timeline"], strict=True):
         item["text"] = entry_text(entry, report.node_names)
+    for change, item in zip(incident.changes, document["changes"], strict=True):
+        item["text"] = f"{dated_change_text(change)}."
     sections = {}
     for label, sentences in summary(incident):
         sections[label.lower()] = [sentence.text for sentence in sentences]
         items = document[_SECTION_KEYS[label]]
+        if label == "Changed":  # the causes are a part of another sentence
+            items = [item for item in items if not item["is_cause"]]
         for sentence, item in zip(sentences, items if isinstance(items, list) else [items], strict=True):
             item["text"] = sentence.text
     return {"headline": headline(incident), "planned": incident.planned, "summary": sections, **document}

@@ -14,9 +14,16 @@ from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import one_line
 from corotui.errors import AuthenticationError, CommandStoppedError, CorotuiError, WorkError
+from corotui.incidents.analysis import analyse_index
+from corotui.incidents.change_records import file_events, login_events, package_events
+from corotui.incidents.index import EventIndex
+from corotui.incidents.live_errors import with_last_errors
+from corotui.incidents.model import IncidentReport
 from corotui.logs.assemble import assemble, scan_text
 from corotui.logs.dating import LogClock, RawLog
 from corotui.logs.fence_history import missing_from, parse_fence_history
+from corotui.logs.kinds import LogKind
+from corotui.logs.messages import OWN_ATTRIBUTES
 from corotui.logs.model import JOURNAL, Boot, GapKind, LogEvent, LogGap, LogLine, LogSet, LogSource, NodeLogs
 from corotui.logs.parser import KEY_PHRASES, PROGRAMS, parse_events
 from corotui.pacemaker.cib_secrets import remember_secrets
@@ -44,6 +51,20 @@ class NodeEvents:
     events: Sequence[LogEvent] = ()
     history: Sequence[LogEvent] = ()
     names: tuple[tuple[int, str], ...] = ()
+    changes: Sequence[LogEvent] = ()
+
+
+async def find_incidents(
+    shells: Shells, since: float, names: Mapping[int, str], *, timeout: float | None = None, reads_errors: bool = True
+) -> IncidentReport:
+    """Return the incidents on the nodes since a time. Raises the errors of `collect_logs`.
+
+    `reads_errors` adds a query for each of the latest failures, for the errors that preceded it.
+    """
+    logs = await collect_logs(shells, since, names, timeout=timeout)
+    index = await asyncio.to_thread(EventIndex, logs)
+    report = await asyncio.to_thread(analyse_index, index, since)
+    return await with_last_errors(shells, index, report) if reads_errors else report
 
 
 async def collect_logs(
@@ -78,13 +99,15 @@ async def collect_logs(
     events = [event for node in nodes for event in node.events]
     events += missing_from(events, (event for node in nodes for event in node.history))
     known = {node_id: name for node in nodes for node_id, name in node.names}
-    return LogSet(tuple(events), tuple(node.logs for node in nodes), {**known, **(names or {})})
+    changes = tuple(event for node in nodes for event in node.changes)
+    return LogSet(tuple(events), tuple(node.logs for node in nodes), {**known, **(names or {})}, changes=changes)
 
 
 async def _collect(shell: Shell, age: int, seconds: float, purpose: Purpose) -> NodeEvents:
     sentinel = new_sentinel()
     phrases = "\n".join((*_PHRASES, "-- Boot ", "-- Reboot --"))
-    script = f"{sentinel_line(sentinel)}phrases={command(phrases)}\n{with_functions(_SCRIPT)}"
+    variables = f"phrases={command(phrases)}\nown_attributes={command(OWN_ATTRIBUTES)}\n"
+    script = f"{sentinel_line(sentinel)}{variables}{with_functions(_SCRIPT)}"
     line = command("sh", "-s", "logs", str(age), str(MAX_LINES), *PROGRAMS)
 
     async def run(*, privileged: bool) -> bytes:
@@ -123,7 +146,8 @@ def parse_output(node: str, output: bytes, sentinel: str, age: int) -> NodeEvent
         # The user can read only their own entries, which would make the node look silent.
         sections.pop(JOURNAL, None)
         sections.pop("boots", None)
-    raw_logs, numbers = _scan(node, sections, LogClock(now, datetime.strptime(header[2], "%z").tzinfo))
+    clock = LogClock(now, datetime.strptime(header[2], "%z").tzinfo)
+    raw_logs, numbers = _scan(node, sections, clock)
     logs, lines = _assemble(node, raw_logs)
     gaps = [*_gaps(sections, is_root=is_root), *logs.gaps]
     listed = list(_listed_boots(sections.get("boots", b"")))
@@ -139,7 +163,18 @@ def parse_output(node: str, output: bytes, sentinel: str, age: int) -> NodeEvent
         parse_events(_located(line, numbers) for line in lines if line.at >= now - age),
         [event for event in parse_fence_history(node, _text(sections, "history")) if event.at >= now - age],
         tuple(_node_names(_text(sections, "nodes"))),
+        [event for event in _changes(node, sections, clock) if now - age <= event.at <= now],
     )
+
+
+def _changes(node: str, sections: Mapping[str, bytes], clock: LogClock) -> Iterator[LogEvent]:
+    cib_log = scan_text("pacemaker.log", sections.get("cib-log", b""), _PHRASES, node=node, clock=clock)
+    for event in parse_events(_assemble(node, [cib_log])[1]):
+        if event.kind in (LogKind.CIB_CHANGED, LogKind.CIB_UPDATED):
+            yield replace(event, line=replace(event.line, number=None))
+    yield from package_events(node, _text(sections, "packages"), clock.zone)
+    yield from file_events(node, _text(sections, "changed-files"))
+    yield from login_events(node, _text(sections, "logins"))
 
 
 def _scan(node: str, sections: Mapping[str, bytes], clock: LogClock) -> tuple[list[RawLog], dict[str, list[int]]]:

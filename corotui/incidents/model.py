@@ -25,7 +25,9 @@ class IncidentKind(StrEnum):
     RESOURCE_FAILED = "resource-failed"
     DAEMON_FAILED = "daemon-failed"
     DAEMON_STOPPED = "daemon-stopped"
-    """The logs do not show whether the stop was requested."""
+    """A daemon was stopped or restarted, and the logs show no command that an administrator gave for it."""
+    ORDERLY_REBOOT = "orderly-reboot"
+    """A node shut down and booted, and the logs do not show who requested that."""
     TOKEN_LOST = "token-lost"  # noqa: S105
     FENCING_DECIDED = "fencing-decided"
     """The logs show neither a loss of the node nor the result of its fencing."""
@@ -69,6 +71,9 @@ class TriggerKind(StrEnum):
     SBD_DISK_LOST = "sbd-disk-lost"
     QDEVICE_LOST = "qdevice-lost"
     ADMINISTRATOR = "administrator"
+    """A stop or reboot was requested. The confidence is `certain` only if the logs show by whom."""
+    PACKAGE = "package"
+    """The scripts of a package stopped a daemon."""
     SCHEDULED = "scheduled"
     """Pacemaker's scheduler stopped, moved, demoted or restarted a resource."""
     UNKNOWN = "unknown"
@@ -104,6 +109,50 @@ class Trigger(Statement):
     @property
     def is_negative(self) -> bool:
         return self.kind is TriggerKind.SILENT and not self.action
+
+
+class ChangeKind(StrEnum):
+    """What changed. The comments give the fields of `Change` that the kind sets."""
+
+    COMMAND = "command"  # user, detail
+    LOGIN = "login"  # user, detail (the client's address or the terminal)
+    CONFIGURATION = "configuration"  # client, subject (the resource or node), detail
+    ATTRIBUTE = "attribute"  # subject, detail
+    PACKAGE = "package"  # subject, detail
+    FILE = "file"  # subject
+    UNIT = "unit"  # subject, detail ("started" or "stopped")
+    DEPARTURE = "departure"
+    COROTUI = "corotui"  # user
+
+
+@dataclass(frozen=True, slots=True)
+class Change(Statement):
+    """Something that a person, a program or a package did."""
+
+    kind: ChangeKind
+    node: str
+    at: float
+    detail: str = ""
+    subject: str = ""
+    user: str = ""
+    client: str = ""
+    """The program that changed the CIB."""
+    during_corotui: bool = False
+    """True if corotui was changing the node at that time, and may have done it."""
+    is_cause: bool = False
+    """True if it names what the symptom is about."""
+
+
+@dataclass(frozen=True, slots=True)
+class LastError(Statement):
+    """A severe message that preceded a failure. corotui need not know the message."""
+
+    node: str
+    text: str
+    source: str
+    """The log or the file that contains it."""
+    gives_reason: bool = True
+    """False if the message only reports the failure, as an exit code does."""
 
 
 class FenceMethod(StrEnum):
@@ -298,6 +347,9 @@ class PreventionKind(StrEnum):
     RAISE_WATCHDOG = "raise-watchdog"
     KEEP_MAINTENANCE = "keep-maintenance"
     STOP_CLEANLY = "stop-cleanly"
+    STOP_BEFORE_UPGRADE = "stop-before-upgrade"
+    USE_PACEMAKER = "use-pacemaker"
+    SIMULATE_CHANGE = "simulate-change"
     READ_LOG = "read-log"
     KEEP_JOURNAL = "keep-journal"
 
@@ -333,6 +385,7 @@ class UnknownKind(StrEnum):
     WHICH_USER = "which-user"
     FENCE_RESULT = "fence-result"
     CLOCK_SKEW = "clock-skew"
+    ERRORS_UNREAD = "errors-unread"
 
 
 @dataclass(frozen=True, slots=True)
@@ -365,6 +418,10 @@ class Incident:
     promotions: tuple[Promotion, ...] = ()
     prevention: tuple[Prevention, ...] = ()
     unknowns: tuple[Unknown, ...] = ()
+    errors: tuple[LastError, ...] = ()
+    """The most severe first."""
+    changes: tuple[Change, ...] = ()
+    """What changed before the trigger, oldest first."""
 
     @property
     def result_at(self) -> float:
@@ -378,8 +435,14 @@ class Incident:
 
     @property
     def planned(self) -> bool:
-        """True for an orderly stop, restart or reboot, and for an interruption that a logged command caused."""
+        """True for a stop, restart, reboot or move that a logged command requested."""
         return self.kind in _PLANNED_KINDS
+
+    @property
+    def is_orderly(self) -> bool:
+        """True if something was stopped on request and nothing failed, whether or not the logs show who asked."""
+        is_request = self.trigger.kind is TriggerKind.ADMINISTRATOR
+        return self.planned or (is_request and self.kind in (IncidentKind.DAEMON_STOPPED, IncidentKind.ORDERLY_REBOOT))
 
 
 @dataclass(frozen=True, slots=True)
@@ -396,3 +459,5 @@ class IncidentReport:
     since: float | None = None
     """The start of the period that was searched, or None for the whole logs."""
     link_failures: tuple[LinkFailures, ...] = ()
+    changes: tuple[Change, ...] = ()
+    """All changes in the logs, oldest first."""

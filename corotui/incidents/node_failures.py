@@ -46,7 +46,7 @@ def episode_failures(
     """Yield a failure for each node that an episode lost or reset."""
     resets = _first_resets(episode, fencings)
     nodes = list(resets)
-    if trigger.kind is not TriggerKind.ADMINISTRATOR:
+    if trigger.kind not in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE):
         nodes += [node for node in lost_nodes if node not in resets]
     failed = frozenset({*episode.failed_resources, trigger.subject})
     for node in nodes:

@@ -30,9 +30,10 @@ def affecting(incidents: Sequence[Incident], node: str) -> list[Incident]:
 
 
 def latest(incidents: Sequence[Incident]) -> Incident | None:
-    """Return the incident to explain by default: the latest unplanned one, or else the latest."""
+    """Return the incident to explain by default: the latest failure, the latest unplanned one, or the latest."""
     unplanned = [incident for incident in incidents if not incident.planned]
-    return next(reversed(unplanned or incidents), None)
+    failures = [incident for incident in unplanned if not incident.is_orderly]
+    return next(reversed(failures or unplanned or incidents), None)
 
 
 def nearest(incidents: Sequence[Incident], start: float, end: float) -> Incident | None:

@@ -7,9 +7,11 @@ from dataclasses import dataclass
 
 from corotui.cluster.phrasing import excerpt, format_count, format_list
 from corotui.incidents.advice_text import prevention_text, unknown_text
+from corotui.incidents.change_text import causes_text, dated_change_text, error_text
 from corotui.incidents.downtime_text import downtime_text
 from corotui.incidents.evidence import Statement
 from corotui.incidents.model import (
+    ChangeKind,
     Confidence,
     FenceMethod,
     FenceOutcome,
@@ -36,14 +38,15 @@ _HEADLINES = {
     IncidentKind.QUORUM_LOST: "{nodes} lost quorum",
     IncidentKind.RESOURCE_FAILED: "{subject} failed on {nodes}",
     IncidentKind.DAEMON_FAILED: "{subject} failed on {nodes}",
-    IncidentKind.DAEMON_STOPPED: "{subject} stopped on {nodes}",
+    IncidentKind.DAEMON_STOPPED: "{subject} {stopped} on {nodes}",
+    IncidentKind.ORDERLY_REBOOT: "{nodes} {was} {down}",
     IncidentKind.TOKEN_LOST: "The token was lost",
     IncidentKind.FENCING_DECIDED: "The fencing of {nodes} was requested",
     IncidentKind.SERVICE_INTERRUPTED: "{subject} was interrupted on {nodes}",
     IncidentKind.PLANNED_INTERRUPTION: "Planned interruption of {subject} on {nodes}",
-    IncidentKind.PLANNED_REBOOT: "{planned} reboot of {nodes}",
-    IncidentKind.PLANNED_RESTART: "{planned} restart of {subject} on {nodes}",
-    IncidentKind.PLANNED_STOP: "{planned} stop of {subject} on {nodes}",
+    IncidentKind.PLANNED_REBOOT: "Planned reboot of {nodes}",
+    IncidentKind.PLANNED_RESTART: "Planned restart of {subject} on {nodes}",
+    IncidentKind.PLANNED_STOP: "Planned stop of {subject} on {nodes}",
 }
 
 # The placeholders are fields of Trigger, and `probably` for a trigger that is only inferred.
@@ -64,6 +67,7 @@ _TRIGGERS = {
     TriggerKind.NEVER_JOINED: "{node} had not joined when Pacemaker started, so its state was unknown",
     TriggerKind.SBD_DISK_LOST: "SBD on {node} lost access to {disk}",
     TriggerKind.QDEVICE_LOST: "{node} lost contact with the quorum device, and {probably}lost quorum for that reason",
+    TriggerKind.PACKAGE: "The scripts of a package {probably}stopped {subject} on {node}",
     TriggerKind.SCHEDULED: "Pacemaker decided to {action} {subject}, which was running on {node}",
     TriggerKind.UNKNOWN: "The logs do not show what began this incident",
 }
@@ -86,12 +90,22 @@ _SHORT_CAUSES = {
     TriggerKind.NEVER_JOINED: "absent at startup",
     TriggerKind.SBD_DISK_LOST: "SBD disk lost",
     TriggerKind.QDEVICE_LOST: "quorum device lost",
+    TriggerKind.PACKAGE: "package scripts",
     TriggerKind.SCHEDULED: "scheduled by Pacemaker",
     TriggerKind.UNKNOWN: "cause unknown",
 }
 
+_SHORT_CHANGES = {
+    ChangeKind.COMMAND: "a command by {user}",
+    ChangeKind.CONFIGURATION: "a configuration change",
+    ChangeKind.ATTRIBUTE: "a change of a node attribute",
+    ChangeKind.PACKAGE: "a package change",
+    ChangeKind.FILE: "a file change",
+    ChangeKind.UNIT: "a stop of its unit",
+}
 _WATCHDOGS = {FenceMethod.SBD_WATCHDOG: "SBD", FenceMethod.PROXMOX_WATCHDOG: "the Proxmox HA watchdog"}
 _EXECUTIONS = (LogKind.FENCE_DEVICE_RESULT, LogKind.SBD_MESSAGE_RECEIVED)
+_AFTER_COMMAND = (TriggerKind.NETWORK, TriggerKind.SCHEDULED, TriggerKind.PACKAGE)
 _DAEMON_NAMES = {"pacemaker": "Pacemaker"}
 _MAX_QUOTE = 200
 
@@ -114,7 +128,8 @@ def headline(incident: Incident) -> str:
     default_subject = "A resource" if incident.kind is IncidentKind.RESOURCE_FAILED else "A cluster daemon"
     return _HEADLINES[incident.kind].format(
         nodes=nodes,
-        planned="Planned" if trigger.confidence is Confidence.CERTAIN else "Orderly",
+        stopped={"restart": "was restarted", "stop": "was stopped"}.get(trigger.action, "stopped"),
+        down="rebooted" if trigger.action == "reboot" else "shut down",
         was=f"{verb} probably" if is_inferred else verb,
         watchdog=_WATCHDOGS[resets[0].method] if resets else "a watchdog",
         subject=_DAEMON_NAMES.get(trigger.subject, trigger.subject) or default_subject,
@@ -136,11 +151,14 @@ class Sentence:
 
 def summary(incident: Incident) -> list[tuple[str, list[Sentence]]]:
     """Return the sections of the explanation as pairs of a label and sentences. Empty sections are omitted."""
+    other_changes = [change for change in incident.changes if not change.is_cause]
     sections = (
-        ("Cause", [Sentence(trigger_text(incident.trigger), incident.trigger)]),
+        ("Cause", [Sentence(cause_text(incident), incident.trigger)]),
+        ("Error", [Sentence(error_text(error), error) for error in incident.errors]),
         ("Fencing", [Sentence(fencing_text(fencing), fencing) for fencing in incident.fencings]),
         ("Outage", [Sentence(downtime_text(downtime), downtime) for downtime in incident.downtimes]),
         ("Promoted", [Sentence(_promotion_text(promotion), promotion) for promotion in incident.promotions]),
+        ("Changed", [Sentence(f"{dated_change_text(change)}.", change) for change in other_changes]),
         ("Prevent", [Sentence(prevention_text(prevention), prevention) for prevention in incident.prevention]),
         ("Unknown", [Sentence(unknown_text(unknown), unknown) for unknown in incident.unknowns]),
     )
@@ -151,6 +169,18 @@ def _promotion_text(promotion: Promotion) -> str:
     return f"{promotion.resource} was promoted on {promotion.node} at {format_tenths(promotion.at)}."
 
 
+def cause_text(incident: Incident) -> str:
+    """Describe the trigger, and the change that led to it."""
+    trigger = incident.trigger
+    outcome = "Its next start failed." if _has_failed_to_restart(incident) else ""
+    return " ".join(filter(None, (trigger_text(trigger), outcome, causes_text(incident.changes, trigger.at))))
+
+
+def _has_failed_to_restart(incident: Incident) -> bool:
+    is_request = incident.trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE)
+    return is_request and incident.kind is IncidentKind.DAEMON_FAILED
+
+
 def trigger_text(trigger: Trigger) -> str:
     """Describe the trigger. A cause that is only inferred contains the word "probably"."""
     quote = excerpt(trigger.detail, _MAX_QUOTE)
@@ -158,14 +188,14 @@ def trigger_text(trigger: Trigger) -> str:
         sentence = f"{_deliberate_action(trigger)}."
     else:
         sentence = _failure(trigger)
-        is_command = trigger.kind is TriggerKind.NETWORK or (trigger.kind is TriggerKind.SCHEDULED and trigger.user)
+        is_command = trigger.kind in _AFTER_COMMAND and trigger.user
         is_quoted = quote and not is_command
         sentence += f': "{quote}".' if is_quoted else "."
-    if trigger.user and trigger.kind in (TriggerKind.NETWORK, TriggerKind.SCHEDULED):
+    if trigger.user and trigger.kind in _AFTER_COMMAND:
         sentence += f" Shortly before, {trigger.user} ran `{quote}`."
     elif trigger.user and trigger.kind is TriggerKind.DAEMON_DIED:
         sentence += f" Immediately before, {trigger.user} ran `{excerpt(trigger.evidence[0].detail, _MAX_QUOTE)}`."
-    elif trigger.user:
+    elif trigger.user and not _is_by_corotui(trigger):
         sentence += f" {trigger.user} ran `{quote}`."
     return sentence
 
@@ -173,12 +203,15 @@ def trigger_text(trigger: Trigger) -> str:
 def short_cause(incident: Incident) -> str:
     """Return the cause in a few words, for a list of incidents."""
     trigger = incident.trigger
-    if trigger.kind is TriggerKind.ADMINISTRATOR and not incident.planned:
-        return f"after a stop by {trigger.user}" if trigger.user else "after an orderly stop"
+    if _has_failed_to_restart(incident):
+        return "failed to start after a stop"
+    user = "corotui" if _is_by_corotui(trigger) else trigger.user
+    if trigger.kind is TriggerKind.ADMINISTRATOR and not incident.is_orderly:
+        return f"after a stop by {user}" if user else "after an orderly stop"
     if trigger.evidence[0].kind is LogKind.POWER_KEY:
         return "power key"
     if trigger.kind is TriggerKind.ADMINISTRATOR or (trigger.kind is TriggerKind.SCHEDULED and trigger.user):
-        return f"by {trigger.user}" if trigger.user else "orderly stop"
+        return f"by {user}" if user else "orderly, on an unknown request"
     cause = _SHORT_CAUSES[trigger.kind].format(subject=trigger.subject, action=trigger.action or "operation")
     if trigger.kind is TriggerKind.SILENT and trigger.action:
         cause = "went down without a shutdown"
@@ -186,6 +219,8 @@ def short_cause(incident: Incident) -> str:
         cause = "corosync hung"
     if trigger.kind is TriggerKind.FENCE_REQUEST and trigger.user:
         cause = f"requested by {trigger.user}"
+    if causes := [change for change in incident.changes if change.is_cause]:
+        cause += f", after {_SHORT_CHANGES.get(causes[0].kind, 'a change').format(user=causes[0].user)}"
     return f"probably: {cause}" if trigger.confidence is Confidence.LIKELY else cause
 
 
@@ -230,9 +265,15 @@ def _deliberate_action(trigger: Trigger) -> str:
     what = f"{subject} on {trigger.node}" if subject else trigger.node
     if trigger.evidence[0].kind is LogKind.POWER_KEY:
         return f"{what} was {done} after its power key was pressed"
+    if _is_by_corotui(trigger):
+        return f"corotui {done} {what} in a change that {trigger.user} had started"
     if trigger.user:
         return f"An administrator {probably}{done} {what}"
-    return f"{what} was {probably}{done} in an orderly way"
+    return f"{what} was {done} in an orderly way"
+
+
+def _is_by_corotui(trigger: Trigger) -> bool:
+    return trigger.evidence[0].kind is LogKind.COROTUI_CHANGE
 
 
 def fencing_text(fencing: Fencing) -> str:

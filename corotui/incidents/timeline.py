@@ -37,6 +37,13 @@ _OMITTED_KINDS = frozenset(
         *(LogKind.NODE_JOINED, LogKind.NODE_UNCLEAN, LogKind.DC_LOST, LogKind.RESOURCE_ACTION),
         *(LogKind.RESOURCE_UNMANAGED, LogKind.KDUMP_WAIT, LogKind.NODE_SHUT_DOWN, LogKind.FENCE_DEVICE_ADDED),
         *(LogKind.FENCE_DELEGATED, LogKind.COROTUI_CHANGE, LogKind.JOURNAL_UNCLEAN, *_UNIT_KINDS),
+        *(
+            LogKind.OTHER_COMMAND,
+            LogKind.AGENT_OUTPUT,
+            LogKind.CIB_CHANGED,
+            LogKind.CIB_UPDATED,
+            LogKind.NODE_ATTRIBUTE,
+        ),
     }
 )
 _RECOVERY_KINDS = frozenset(

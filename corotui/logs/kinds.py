@@ -15,6 +15,11 @@ class LogKind(StrEnum):
     JOURNAL_UNCLEAN = "journal-unclean"
     CLOCK_STEP = "clock-step"
     SUDO_COMMAND = "sudo-command"  # user, detail
+    OTHER_COMMAND = "other-command"  # user, detail (without the words that could be secrets)
+    LOGIN = "login"  # user, detail (the client's address)
+    PACKAGE_CHANGED = "package-changed"  # action, unit (the package), detail (the versions)
+    FILE_CHANGED = "file-changed"  # detail (the path)
+    ERROR_MESSAGE = "error-message"  # detail; any line that `corotui.logs.last_errors` has selected
     COROTUI_CHANGE = "corotui-change"  # user, action ("begin" or "end")
     UNIT_STARTING = "unit-starting"  # unit
     UNIT_STARTED = "unit-started"  # unit
@@ -69,6 +74,10 @@ class LogKind(StrEnum):
     OPERATION_FAILED = "operation-failed"  # action, resource, target, detail, seconds (the age of the failure)
     RESOURCE_ACTION = "resource-action"  # action, resource, instance, role, target (from), actor (to), detail
     AGENT_ERROR = "agent-error"  # resource, detail
+    AGENT_OUTPUT = "agent-output"  # action, resource, detail
+    CIB_CHANGED = "cib-changed"  # action (the sign in the diff, or "child"), resource, node_id, detail
+    CIB_UPDATED = "cib-updated"  # origin, client; it follows the lines of a diff
+    NODE_ATTRIBUTE = "node-attribute"  # target, unit (the name), detail
     MAINTENANCE = "maintenance"  # detail ("true" or "false")
     RESOURCE_UNMANAGED = "resource-unmanaged"  # resource, instance, target (where it stays promoted)
     RESOURCE_BANNED = "resource-banned"  # resource, target
@@ -123,7 +132,6 @@ class LogKind(StrEnum):
     UNIT_KILLED = "unit-killed"
     UNIT_SUCCEEDED = "unit-succeeded"
     UNIT_ENDED = "unit-ended"
-    AGENT_OUTPUT = "agent-output"  # detail
     RESOURCES_LEFT_RUNNING = "resources-left-running"
     PACEMAKER_INCOMPATIBLE = "pacemaker-incompatible"
     NODE_NAME_CONFLICT = "node-name-conflict"

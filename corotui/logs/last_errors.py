@@ -48,6 +48,7 @@ _SYSTEM_ERROR = re.compile(
     r"|too many open files|cannot allocate memory|out of memory|oom.kill|connection refused|no route to host"
     r"|network is unreachable|name or service not known|failure in name resolution|exec format error|bad interpreter"
     r"|command not found|not a directory|is a directory|stale file handle|segfault|segmentation fault"
+    r'|avc: +denied|apparmor="denied"|blocked for more than'
 )
 _PROBLEM = re.compile(
     r"(?i)error|fail|fatal|panic|cannot|can't|can not|could ?n[o']t|denied|no such|invalid|unable|refus|reject|in use"

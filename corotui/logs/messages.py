@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from corotui.logs.cib_diff import DIFF_LINE
 from corotui.logs.kinds import LogKind as Kind
 
 
@@ -89,8 +90,8 @@ _JOURNALD = (_Row(Kind.JOURNAL_UNCLEAN, "uncleanly shut down"),)
 
 _TIME_SERVICE = (_Row(Kind.CLOCK_STEP, "clock was stepped"),)
 
-# Only commands that can affect a cluster are events, because other command lines may contain secrets. corotui's own
-# commands contain a marker and are described by COROTUI_CHANGE.
+# Only the commands that disrupt a cluster are kept whole, because other command lines may contain secrets. corotui's
+# own commands contain a marker and are described by COROTUI_CHANGE.
 _DISRUPTIVE_COMMAND = (
     r"\b(?:(?:systemctl|service) .*\b(?:stop|restart|try-restart|kill|freeze|reboot|poweroff|halt|kexec|isolate)"
     r"|reboot|shutdown|poweroff|halt|init [06]|p?kill|killall|sysrq-trigger"
@@ -101,13 +102,14 @@ _DISRUPTIVE_COMMAND = (
     r"|corosync-cfgtool .*-[kH]|iptables .*(?:DROP|REJECT)|nft .*(?:drop|-f)|ip .*\bdown|ifdown|ifreload"
     r"|(?:apt|apt-get|dnf|yum|zypper) .*\b(?:(?:dist-|full-)?upgrade|update|install|patch|up))(?![\w.=/-])"
 )
+_SUDO_PREFIX = r"^\s*(?P<user>\S+) : (?:HOST|TTY|PWD)=.*?COMMAND=(?!.*corotui-[0-9a-f]|\S+ -c '?LC_ALL=C PATH=)"
 _SUDO = (
     _Row(
         Kind.SUDO_COMMAND,
         "COMMAND=",
-        r"^\s*(?P<user>\S+) : (?:HOST|TTY|PWD)=.*?COMMAND=(?!.*corotui-[0-9a-f])"
-        rf"(?P<detail>(?:\S*/)?(?:(?:env|timeout|nohup|sh|bash) .*?)?{_DISRUPTIVE_COMMAND}.*)",
+        rf"{_SUDO_PREFIX}(?P<detail>(?:\S*/)?(?:(?:env|timeout|nohup|sh|bash) .*?)?{_DISRUPTIVE_COMMAND}.*)",
     ),
+    _Row(Kind.OTHER_COMMAND, "COMMAND=", rf"{_SUDO_PREFIX}(?P<detail>.+)"),
 )
 
 _COROTUI = (
@@ -211,6 +213,14 @@ _RESOURCE_OPERATIONS = (
         Kind.OPERATION_TIMEOUT,
         "timed out after",
         rf"^{_OPERATION_KEY}(?:\[\d+\]|:\d+ -) timed out after (?P<milliseconds>\d+)ms",
+    ),
+    *(
+        _Row(
+            Kind.AGENT_OUTPUT,
+            phrase,
+            rf"^{_OPERATION_KEY}\S*?[ :](?:error output|output|stderr:?) \[ ?(?P<detail>.*?) ?\]?$",
+        )
+        for phrase in ("output [", "stderr [", "stderr: [")
     ),
     _Row(
         Kind.OPERATION_FAILED,
@@ -362,6 +372,23 @@ _PACEMAKER = (
     _Row(Kind.COROSYNC_CONNECTION_LOST, "AIS connection failed"),
 )
 
+# The CIB manager logs these lines at the level "info", so they are in pacemaker.log and not in the journal. An update
+# of the configuration resets the last number of the CIB's version.
+_CIB_MANAGER = (
+    *(_Row(Kind.CIB_CHANGED, phrase, DIFF_LINE) for phrase in ("/cib/configuration", "<nvpair ", "<primitive ")),
+    _Row(Kind.CIB_UPDATED, ".0)", r"Completed cib_.*origin=(?P<origin>[^/]+)/(?P<client>[^/]+)/.*version=[\d.]+\.0\)"),
+)
+
+OWN_ATTRIBUTES: Final = "#[^h]|fail-count-|last-failure-|master-|shutdown|terminate|probe_complete|lpa_|hana_"
+"""The beginnings of the node attributes that Pacemaker and its agents change as a result of other events."""
+_ATTRIBUTE_MANAGER = (
+    _Row(
+        Kind.NODE_ATTRIBUTE,
+        "Setting ",
+        rf"Setting (?!{OWN_ATTRIBUTES})(?P<unit>\S+)\[(?P<target>[^\]]+)\](?: in \S+)?: (?P<detail>\S+ -> \S+)",
+    ),
+)
+
 # src/sbd-md.c, src/sbd-inquisitor.c, src/sbd-pacemaker.c and src/sbd-common.c
 _SBD = (
     _Row(
@@ -432,7 +459,7 @@ PACEMAKER_PROGRAMS: Final = (
     *("pacemakerd", "pacemaker-controld", "pacemaker-schedulerd", "pacemaker-fenced", "pacemaker-execd"),
     *("crmd", "pengine", "stonith-ng", "stonithd", "lrmd"),
 )
-"""The daemons of Pacemaker 2 and later, and of Pacemaker 1.1. The other daemons only repeat their messages."""
+"""The daemons of Pacemaker 2 and later, and of Pacemaker 1.1. The managers of the CIB and the attributes differ."""
 
 AGENT_PROGRAM: Final = "resource-agent"
 """Stands for the tags of all resource agents."""
@@ -449,6 +476,8 @@ PATTERNS: Final[Mapping[str, tuple[EventPattern, ...]]] = {
     "corosync": _COROSYNC,
     "corosync-qdevice": _QDEVICE,
     **dict.fromkeys(PACEMAKER_PROGRAMS, _PACEMAKER),
+    **dict.fromkeys(("pacemaker-based", "cib"), _CIB_MANAGER),
+    **dict.fromkeys(("pacemaker-attrd", "attrd"), _ATTRIBUTE_MANAGER),
     AGENT_PROGRAM: _AGENTS,
     "fence_kdump": _KDUMP,
     "sbd": _SBD,
@@ -472,10 +501,9 @@ _UNIT_DETAILS = (
     _Row(Kind.UNIT_ENDED, "", r"[Ff]ailed|exited|Deactivated|Stopped"),
 )
 
-# Pacemaker rewords its errors in most releases, so these patterns are broad. Apart from the first two, they are
+# Pacemaker rewords its errors in most releases, so these patterns are broad. Apart from the first, they are
 # meaningful only for lines of the level "error" or higher.
 _PACEMAKER_DETAILS = (
-    _Row(Kind.AGENT_OUTPUT, " [", r"(?:output|stderr:?) \[ ?(?P<detail>.*?) ?\]?$"),
     _Row(Kind.RESOURCES_LEFT_RUNNING, "active at shutdown", r"resources? (?:was|were) active at shutdown"),
     _Row(
         Kind.PACEMAKER_INCOMPATIBLE,

@@ -161,3 +161,5 @@ class LogSet:
     """Node names by node ID, from corosync.conf if it is available. The analysis infers missing names."""
     gaps: tuple[LogGap, ...] = ()
     """Gaps that belong to no single node."""
+    changes: tuple[LogEvent, ...] = ()
+    """Events from records that say nothing about the period that the logs cover, such as the times of files."""

@@ -18,9 +18,11 @@ from functools import cache
 from typing import Any, Final
 
 from corotui.cluster.redaction import redact
+from corotui.logs.cib_diff import read_diff_line, shown_value
 from corotui.logs.kinds import LogKind
 from corotui.logs.messages import AGENT_PROGRAM, PACEMAKER_PROGRAMS, PATTERNS, UNIT_NAMES, EventPattern
 from corotui.logs.model import LogEvent, LogLine
+from corotui.logs.sudo_commands import shown_command
 from corotui.logs.timestamps import parse_stamp
 
 PROGRAMS: Final = tuple(PATTERNS)
@@ -113,7 +115,29 @@ def _event(row: EventPattern, line: LogLine, groups: Mapping[str, str | None]) -
         fields["action"] = "probe"  # versions before 1.1.16 do not name probes
     if row.kind in (LogKind.NODE_LOST, LogKind.NODE_JOINED) and (node_id := _PACEMAKER_NODE_ID.search(line.text)):
         fields["node_id"] = int(node_id[1])
-    return LogEvent(row.kind, line, **fields)
+    return _without_secrets(LogEvent(row.kind, line, **fields))
+
+
+def _without_secrets(event: LogEvent) -> LogEvent | None:
+    """Shorten the events that can have any text, and their lines. Return None if nothing of interest remains."""
+    if event.kind is LogKind.OTHER_COMMAND:
+        detail = shown_command(event.detail)
+        event = replace(event, detail=detail)
+        text = f"{event.user} : COMMAND={detail}" if detail else ""
+    elif event.kind is LogKind.NODE_ATTRIBUTE:
+        old, new = (shown_value(event.unit, value) for value in event.detail.split(" -> "))
+        event = replace(event, detail=f"{event.unit} from {old} to {new}")
+        text = f"Setting {event.unit}[{event.target}]: {old} -> {new}"
+    elif event.kind is LogKind.CIB_CHANGED:
+        diff = read_diff_line(event.action, event.detail)
+        if diff is None:
+            return None
+        event = replace(event, resource=diff.resource, detail=diff.text, node_id=diff.node_id)
+        event = replace(event, action="child") if diff.is_child else event
+        text = " ".join(filter(None, (diff.resource, diff.text or "new settings")))
+    else:
+        return event
+    return replace(event, line=replace(event.line, text=text)) if text else None
 
 
 def _convert(name: str, value: str) -> dict[str, object]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from xml.etree import ElementTree as ET
 
@@ -22,7 +22,8 @@ _META = re.compile(
 )
 _PUBLIC_PARAMETERS = re.compile(
     r"ip|ipaddr|nic|cidr_netmask|device|directory|fstype|host_list|name|config|configfile|server|port|pgdata|datadir"
-    r"|interface|binary|binfile|vgname|volgrpname|drbd_resource|reconnect_interval"
+    r"|interface|binary|binfile|vgname|volgrpname|drbd_resource|reconnect_interval|socket|pid|pid_?file|user|pgdba"
+    r"|log|log_?file|errlogfile|log_?dir|pgctl|psql|bindir|httpd|conf|config_?file|conffile"
 )
 """The parameters that are known to hold no secret. All others are dropped."""
 _FENCING_OPTIONS = re.compile(r"pcmk_\w+|delay|timeout")
@@ -61,7 +62,8 @@ def read_primitives(root: ET.Element, sets: PairSets) -> Iterator[Primitive]:
         elif element.tag == "primitive":
             agent = ":".join(filter(None, (attribute_of(sources[-1], part) for part in ("class", "provider", "type"))))
             parameters = _values(sets, sources, "instance_attributes")
-            yield Primitive(name, agent, _config(sets, sources, meta, parameters, action_defaults), parameters)
+            config = _config(sets, sources, meta, parameters, action_defaults)
+            yield Primitive(name, agent, replace(config, agent=agent), parameters)
 
 
 def _values(sets: PairSets, sources: Sequence[ET.Element], tag: str) -> dict[str, str]:

@@ -16,6 +16,15 @@ COMMAND_CONSTRAINTS = ("cli-ban-", "cli-prefer-", "cli-standby-")
 """The prefixes of the IDs that move and ban commands give their constraints."""
 
 
+def systemd_unit(agent: str) -> str:
+    """Return the unit of an agent such as "systemd:nginx", with its suffix; "" for any other kind of agent."""
+    kind, _, name = agent.partition(":")
+    name = name.lstrip(":")
+    if kind != "systemd" or not name:
+        return ""
+    return name if name.endswith((".service", ".socket", ".mount", ".timer", ".path")) else f"{name}.service"
+
+
 class ExitCode(IntEnum):
     """The exit codes of resource agents that decide how Pacemaker recovers (OCF resource agent API 1.1)."""
 
@@ -102,6 +111,34 @@ class ResourceConfig:
     """True if the resource has an enabled, recurring monitor action."""
     detection_seconds: float = 0.0
     """The longest time that the monitor action needs to notice a failure: its interval and its timeout."""
+    agent: str = ""
+    """Such as "ocf:heartbeat:pgsql". Empty in older reports."""
+
+    @property
+    def unit(self) -> str:
+        """The systemd unit of the resource, with its suffix; empty if the resource has none."""
+        return systemd_unit(self.agent)
+
+    @property
+    def program(self) -> str:
+        """The name of the agent or unit, which is often that of the program too."""
+        return self.agent.rpartition(":")[2].partition("@")[0].removesuffix(".service")
+
+    @property
+    def paths(self) -> tuple[str, ...]:
+        """The files and directories that the parameters name."""
+        return tuple(value for value in self.parameters.values() if value.startswith("/") and value.isprintable())
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The unit, program, files, address and interface that the resource uses."""
+        devices = (self.parameters.get(name, "") for name in ("ip", "nic"))
+        return tuple(filter(None, (self.unit, self.program, *self.paths, *devices)))
+
+    @property
+    def log_arguments(self) -> tuple[str, str, str]:
+        """The last three arguments of `resource_log` in ssh/functions.sh."""
+        return self.unit, self.program, "\n".join(self.paths)
 
     @property
     def migration_threshold(self) -> int:

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import dataclass
 
-from corotui.incidents.analysis import analyse
-from corotui.incidents.live import collect_logs
+from corotui.incidents.live import find_incidents
 from corotui.incidents.model import IncidentReport
 from corotui.ring.expected import names_from_conf
 from corotui.workflow.node_shells import NodeShells
@@ -22,11 +20,10 @@ class Incidents(Operations):
     async def find(self, since: float) -> IncidentReport:
         """Return the incidents since a Unix time, and store them in `state.incidents`.
 
-        Raises the errors of `collect_logs`.
+        Raises the errors of `find_incidents`.
         """
         async with self.store.busy("reading the nodes' logs"):
             names = names_from_conf(self.state.conf, self.state.cluster.nodes)
-            logs = await collect_logs(await self.shells.opening(), since, names)
-            report = await asyncio.to_thread(analyse, logs, since)
+            report = await find_incidents(await self.shells.opening(), since, names)
             self.store.update(incidents=report)
             return report

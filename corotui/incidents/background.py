@@ -1,0 +1,161 @@
+"""Add to an incident what preceded its trigger: the last errors and the changes. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from math import inf
+
+from corotui.incidents.advice import with_known_cause
+from corotui.incidents.index import EventIndex
+from corotui.incidents.model import (
+    Change,
+    ChangeKind,
+    Incident,
+    IncidentKind,
+    LastError,
+    Trigger,
+    TriggerKind,
+)
+from corotui.incidents.suspects import Symptom, changes_before
+from corotui.logs.failure_logs import Quote, output_quotes, ranked
+from corotui.logs.kinds import LogKind
+from corotui.logs.last_errors import Gravity
+from corotui.logs.model import LogEvent, LogLine
+
+RESOURCE_TRIGGERS = (TriggerKind.RESOURCE_FAILED, TriggerKind.STOP_FAILED)
+_DAEMON_TRIGGERS = (TriggerKind.DAEMON_DIED, TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE, TriggerKind.UNKNOWN)
+_LIBRARIES = {"corosync": ("knet", "qb"), "pacemaker": ("qb", "crm")}
+_UNNOTICED = 120.0  # seconds for which a resource may be dead before its monitor runs
+_LONGEST_ACTION = 1800.0
+_DECISION = 3.0  # seconds from an update of the CIB to the scheduler's decision
+_DAMPENING = 30.0  # seconds from the change of an attribute until it is written to the CIB
+_MAX_ERRORS = 3
+_SIGNAL = re.compile(r"code=killed|signal \d")
+_KILL_COMMANDS = ("kill", "pkill", "killall")
+
+
+def failure_period(index: EventIndex, trigger: Trigger) -> tuple[float, float]:
+    """Return the period in which the errors that explain a failed operation were logged."""
+    since = trigger.at - _UNNOTICED
+    for event in index.find(
+        (LogKind.OPERATION_STARTED, LogKind.OPERATION_RESULT), trigger.at - _LONGEST_ACTION, trigger.at
+    ):
+        if (event.resource, event.target) != (trigger.subject, trigger.node):
+            continue
+        if event.kind is LogKind.OPERATION_STARTED and event.action == trigger.action:
+            since = event.at
+        elif event.ok and event.action == "start":
+            since = max(since, event.at)
+    return since, trigger.at + 1
+
+
+def logged_errors(index: EventIndex, trigger: Trigger) -> list[LastError]:
+    """Return what the agent logged and printed in a failed operation, the most severe first."""
+    if trigger.kind not in RESOURCE_TRIGGERS:
+        return []
+    since, until = failure_period(index, trigger)
+    events: dict[Quote, LogEvent] = {}
+    for event in index.find((LogKind.AGENT_OUTPUT, LogKind.AGENT_ERROR), since, until, trigger.node):
+        if event.resource == trigger.subject and event.action in ("", trigger.action):
+            level = "ERROR: " if event.kind is LogKind.AGENT_ERROR else ""
+            events |= dict.fromkeys(output_quotes(f"{level}{event.detail}"), event)
+    return [_error(quote, events[quote]) for quote in ranked(events)]
+
+
+def _error(quote: Quote, event: LogEvent) -> LastError:
+    return LastError(event.node, quote.text, event.line.source, quote.gravity > Gravity.AFTERMATH, evidence=(event,))
+
+
+def quoted_error(quote: Quote, node: str, at: float) -> LastError:
+    """Return a message that was read on a node. `at` is its time if it has none of its own."""
+    line = LogLine(at, node, "log", quote.text, source=quote.source, resolution=1.0)
+    if quote.line is not None:
+        line = replace(line, at=quote.line.stamp.exact or at, program=quote.line.program, pid=quote.line.pid)
+    return _error(quote, LogEvent(LogKind.ERROR_MESSAGE, line, detail=quote.text))
+
+
+def failed_daemon(incident: Incident) -> str:
+    """Return "corosync" or "pacemaker" if the incident is about the end of that daemon; otherwise ""."""
+    trigger = incident.trigger
+    if trigger.kind not in _DAEMON_TRIGGERS or not trigger.subject:
+        return ""
+    if trigger.kind is TriggerKind.UNKNOWN and incident.kind is IncidentKind.SERVICE_INTERRUPTED:
+        return ""
+    return trigger.subject if trigger.subject in ("corosync", "sbd", "dlm") else "pacemaker"
+
+
+def with_background(
+    index: EventIndex,
+    incident: Incident,
+    changes: Sequence[Change],
+    errors: Sequence[LastError],
+    names: Collection[str] = (),
+) -> Incident:
+    """Return the incident with its errors and changes. `names` are the units, files and addresses of its resource."""
+    trigger = incident.trigger
+    distinct = {error.text: error for error in reversed(errors) if error.text not in trigger.detail}
+    errors = [error for error in errors if distinct.get(error.text) is error]
+    errors = [error for error in errors if error.gives_reason] or errors[:1]
+    errors = errors[:_MAX_ERRORS]
+    listed = changes_before(changes, _symptom(index, incident, changes, errors, names))
+    if trigger.kind is TriggerKind.SCHEDULED and not any(change.is_cause for change in listed):
+        listed = tuple(_with_attribute_as_cause(listed, trigger))
+    # The trigger may already be a command.
+    known = {id(event) for event in trigger.evidence}
+    listed = tuple(change for change in listed if id(change.evidence[0]) not in known)
+    if incident.planned:
+        listed = ()
+    if any(change.is_cause and change.kind is not ChangeKind.CONFIGURATION for change in listed):
+        errors = [error for error in errors if error.gives_reason]
+    incident = replace(incident, errors=tuple(errors), changes=listed)
+    return replace(incident, prevention=tuple(with_known_cause(incident)))
+
+
+def _symptom(
+    index: EventIndex,
+    incident: Incident,
+    changes: Sequence[Change],
+    errors: Sequence[LastError],
+    names: Collection[str],
+) -> Symptom:
+    trigger = incident.trigger
+    texts = [trigger.detail if not trigger.user else "", *(error.text for error in errors)]
+    symptom = Symptom(trigger.at + trigger.evidence[-1].line.resolution, (trigger.node,), errors=texts)
+    if trigger.kind in RESOURCE_TRIGGERS:
+        is_monitor = trigger.action in ("monitor", "probe", "")
+        killers = _KILL_COMMANDS if is_monitor and any(map(_SIGNAL.search, texts)) else ()
+        worked_at = failure_period(index, trigger)[0] if trigger.action != "start" else -inf
+        if trigger.kind is TriggerKind.STOP_FAILED:
+            worked_at -= _DECISION * 2  # what requested the stop
+        elif is_monitor:
+            worked_at -= 1
+        names = (trigger.subject, *names, *killers)
+        return replace(symptom, names=names, worked_at=worked_at, is_running=is_monitor)
+    if trigger.kind is TriggerKind.SCHEDULED:
+        return replace(symptom, names=_reconfigured(changes, trigger, names), errors=(), worked_at=trigger.at - 10)
+    if daemon := failed_daemon(incident):
+        has_failed = trigger.kind is TriggerKind.DAEMON_DIED or bool(errors)
+        names = (daemon, *_LIBRARIES.get(daemon, ())) if trigger.kind is TriggerKind.PACKAGE or has_failed else ()
+        return replace(symptom, names=names, worked_at=-inf if errors else trigger.at - _UNNOTICED)
+    return replace(symptom, names=(trigger.subject,), errors=(), worked_at=trigger.at - _UNNOTICED)
+
+
+def _reconfigured(changes: Sequence[Change], trigger: Trigger, names: Collection[str]) -> list[str]:
+    """Return the names of a resource, and what was reconfigured immediately before the decision to interrupt it.
+
+    Every update of the configuration makes the scheduler run, so the decision is its result, whatever it names.
+    """
+    found = [trigger.subject, *names]
+    for change in changes:
+        if change.kind is ChangeKind.CONFIGURATION and 0 <= trigger.at + 1 - change.at <= _DECISION + 1:
+            found += [change.subject] if change.subject else re.findall(r"[\w-]+(?==)|(?<= )\w+-[\w-]+", change.detail)
+    return found
+
+
+def _with_attribute_as_cause(changes: Sequence[Change], trigger: Trigger) -> Iterator[Change]:
+    """A node attribute decides where resources run, so one that changed on the node that a resource left is a cause."""
+    for change in changes:
+        is_attribute = change.kind is ChangeKind.ATTRIBUTE and change.node == trigger.node
+        yield replace(change, is_cause=is_attribute and trigger.at - change.at <= _DAMPENING)

@@ -1,0 +1,53 @@
+"""Decide which of the commands that sudo logs are worth showing, and how much of each. Pure."""
+
+from __future__ import annotations
+
+import re
+
+_READ_ONLY_PROGRAM = re.compile(
+    r"cat|less|more|head|tail|[ez]?grep|ls\w*|stat|find|diff|df|du|ps|pgrep|h?top|ss|netstat|dmesg|journalctl|id|true"
+    r"|test|which|ping|tcpdump|crm_(?:mon|verify|simulate|report)|ip6?tables-save|corosync-(?:cmapctl|qdevice-tool)"
+)
+_READ_ONLY_ARGUMENT = re.compile(
+    r"status|show|list(?:-[\w-]+)?|is-[\w-]+|cat|--(?:query|list|locate|wait|help|version|history)|-[QGL]"
+)
+_STATUS_QUERY = re.compile(r"corosync-(?:quorumtool|cfgtool)(?: -[slnbi]+)*|ip(?: -\w+)* \w+|pcs(?: \w+)?(?: config)?")
+_PLAIN_PROGRAM = re.compile(
+    r"systemctl|service|ch(?:mod|own|grp|attr)|rm|rmdir|mkdir|mv|cp|ln|touch|truncate|fallocate|umount|ifup|ethtool|tc"
+    r"|ip6?tables|nft|ufw|firewall-cmd|sysctl|modprobe|rmmod|setenforce|swapoff|(?:user|group)del|hostnamectl|dpkg"
+    r"|apt(?:-get)?|rpm|dnf|yum|zypper|vim?|nano|sudoedit|corosync-\w+|pg_ctl\w*|[lv]g?v?change|drbdadm|timedatectl"
+)
+"""The programs whose arguments hold no secret."""
+_SHELL_WORD = re.compile(r"[^\s'\";|&<>]+")
+_HARMLESS_WORD = re.compile(
+    r"/(?:etc|usr|var|srv|opt|run|dev|mnt|home|root|lib|proc|sys|tmp|data)(?:/[\w.@+-]+)*/?|[0-9.]{7,15}(?:/\d+)?"
+)
+_CLUSTER_TOOL = re.compile(r"pcs|crm|crm_\w+|cibadmin|attrd_updater|stonith_admin|ip")
+_BEFORE_VALUE = re.compile(r"-[vUX].*|--(?:parameter-value|update|xml-text).*|auth|xfrm|secret|param|.*=.*")
+
+
+def shown_command(command: str) -> str:
+    """Return a command without the words that could be secrets, or "" if the command changes nothing."""
+    path, *arguments = command.split() or [""]
+    program = path.rpartition("/")[2]
+    is_query = any(map(_READ_ONLY_ARGUMENT.fullmatch, arguments[:4])) and program not in ("sh", "bash")
+    if is_query or _READ_ONLY_PROGRAM.fullmatch(program) or _STATUS_QUERY.fullmatch(" ".join((program, *arguments))):
+        return ""
+    if _PLAIN_PROGRAM.fullmatch(program):
+        words = arguments
+    elif _CLUSTER_TOOL.fullmatch(program):
+        words = _without_values(arguments)
+    else:
+        inner = _SHELL_WORD.findall(" ".join(arguments))
+        words = [word if _HARMLESS_WORD.fullmatch(word) else "…" for word in inner]
+    return re.sub(r"…(?: …)+", "…", " ".join((path, *words)))
+
+
+def _without_values(arguments: list[str]) -> list[str]:
+    """Return the arguments of a tool up to the first value that it sets. Pacemaker's log has the harmless values."""
+    for position, argument in enumerate(arguments):
+        if _BEFORE_VALUE.fullmatch(argument):
+            is_short_option = argument.startswith("-") and not argument.startswith("--")
+            name = argument[:2] if is_short_option else argument.partition("=")[0]
+            return [*arguments[:position], f"{name}=…" if "=" in argument else f"{name} …"]
+    return arguments
