@@ -35,12 +35,14 @@ from corotui.doctor.causes import (
     pacemaker,
     packets,
     path_hints,
+    placement,
     proxmox,
     qnetd,
     quorum,
 )
 from corotui.doctor.context import DiagnosisContext, addresses_of, affected_nodes
 from corotui.doctor.evidence import NodeEvidence
+from corotui.doctor.explanations import with_errors_and_differences
 from corotui.doctor.traffic import has_recent_errors
 from corotui.messages import start_reasons
 from corotui.ring import pmxcfs
@@ -275,18 +277,18 @@ def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
     for cause in _CAUSES:
         current = replace(context, found=tuple(finding for finding, _ in found))
         found += [(finding, cause) for finding in cause.check(current) if not _is_duplicate(finding, current.found)]
-    ranked = pacemaker.in_causal_order(context, sorted(_without_symptoms(found), key=_rank))
+    distinct = [placement.with_address_owner(context, finding) for finding in _without_symptoms(found)]
+    ranked = pacemaker.in_causal_order(context, sorted(distinct, key=_rank))
     ranked = [path_hints.with_local_suspect(context, finding) for finding in ranked]
     ranked = [path_hints.with_arp_failure(context, finding) for finding in ranked]
     ranked = [logged_errors.with_logged_reason(context, finding) for finding in ranked]
     if ranked and ranked[0].code == SPLIT_BRAIN:
         ranked = [replace(finding, remedies=tuple(map(_make_manual, finding.remedies))) for finding in ranked]
-    causes = group_by_cause(
-        [
-            replace(finding, evidence=finding.evidence[:_MAX_EVIDENCE], ruled_out=rule_out(context, finding))
-            for finding in ranked
-        ]
-    )
+    ranked = [
+        replace(finding, evidence=finding.evidence[:_MAX_EVIDENCE], ruled_out=rule_out(context, finding))
+        for finding in ranked
+    ]
+    causes = group_by_cause(with_errors_and_differences(context, ranked))
     return tuple(quorum.with_quorum_loss(context, causes))
 
 

@@ -113,6 +113,10 @@ class NodeEvidence:
     """What Pacemaker's tools report about a stopped resource, on the node that has `pacemaker`."""
     pacemaker_host: PacemakerHost | None = None
     """Pacemaker's service and logs on this node. None if there was no problem to explain."""
+    daemon_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The end of the last run of each stopped daemon, by unit. Empty if there was no problem to explain."""
+    profile: Mapping[str, str] = field(default_factory=dict)
+    """The packages, files and settings that are compared between nodes. Empty if they were not read completely."""
     hung: tuple[str, ...] = ()
     """A message for each command that timed out."""
     left_out: tuple[str, ...] = ()

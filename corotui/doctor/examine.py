@@ -16,8 +16,10 @@ from corotui.doctor.causes.quorum import is_settling
 from corotui.doctor.context import DiagnosisContext, build_context
 from corotui.doctor.diagnose import diagnose, needs_second_sample
 from corotui.doctor.evidence import NodeEvidence
+from corotui.doctor.explanations import subjects
 from corotui.doctor.gather import INTERVAL, Sleep, gather, sample_again, try_large_packets
 from corotui.doctor.pacemaker.gather import with_pacemaker_evidence
+from corotui.doctor.survey import survey
 from corotui.doctor.traffic import suspects_packet_loss
 from corotui.ring.expected import names_from_conf
 from corotui.ring.membership import SPLIT_BRAIN
@@ -45,6 +47,8 @@ class Examination:
     """The evidence that the findings are based on."""
     conf: bytes | None = None
     """The corosync.conf that the nodes were compared with."""
+    context: DiagnosisContext | None = None
+    """The comparison of the evidence. None in a preliminary result."""
 
 
 def _ignore(_: Examination) -> None:
@@ -119,7 +123,11 @@ async def examine(
         nodes = await with_pacemaker_evidence(shells, context, nodes, sleep, runs_agents=runs_agents)
         if nodes is not context.nodes:
             context, findings = await evaluate(nodes)
-        return Examination(findings, context.nodes, context.conf)
+        open_cases = [subject for subject in subjects(context, findings) if subject and subject.can_be_compared]
+        if open_cases:
+            early(Examination(_summarize_pending(findings, context.nodes), context.nodes))
+            context, findings = await evaluate(await survey(shells, context.nodes, open_cases))
+        return Examination(findings, context.nodes, context.conf, context)
 
     async def report_partial(nodes: tuple[NodeEvidence, ...]) -> None:
         found = await conclude(nodes)

@@ -7,11 +7,14 @@ from dataclasses import replace
 from typing import Final
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
-from corotui.cluster.phrasing import excerpt, format_clock, format_count, format_datetime, format_list
+from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
 from corotui.doctor.causes.quorum import RECENTLY_LOST
+from corotui.doctor.context import affected_nodes
+from corotui.doctor.symptoms import DAEMON_CODES
+from corotui.incidents.change_text import error_text
 from corotui.incidents.downtime_text import downtime_text
-from corotui.incidents.model import Confidence, FenceOutcome, Incident, IncidentKind, IncidentReport
-from corotui.incidents.text import fencing_text, headline, short_cause, trigger_text
+from corotui.incidents.model import Confidence, FenceOutcome, Incident, IncidentKind, IncidentReport, TriggerKind
+from corotui.incidents.text import cause_text, fencing_text, headline, short_cause, trigger_text
 from corotui.logs.kinds import LogKind
 
 INCIDENT: Final = "incident"
@@ -21,8 +24,13 @@ LOGS_MISSING: Final = "logs-missing"
 RECENT: Final = 24 * 3600
 """The age in seconds up to which the doctor mentions an incident."""
 _MAX_LISTED = 5
-_MAX_COMMAND = 200
 _MAX_ARCHIVED = 20
+_STOPS = (
+    IncidentKind.PLANNED_STOP,
+    IncidentKind.PLANNED_REBOOT,
+    IncidentKind.DAEMON_STOPPED,
+    IncidentKind.ORDERLY_REBOOT,
+)
 _RESETS = (
     IncidentKind.FENCED,
     IncidentKind.FENCING_FAILED,
@@ -37,13 +45,17 @@ def incident_finding(incident: Incident, command: str = "") -> Finding:
     `command` is the command that explains the incident, by default for the cluster directory.
     """
     command = f"{command or 'corotui why'} --at '{format_datetime(incident.start)}'"
-    facts = [*map(fencing_text, incident.fencings), *map(downtime_text, incident.downtimes)]
+    facts = [
+        *map(error_text, incident.errors[:1]),
+        *map(fencing_text, incident.fencings),
+        *map(downtime_text, incident.downtimes),
+    ]
     return Finding(
         Severity.WARNING if _is_failure(incident) else Severity.INFO,
         INCIDENT,
         f"{headline(incident)} at {format_datetime(incident.result_at)} ({short_cause(incident)}).",
         node=incident.nodes[0] if len(incident.nodes) == 1 else None,
-        why=trigger_text(incident.trigger),
+        why=cause_text(incident),
         evidence=tuple(Evidence(fact, source="logs") for fact in facts[:_MAX_LISTED]),
         remedies=(Remedy("review the incident", privileged=False, manual=f"Run `{command}` to see its timeline."),),
         certain=incident.trigger.confidence is Confidence.CERTAIN,
@@ -52,7 +64,10 @@ def incident_finding(incident: Incident, command: str = "") -> Finding:
 
 def _is_failure(incident: Incident) -> bool:
     """An administrator who moves or disables a resource without sudo leaves only the scheduler's decision."""
-    return not incident.planned and incident.kind not in (IncidentKind.SERVICE_INTERRUPTED, IncidentKind.DAEMON_STOPPED)
+    return not incident.is_orderly and incident.kind not in (
+        IncidentKind.SERVICE_INTERRUPTED,
+        IncidentKind.DAEMON_STOPPED,
+    )
 
 
 def archived_findings(incidents: Sequence[Incident]) -> list[Finding]:
@@ -65,11 +80,20 @@ def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], n
     """Return the findings, explained by the incidents, with a recent incident after the current problems."""
     explained = [_explained(finding, incidents) for finding in findings]
     recent = [incident for incident in incidents if _is_failure(incident) and incident.end >= now - RECENT]
+    recent = [incident for incident in recent if not any(_is_reported(incident, finding) for finding in findings)]
     if not recent:
         return tuple(explained)
     current = [index for index, finding in enumerate(explained, 1) if _is_current_problem(finding)]
     explained.insert(max(current, default=0), _recent_finding(recent))
     return tuple(explained)
+
+
+def _is_reported(incident: Incident, finding: Finding) -> bool:
+    """True if a current finding is about the resource or daemon whose failure is all that the incident has."""
+    if incident.kind is IncidentKind.RESOURCE_FAILED:
+        return finding.place == incident.trigger.subject and _is_current_problem(finding)
+    is_daemon = incident.kind is IncidentKind.DAEMON_FAILED and finding.severity is Severity.ERROR
+    return is_daemon and not affected_nodes(finding).isdisjoint(incident.nodes) and finding.code in DAEMON_CODES
 
 
 def _is_current_problem(finding: Finding) -> bool:
@@ -124,12 +148,9 @@ def _why_stopped(node: str, incident: Incident) -> Iterator[str]:
             yield f"Pacemaker stopped corosync on {node} when it was notified of its own fencing."
     elif incident.kind is IncidentKind.UNEXPECTED_REBOOT:
         yield f"{headline(incident)} at {began}."
-    elif incident.kind in (IncidentKind.PLANNED_STOP, IncidentKind.PLANNED_REBOOT):
-        trigger = incident.trigger
-        yield f"{headline(incident)} at {began}."
-        if trigger.user:
-            yield f"{trigger.user} ran `{excerpt(trigger.detail, _MAX_COMMAND)}`."
-        else:
+    elif incident.trigger.action in ("stop", "poweroff", "reboot") and incident.kind in _STOPS:
+        yield f"{trigger_text(incident.trigger)} That was at {began}."
+        if not incident.trigger.user and incident.trigger.kind is TriggerKind.ADMINISTRATOR:
             yield "The logs do not show who requested it."
 
 

@@ -22,10 +22,11 @@ from corotui.cluster.text import outgoing_json, outgoing_text
 from corotui.doctor.context import build_context
 from corotui.doctor.diagnose import diagnose
 from corotui.doctor.evidence import NodeEvidence
+from corotui.doctor.explanations import with_changes
 from corotui.doctor.incident_findings import with_incidents
 from corotui.errors import FileError
 from corotui.facts.model import PortUse
-from corotui.incidents.model import Incident
+from corotui.incidents.model import Change, Incident
 from corotui.incidents.text import headline, summary
 from corotui.logs.summary import summarize_log
 from corotui.review.model import Review
@@ -65,12 +66,15 @@ class Bundle:
     """The cluster's past changes and events, newest first."""
     incidents: tuple[Incident, ...] = ()
     """The recent incidents in the nodes' logs, oldest first."""
+    changes: tuple[Change, ...] = ()
+    """The latest changes on the nodes, oldest first."""
     review: Review | None = None
     """The resilience review, or None if it failed. A report stores it for people, and corotui does not read it back."""
 
     def diagnose(self) -> tuple[Finding, ...]:
         """Diagnose the stored evidence with the checks of the current corotui version."""
-        findings = diagnose(build_context(self.cluster, self.nodes, self.conf))
+        context = build_context(self.cluster, self.nodes, self.conf)
+        findings = with_changes(context, diagnose(context), self.changes)
         return with_incidents(findings, self.incidents, self.made_at)
 
 
@@ -102,6 +106,7 @@ def write_document(bundle: Bundle, findings: tuple[Finding, ...]) -> str:
             "conf": None if bundle.conf is None else bundle.conf.decode("latin-1"),
             "history": encode(bundle.history),
             "incidents": encode(bundle.incidents),
+            "changes": encode(bundle.changes),
             "review": None if bundle.review is None else bundle.review.to_json(),
             "nodes": [_write_node(node) for node in bundle.nodes],
         }

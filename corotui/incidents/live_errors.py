@@ -7,7 +7,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from corotui.cluster.redaction import redact
 from corotui.cluster.text import lines_of
 from corotui.errors import CorotuiError
 from corotui.incidents.background import (
@@ -88,7 +87,7 @@ async def _complete(
         section = sections.get("lines", MISSING_SECTION)
     if not section.is_complete:
         incident = replace(incident, unknowns=(*incident.unknowns, Unknown(UnknownKind.ERRORS_UNREAD, trigger.node)))
-    lines = lines_of(redact(section.text))
+    lines = lines_of(section.text)
     quotes = daemon_errors(lines, daemon) if daemon else resource_errors(lines, is_unit=bool(config.unit))
     errors = [*(quoted_error(quote, trigger.node, trigger.at) for quote in quotes), *incident.errors]
     return with_background(index, incident, report.changes, errors, () if daemon else config.names)

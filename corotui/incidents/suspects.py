@@ -12,13 +12,11 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from math import inf
-from typing import Final
 
 from corotui.incidents.index import TIME
 from corotui.incidents.model import Change, ChangeKind
 
-RECENT: Final = 600.0
-"""The seconds before a symptom in which a change is listed."""
+_RECENT = 600.0  # seconds before a symptom in which a change is listed
 _MAX_LISTED = 5
 _MAX_CAUSES = 2
 _MAX_FILE_AGE = 86400.0  # a daemon reads a broken file only at its next start
@@ -28,6 +26,7 @@ _ADDRESS = re.compile(r"\d{1,3}(?:\.\d{1,3}){3}")
 _SUFFIX = re.compile(r"\.(?:service|mount|socket)(?:\.d)?$|(?<=\d)/\d{1,3}$|\.conf$")
 _CLUSTER_TOOL = re.compile(r"(?:^|/)(?:pcs|crm|crm_\w+|cibadmin|ha-manager) ")
 _COMMON_PATHS = frozenset({"/etc/passwd", "/etc/group", "/dev/null", "/usr/bin", "/var/lib", "/var/log", "/var/run"})
+_CONFIGURATION_PATHS = ("/etc/", "/usr/lib/ocf/", "/usr/lib/systemd/", "/lib/systemd/", "/run/systemd/")
 _LOCAL_KINDS = (ChangeKind.COMMAND, ChangeKind.PACKAGE, ChangeKind.FILE, ChangeKind.UNIT)
 _PREFERENCE = (ChangeKind.COMMAND, ChangeKind.PACKAGE, ChangeKind.CONFIGURATION, ChangeKind.FILE, ChangeKind.UNIT)
 
@@ -45,6 +44,8 @@ class Symptom:
     """Its error messages, whose files, addresses and options it also concerns."""
     worked_at: float = -inf
     """The last time at which it is known to have worked. An earlier change is not the cause."""
+    period: float = _RECENT
+    """The seconds before it in which a change that names it is the cause."""
     is_running: bool = False
     """True if something that was running has ended, which the stop of a unit can explain."""
 
@@ -59,7 +60,7 @@ def changes_before(changes: Sequence[Change], symptom: Symptom) -> tuple[Change,
     """Return the causes of a symptom and the other recent changes, oldest first. `changes` are in time order."""
     first = bisect_left(changes, symptom.at - _MAX_FILE_AGE, key=TIME)
     earlier = changes[first : bisect_right(changes, symptom.at, key=TIME)]
-    recent = [change for change in earlier if change.at >= symptom.at - RECENT]
+    recent = [change for change in earlier if change.at >= symptom.at - _RECENT]
     causes = _causes(earlier, symptom)
     others = [change for change in recent if not any(_is_part_of(change, cause) for cause in causes)]
     listed = [replace(cause, is_cause=True) for cause in causes]
@@ -77,7 +78,7 @@ def _causes(changes: Sequence[Change], symptom: Symptom) -> list[Change]:
             continue
         if change.kind is ChangeKind.UNIT and not (symptom.is_running and change.detail == "stopped"):
             continue
-        if change.at >= symptom.at - RECENT:
+        if change.at >= symptom.at - symptom.period:
             is_named = _is_named(change, names, symptom.nodes)
         else:
             is_named = change.kind is ChangeKind.FILE and change.subject in quoted and change.node in symptom.nodes
@@ -106,26 +107,25 @@ def _is_part_of(change: Change, other: Change) -> bool:
 def _is_named(change: Change, names: Collection[str], nodes: Collection[str]) -> bool:
     if change.kind not in _PREFERENCE:
         return False
-    words = {_bare(word) for word in _WORD.findall(f"{change.subject} {change.detail}")}
+    words = _WORD.findall(f"{change.subject} {change.detail}")
     if _is_elsewhere(change, nodes):
         names = [name for name in names if _ADDRESS.fullmatch(name)]  # another node can take an address
-    for name in map(_bare, names):
-        if change.kind is ChangeKind.PACKAGE:
-            if re.match(rf"(?:lib)?{re.escape(name)}(?![a-z])", change.subject):
-                return True
-        elif any(_refers_to(word, name) for word in words):
-            return True
-    return False
+    is_package = change.kind is ChangeKind.PACKAGE
+    return any(refers_to(word, name, is_package=is_package) for name in names for word in words)
 
 
-def _refers_to(word: str, name: str) -> bool:
-    """True if a word is a name, a path in or above a named directory, or a file in /etc that belongs to the name."""
+def refers_to(word: str, name: str, *, is_package: bool = False) -> bool:
+    """True if a word is a name, a path in or above a named directory, or a file or package that belongs to the name."""
+    word = _bare(word)
+    name = _bare(name)
     if word == name:
-        return True
+        return bool(name)
+    if is_package:
+        return re.match(rf"(?:lib)?{re.escape(name)}(?![a-z])", word) is not None
     if name.startswith("/"):
         is_above = name.startswith(f"{word}/") and word.count("/") > 1 and word not in _COMMON_PATHS
         return is_above or word.startswith(f"{name}/")
-    return word.startswith(("/etc/", "/usr/lib/ocf/")) and name in map(_bare, word.split("/"))
+    return word.startswith(_CONFIGURATION_PATHS) and name in map(_bare, word.split("/"))
 
 
 def _bare(word: str) -> str:

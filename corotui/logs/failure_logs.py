@@ -11,10 +11,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import takewhile
 
+from corotui.cluster.redaction import redact
 from corotui.logs.formats import ParsedLine, parse_line
 from corotui.logs.kinds import LogKind
 from corotui.logs.last_errors import Gravity, gravity, without_decoration
-from corotui.logs.messages import PACEMAKER_PROGRAMS
+from corotui.logs.messages import AGENT_OUTPUT, PACEMAKER_PROGRAMS
 from corotui.logs.model import JOURNAL
 from corotui.logs.recognize import diagnostic_event, message_event
 
@@ -28,6 +29,7 @@ DAEMON_TAGS = {
     "dlm": ("dlm_controld",),
 }
 """The beginnings of the syslog tags of each unit's programs. The first is the main program."""
+_AGENT_OUTPUT = re.compile(AGENT_OUTPUT)
 _AGENT_LEVEL = re.compile(r"(?:[\d/_:,. -]{19,})?(?:ERROR|CRIT|CRITICAL|WARNING|ocf-exit-reason):")
 _UNIT_ENDINGS = {
     LogKind.UNIT_OBSTACLE: Gravity.ERROR,
@@ -122,7 +124,7 @@ def ranked(quotes: Iterable[Quote]) -> list[Quote]:
 
 def _journal_lines(lines: Sequence[str]) -> tuple[list[ParsedLine], list[ParsedLine]]:
     """Return the lines of programs, and those of the kernel."""
-    parsed = list(filter(None, (parse_line(line) for line in lines if not line.startswith("/"))))
+    parsed = list(filter(None, (parse_line(redact(line)) for line in lines if not line.startswith("/"))))
     kernel = [line for line in parsed if line.program in ("kernel", "audit")]
     return [line for line in parsed if line.program not in ("kernel", "audit")], kernel
 
@@ -178,9 +180,8 @@ def _unit_quotes(run: Sequence[ParsedLine]) -> list[Quote]:
 
 def _agent_quotes(lines: Sequence[ParsedLine]) -> Iterator[Quote]:
     for line in lines:
-        event = message_event("pacemaker-execd", line.text)
-        if event is not None and event.kind is LogKind.AGENT_OUTPUT:
-            yield from output_quotes(event.detail, line)
+        if output := _AGENT_OUTPUT.search(line.text):
+            yield from output_quotes(output["detail"], line)
         elif _AGENT_LEVEL.match(line.text):
             yield Quote(without_decoration(line.text), JOURNAL, gravity(line.text), line)
 
@@ -200,7 +201,7 @@ def _file_quotes(lines: Sequence[str]) -> Iterator[Quote]:
     for line in lines:
         path, _, text = line.partition(": ")
         if line.startswith("/") and (rating := gravity(text)) >= Gravity.WARNING:
-            yield Quote(without_decoration(text), path, rating)
+            yield Quote(without_decoration(redact(text)), path, rating)
 
 
 def _kernel_quotes(lines: Iterable[ParsedLine]) -> Iterator[Quote]:

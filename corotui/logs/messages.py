@@ -36,6 +36,8 @@ _DEVICE = _QUOTED.format("device")
 _FENCE_ACTION = r"'?(?P<action>reboot|off|poweroff)'?"
 _RESOURCE = r"(?P<resource>\S+?)(?::(?P<instance>\d+))?"
 _OPERATION_KEY = rf"{_RESOURCE}_(?P<action>start|stop|monitor|promote|demote|migrate_to|migrate_from)_\d+"
+AGENT_OUTPUT: Final = r"(?:output|stderr:?) \[ ?(?P<detail>.*?) ?\]?$"
+"""Matches the end of the line in which Pacemaker logs what a resource agent or a fence agent has printed."""
 _CLIENT = r"(?P<client>[^\s.@]+)[^\s@]*"
 
 _BOOT_MARKER = (_Row(Kind.BOOT, "", action="marker"),)
@@ -218,7 +220,7 @@ _RESOURCE_OPERATIONS = (
         _Row(
             Kind.AGENT_OUTPUT,
             phrase,
-            rf"^{_OPERATION_KEY}\S*?[ :](?:error output|output|stderr:?) \[ ?(?P<detail>.*?) ?\]?$",
+            rf"^{_OPERATION_KEY}\S*?[ :](?:error )?{AGENT_OUTPUT}",
         )
         for phrase in ("output [", "stderr [", "stderr: [")
     ),

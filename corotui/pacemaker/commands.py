@@ -53,4 +53,4 @@ def cleanup_remedy(state: Pacemaker, resource: Resource, *, may_fail_again: bool
         manual += " A cleanup alone only hides the failure, which will happen again."
     elif resource.nodes and not resource.failed and not resource.is_fence_device:
         manual += " Otherwise Pacemaker may stop the running service to try a node that is still broken."
-    return Remedy(f"fix {resource.name}", manual=manual)
+    return Remedy(f"remove the cause, then let Pacemaker retry {resource.name}", manual=manual)

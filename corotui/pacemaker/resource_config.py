@@ -54,6 +54,12 @@ class Location:
     """The node attributes that the rule reads, except those that are built in."""
     for_promotion: bool = False
     """True if the constraint or one of its rules applies only to the promoted role."""
+    is_probed: bool = True
+    """False if the constraint has resource-discovery=never."""
+    has_date: bool = False
+    """True if a rule depends on the date or the time of day."""
+    is_recurring: bool = False
+    """True if that rule is a schedule, such as business hours, and not a period that ends."""
 
     @property
     def is_from_command(self) -> bool:
@@ -125,9 +131,21 @@ class ResourceConfig:
         return self.agent.rpartition(":")[2].partition("@")[0].removesuffix(".service")
 
     @property
+    def agent_file(self) -> str:
+        """The path of an OCF, LSB or fence agent; empty for other kinds."""
+        kind, *parts = self.agent.split(":")
+        folders = {"ocf": "/usr/lib/ocf/resource.d", "lsb": "/etc/init.d", "stonith": "/usr/sbin"}
+        return "/".join((folders[kind], *parts)) if kind in folders else ""
+
+    @property
     def paths(self) -> tuple[str, ...]:
         """The files and directories that the parameters name."""
         return tuple(value for value in self.parameters.values() if value.startswith("/") and value.isprintable())
+
+    @property
+    def users(self) -> tuple[str, ...]:
+        """The accounts under which the agent runs the program."""
+        return tuple(self.parameters[name] for name in ("user", "pgdba") if name in self.parameters)
 
     @property
     def names(self) -> tuple[str, ...]:

@@ -17,14 +17,14 @@ from corotui.directory import Directory
 from corotui.doctor.diagnose import with_probe
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.examine import Examination, examine
+from corotui.doctor.explanations import with_changes
 from corotui.doctor.gather import past_logs
 from corotui.doctor.incident_findings import RECENT, missing_logs, unread_logs, with_incidents
 from corotui.doctor.past_events import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
 from corotui.doctor.report import Bundle, PastChange
 from corotui.errors import CorotuiError, WorkError, is_known_error, known_errors
-from corotui.incidents.analysis import analyse
-from corotui.incidents.live import collect_logs
-from corotui.incidents.model import Incident, IncidentReport
+from corotui.incidents.live import find_incidents
+from corotui.incidents.model import Change, Incident, IncidentReport
 from corotui.ring import query as ring_query
 from corotui.ring.expected import names_from_conf
 from corotui.ring.history.store import latest_events
@@ -34,6 +34,7 @@ from corotui.rollout.history.journal import Journal
 from corotui.rollout.outside_changes import read_baseline
 from corotui.ssh.fanout import Shells
 from corotui.workflow.access import with_access_last
+from corotui.workflow.failed_fixes import read_failed_fixes, record_failed_fix, without_failed_fixes
 from corotui.workflow.fix_result import new_symptoms, still_present
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.missed_changes import missed_change_findings
@@ -73,6 +74,11 @@ class Doctor(Operations):
     """True if the operator allows the doctor to run the monitor actions of resource agents."""
     incidents: tuple[Incident, ...] = field(default=(), init=False)
     """The incidents that the last complete diagnosis found in the nodes' logs."""
+    changes: tuple[Change, ...] = field(default=(), init=False)
+    """The changes that it found there."""
+    offers_failed_fixes: bool = field(default=False, init=False)
+    """True if the operator has asked for a fix by name, so that an earlier failure does not withdraw it."""
+    _preliminary: str = field(default="", init=False)
 
     async def diagnose(self, at: float | None = None) -> None:
         """Gather evidence on all nodes and store the findings in `state.doctor`, most likely cause first.
@@ -94,6 +100,8 @@ class Doctor(Operations):
         async with self.store.busy("diagnosing the cluster"):
             self.local.refresh_if_changed()
             self.incidents = ()
+            self.changes = ()
+            self._preliminary = ""
             shells = await self.shells.opening()
             has_result = asyncio.Event()
 
@@ -103,19 +111,34 @@ class Doctor(Operations):
 
             reading = asyncio.create_task(search())
             try:
-                await self._examine(shells, on_early=has_result.set)
+                found = await self._examine(shells, on_early=has_result.set)
                 has_result.set()
                 findings = self.state.doctor or ()
                 if not reading.done():
                     first = findings[0].what if findings else "No current problem. Searching the logs for incidents."
-                    self.store.report(Note(text=f"Preliminary result: {first}"))
+                    self._report_preliminary(first)
                 has_error = any(finding.severity is Severity.ERROR for finding in findings)
                 await asyncio.wait([reading], timeout=_LOG_GRACE if is_urgent and has_error else _LOG_TIMEOUT)
                 self._use_incidents(reading)
             finally:
                 reading.cancel()
                 await asyncio.gather(reading, return_exceptions=True)
-            self.store.update(doctor=with_incidents(findings, self.incidents, time.time()))
+            self._show_with_logs(findings, found)
+
+    def _report_preliminary(self, what: str) -> None:
+        if what != self._preliminary:
+            self.store.report(Note(text=f"Preliminary result: {what}"))
+        self._preliminary = what
+
+    def _show_with_logs(self, findings: Sequence[Finding], found: Examination) -> None:
+        """Store the findings with what the logs add to them, and without the fixes that have failed."""
+        if found.context is not None:
+            findings = with_changes(found.context, findings, self.changes)
+        findings = with_incidents(findings, self.incidents, time.time())
+        if not self.offers_failed_fixes:
+            offset = max((node.clock_offset for node in found.nodes), default=0.0)
+            findings = without_failed_fixes(findings, read_failed_fixes(self.directory), self.changes, offset)
+        self.store.update(doctor=findings)
 
     def _use_incidents(self, reading: asyncio.Task[IncidentReport]) -> None:
         """Keep the incidents that were found, and report which logs could not be read."""
@@ -126,6 +149,7 @@ class Doctor(Operations):
             raise failure
         if reading.done() and failure is None:
             self.incidents = reading.result().incidents
+            self.changes = reading.result().changes
             read = [logs.node for logs in reading.result().nodes if logs.sources]
         if unread := [name for name in reachable if name not in read]:
             what = f"The logs of {format_list(unread, most=8)} were not searched for incidents."
@@ -134,10 +158,9 @@ class Doctor(Operations):
     async def _find_incidents(self, shells: Shells, since: float, seconds: float | None = None) -> IncidentReport:
         """Return the incidents since a time. `seconds` limits the command on each node."""
         names = names_from_conf(self.state.conf, self.state.cluster.nodes)
-        logs = await collect_logs(shells, since, names, timeout=seconds)
-        return await asyncio.to_thread(analyse, logs, since)
+        return await find_incidents(shells, since, names, timeout=seconds, reads_errors=False)
 
-    async def _examine(self, shells: Shells, on_early: Callable[[], None] = lambda: None) -> None:
+    async def _examine(self, shells: Shells, on_early: Callable[[], None] = lambda: None) -> Examination:
         def show(found: Examination) -> None:
             probe = self.state.probe
             findings = found.findings
@@ -154,7 +177,7 @@ class Doctor(Operations):
         def show_early(found: Examination) -> None:
             show(found)
             if found.findings and self.state.doctor:
-                self.store.report(Note(text=f"Preliminary result: {self.state.doctor[0].what}"))
+                self._report_preliminary(self.state.doctor[0].what)
                 on_early()
 
         state = self.state
@@ -171,6 +194,7 @@ class Doctor(Operations):
         )
         self.local.follow_nodes(found.conf)
         show(found)
+        return found
 
     async def _explain_past(self, at: float) -> None:
         """Diagnose the faults around `at` from the history and the nodes' logs, and store them in `state.doctor`."""
@@ -207,9 +231,9 @@ class Doctor(Operations):
             began = time.monotonic()
             while True:
                 self.local.refresh_if_changed()
-                await self._examine(await self.shells.opening())
+                found = await self._examine(await self.shells.opening())
                 after = self.state.doctor or ()
-                self.store.update(doctor=with_incidents(after, self.incidents, time.time()))
+                self._show_with_logs(after, found)
                 remaining = still_present(fixed, after)
                 problems = remaining or new_symptoms(before, after)
                 is_busy = moves_resources and any(_is_pacemaker_busy(node) for node in self.state.evidence)
@@ -220,6 +244,8 @@ class Doctor(Operations):
                 await asyncio.sleep(_VERIFY_INTERVAL)
             if remaining:
                 what = f"The fix ran, but the problem remains: {remaining[0].what}"
+                record_failed_fix(self.directory, fixed, what)
+                self._show_with_logs(after, found)
             elif problems:
                 what = f"The fix ran, but the cluster is not healthy: {problems[0].what}"
             else:
@@ -244,7 +270,13 @@ def _is_pacemaker_busy(node: NodeEvidence) -> bool:
     return node.pacemaker.in_transition or any(not action.is_blocked for action in planned)
 
 
-def make_bundle(state: WorkflowState, directory: Directory, now: float, incidents: Sequence[Incident] = ()) -> Bundle:
+def make_bundle(
+    state: WorkflowState,
+    directory: Directory,
+    now: float,
+    incidents: Sequence[Incident] = (),
+    changes: Sequence[Change] = (),
+) -> Bundle:
     """Return the diagnostic report built from the findings and evidence in `state`. `now` is in Unix seconds."""
     return Bundle(
         cluster=state.cluster,
@@ -254,6 +286,7 @@ def make_bundle(state: WorkflowState, directory: Directory, now: float, incident
         made_by=__version__,
         history=tuple(sorted(_past_changes(directory, now), key=lambda change: -change.at)),
         incidents=tuple(incidents[-_MAX_INCIDENTS:]),
+        changes=tuple(changes[-_MAX_EVENTS:]),
         review=state.review,
     )
 

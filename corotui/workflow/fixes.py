@@ -14,8 +14,12 @@ from corotui.directory import Directory
 from corotui.errors import (
     NOTHING_CHANGED,
     CorotuiError,
+    HostKeyError,
+    LockedError,
     NodeUnreachableError,
+    PlanChangedError,
     RefusedError,
+    UsageError,
     WorkError,
     known_errors,
     raise_all,
@@ -34,6 +38,7 @@ from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
 from corotui.workflow.builds import Builds
 from corotui.workflow.edit import Edit
+from corotui.workflow.failed_fixes import record_failed_fix
 from corotui.workflow.fix_impact import changes_settings, predict_remedies
 from corotui.workflow.fix_plan import (
     FixKind,
@@ -56,6 +61,8 @@ from corotui.workflow.setup_errors import (
 )
 from corotui.workflow.state import ProgressKind
 
+_NOT_TRIED = (PlanChangedError, LockedError, NodeUnreachableError, HostKeyError, UsageError)
+"""The errors that do not show whether a fix can work."""
 _STOPPED = Outcome(RolloutStatus.INTERRUPTED, "Stopped before the rollout began.")
 _COMPLETED = Outcome(RolloutStatus.DONE, "Completed all steps.")
 _REPAIRED = "The fixes stay in effect. No daemon was started."
@@ -164,6 +171,20 @@ class Fixes(Operations):
 
         `refresh` has the same meaning as in `Rollout.execute`.
         """
+        plan = approved.plan
+        fixed = plan.findings if plan.kind is FixKind.FINDINGS else ()
+        try:
+            outcome = await self._execute(approved, refresh=refresh)
+        except (CorotuiError, ExceptionGroup) as failure:
+            errors = [error for error in known_errors(failure) if not isinstance(error, _NOT_TRIED)]
+            if fixed and errors:
+                record_failed_fix(self.directory, fixed, errors[0].what)
+            raise
+        if fixed and outcome.status in (RolloutStatus.FAILED, RolloutStatus.UNDONE):
+            record_failed_fix(self.directory, fixed, outcome.what)
+        return outcome
+
+    async def _execute(self, approved: Approved[FixPlan], *, refresh: bool) -> Outcome:
         plan = approved.plan
         async with self.store.busy("applying the change"):
             if plan.kind is FixKind.SETUP:

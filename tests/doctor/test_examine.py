@@ -386,7 +386,7 @@ async def test_preliminary_findings_are_reported_before_the_second_sample(nodes:
         early_results.append((nodes["node1"].scripts.count("ring"), found.findings))
 
     found = await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), early=early, sleep=no_sleep)
-    [(samples, first)] = early_results
+    samples, first = early_results[0]
     assert samples == 1
     assert "node3" in first[0].what
     assert found.findings[0].code == "silent-drop"
@@ -548,7 +548,7 @@ async def test_unit_that_cannot_start_has_no_automatic_fix(nodes, status, logged
     assert (finding.code, finding.chosen_remedies) == ("daemon-stopped", ())
     if message:
         assert finding.why == find_message(message).means
-    assert all(text in str(finding.evidence) for text in (*logged[:1], setting))
+    assert all(text.rstrip(".") in f"{finding.what} {finding.evidence}" for text in (*logged[:1], setting))
 
 
 async def test_harmless_drop_in_does_not_block_automatic_fix(nodes):

@@ -13,7 +13,6 @@ import pytest
 
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.finding import Finding, PacemakerChange, Severity
-from corotui.doctor.pacemaker.failures import agent_messages, unit_messages
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.scenario import Scenario, with_scenario
@@ -48,12 +47,13 @@ def replay(node: RecordedNode, recording: dict[str, Any]) -> None:
         words = shlex.split(request.command)[3:]
         mark = mark_of(request.stdin or b"")
         sections = []
-        for number, start in enumerate(range(0, len(words), 5)):
+        for number, start in enumerate(range(0, len(words), 6)):
             code, text = recording["details"].get(node.node, {}).get(" ".join(words[start : start + 2]), (0, ""))
             sections.append(f"{mark} begin {number}\n{text}\n{mark} end {number} {code}\n")
         return Reply("".join(sections).encode())
 
     node.pacemaker_details = answer
+    node.survey = recording.get("survey", {}).get(node.node, {})
 
 
 async def diagnose(name: str, *edits: tuple[str, str], runs_agents: bool = True) -> tuple[Finding, ...]:
@@ -221,22 +221,6 @@ async def test_failed_service_is_an_error_although_the_cib_cannot_be_read() -> N
         replay(node, {**recording, "cib": ""})
     found = [finding for finding in await findings(nodes) if finding.code == "resource-failed"]
     assert [finding.severity for finding in found] == [Severity.ERROR]
-
-
-def test_unit_messages_come_from_the_failed_run_and_not_from_the_recovery() -> None:
-    lines = [
-        "T n systemd[1]: Starting shop.service...",
-        "T n shop[7]: error: cannot open the cache",
-        "T n systemd[1]: shop.service: Main process exited, code=exited, status=1/FAILURE",
-        "T n systemd[1]: Starting shop.service...",
-        "T n shop[9]: 0 errors",
-    ]
-    assert unit_messages(lines)[0] == "error: cannot open the cache"
-
-
-def test_agent_messages_prefer_errors_to_warnings() -> None:
-    lines = ["T n pgsql(db)[5]: WARNING: failed to find a tool", "T n pgsql(db)[6]: ERROR: My data may be inconsistent"]
-    assert agent_messages(lines)[0] == "My data may be inconsistent"
 
 
 STOPPED = Finding(Severity.ERROR, "resource-stopped", "", place="db")

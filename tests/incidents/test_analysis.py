@@ -335,7 +335,7 @@ def test_late_syslog_copy_of_a_boot_is_not_a_second_boot() -> None:
         26 b kernel Linux version 6.1.0
         """
     )
-    assert incident.kind is IncidentKind.PLANNED_REBOOT
+    assert incident.kind is IncidentKind.ORDERLY_REBOOT
 
 
 def test_lost_quorum_device_is_the_trigger_if_no_member_left() -> None:

@@ -25,7 +25,7 @@ RECORDINGS = Path(__file__).parents[1] / "fixtures" / "incidents"
 
 # The kind, the trigger, its node, and the nodes that executed a fencing.
 PACEMAKER = [
-    ("planned-restart", "administrator", "node1", ""),
+    ("daemon-stopped", "administrator", "node1", ""),
     ("fenced", "network", "node1", "node3"),
     ("fenced", "stop-failed", "node2", "node3 node3"),
     ("fenced", "silent", "node3", "node1"),
@@ -48,7 +48,7 @@ PACEMAKER = [
     ("fenced", "silent", "node1", "node2"),
     ("node-lost", "network", "node2", ""),
     ("planned-restart", "administrator", "node3", ""),
-    ("planned-restart", "administrator", "node1", ""),
+    ("daemon-stopped", "administrator", "node1", ""),  # from a root shell, so no line shows who it was
     ("fenced", "silent", "node1", "node3"),
 ]
 PLANNED_PERIODS = (("10:33:30", "10:34:00"), ("10:36:45", "10:37:25"), ("10:49:20", "10:51:10"))
@@ -100,7 +100,7 @@ def test_timestamps_in_whole_seconds_give_the_same_causes(logs: LogSet) -> None:
             "postgresql-2.1",
             [
                 ("resource-failed", "09:10:47.6", "09:10:55.5"),
-                ("planned-restart", "09:10:59.5", "09:11:05.2"),
+                ("daemon-stopped", "09:10:59.5", "09:11:05.2"),
                 ("fenced", "09:11:11.3", "09:11:23.2"),
             ],
         ),
@@ -108,7 +108,7 @@ def test_timestamps_in_whole_seconds_give_the_same_causes(logs: LogSet) -> None:
             "postgresql-3.0",
             [
                 ("resource-failed", "09:40:11.0", "09:40:27.6"),
-                ("planned-restart", "09:40:38.5", "09:40:46.1"),
+                ("daemon-stopped", "09:40:38.5", "09:40:46.1"),
                 ("fenced", "09:40:53.0", "09:41:13.1"),
             ],
         ),
@@ -192,6 +192,7 @@ def test_healthy_week_shows_only_its_planned_restarts(tmp_path: Path) -> None:
         ("planned-restart", ("node2",)),
         ("planned-reboot", ("node1",)),
         ("planned-restart", ("node3",)),
-        ("planned-restart", ("node1",)),
+        ("daemon-stopped", ("node1",)),
     ]
     assert [(incident.kind, incident.nodes) for incident in incidents] == daily * 7
+    assert all(incident.is_orderly for incident in incidents)

@@ -47,6 +47,8 @@ class RecordedNode(FakeShell):
         """The output of the Pacemaker script, which runs if the ring output has a `pacemaker` section."""
         self.pacemaker_details: Callable[[Request], Reply] = lambda _: Reply(b"")
         """Answers the queries for the CIB and for the logs of resources."""
+        self.survey: Sections = {}
+        """The output of the script that runs if something is wrong."""
         self.hung_tool = ""
         """A tool that timed out in the facts script."""
         self.seconds_ahead = 0.0
@@ -98,6 +100,8 @@ class RecordedNode(FakeShell):
         mark = mark_of(script.encode())
         if command.startswith("sh -s facts"):
             return "facts", mark
+        if command.startswith("sh -s survey"):
+            return "survey", mark
         if "section tools tools" in script:
             return "pacemaker", mark
         return ("doctor" if "section directories" in script else "ring"), mark

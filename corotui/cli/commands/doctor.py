@@ -48,12 +48,14 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
     async with open_cluster(args, out, evaluate=bool(args.prove or args.fix)) as workflow:
         began = time.monotonic()
         workflow.doctor.runs_agents = args.run_agents
+        workflow.doctor.offers_failed_fixes = args.fix is not None
         if args.prove:
             await _attempt(workflow.nodes.discover(), out)
             await _attempt(workflow.nodes.probe(), out)
         await workflow.doctor.diagnose(at)
         if args.fix is not None:
             chosen, failed, interrupted = await _fix(workflow, args, out)
+            workflow.doctor.offers_failed_fixes = False
             began = time.monotonic()
             if failed or interrupted:
                 await workflow.doctor.diagnose()
@@ -209,7 +211,7 @@ async def report(args: argparse.Namespace, out: Output) -> int:
         state = workflow.state
         findings = state.doctor or ()
 
-    bundle = make_bundle(state, workflow.directory, time.time(), workflow.doctor.incidents)
+    bundle = make_bundle(state, workflow.directory, time.time(), workflow.doctor.incidents, workflow.doctor.changes)
     text = write_document(bundle, findings) + "\n" if path.suffix == ".json" else render_page(bundle, findings)
     data = text.encode("utf-8", "replace")
     write_private(path, data)

@@ -31,7 +31,7 @@ from corotui.doctor.traffic import STATS, exited_recently
 from corotui.errors import UNRESPONSIVE_ADVICE
 from corotui.logs.conditions import without_ended
 from corotui.messages import explain_line, find_message, last_line, matches_entry, start_reasons
-from corotui.messages.start_reasons import Reason, causal_lines, match_reason
+from corotui.messages.start_reasons import Reason, match_reason
 from corotui.network.names import correct_names_remedy
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.prerequisites.packages import reinstall_corosync, restore_library
@@ -351,7 +351,8 @@ def stopped(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     if node.unit.load:
         evidence.append(Evidence(_describe_unit(node), node.name, "systemctl show corosync"))
     if node.conf_test is not None and node.conf_test.code == 0:
-        evidence.append(Evidence("the configuration is valid", node.name, "corosync -t"))
+        # The test reads a copy, and so does not see uidgid.d or the options of the unit.
+        evidence.append(Evidence("a copy of corosync.conf passes the test", node.name, "corosync -t"))
     lines = _since_start(node, context.node_ids.get(node.name))
     ended = next((line for key in _EXIT_MESSAGES if (line := last_line(lines, key))), "")
     # If corosync logged a failure reason, it no longer applies. Otherwise `find_start_failure` would have returned it.
@@ -361,8 +362,8 @@ def stopped(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
         reason = explanation.message
     elif reason and reason.findings and not never_ran:
         reason = None
-    logged = (*(causal_lines(lines)[:2] if never_ran else ()), ended)
-    evidence += [Evidence(line, node.name, "journal") for line in dict.fromkeys(logged) if line]
+    if ended:
+        evidence.append(Evidence(ended, node.name, "journal"))
     remedy = remedies.start(context, node)
     is_blocked = matches_entry(ended, *_NOT_ATTEMPTED) and CONF_PATH not in ended  # Debian 12's unit requires that file
     if is_blocked or ((never_ran or reason) and any(map(_RESTRICTS.search, node.drop_ins))):
@@ -373,7 +374,7 @@ def stopped(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
             "then run `systemctl daemon-reload` and `corotui start`."
         )
         remedy = Remedy(f"correct corosync.service on {node.name}", node.name, manual=manual)
-    how = "failed to start" if never_ran else "is stopped"
+    how = "failed to start" if last_line(lines, "failed-to-start", *_NOT_ATTEMPTED) else "is stopped"
     if not never_ran and node.unit.result in ("signal", "core-dump", "oom-kill"):
         how = "was killed" if node.unit.exit_status in (9, 15) else "crashed"  # signal(7)
     yield Finding(

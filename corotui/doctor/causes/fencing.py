@@ -7,10 +7,11 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_list
-from corotui.doctor.pacemaker.failures import agent_messages, failure_reason
+from corotui.doctor.pacemaker.failures import failure_reason
 from corotui.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence
 from corotui.doctor.pacemaker.obstacles import failure_obstacle
 from corotui.doctor.pacemaker.view import PacemakerView
+from corotui.logs.failure_logs import resource_errors
 from corotui.pacemaker.cib import FenceDevice
 from corotui.pacemaker.commands import cleanup_remedy
 from corotui.pacemaker.fencing import Coverage, CoverageGap, CoverageKind, fence_coverage
@@ -54,7 +55,7 @@ def fencing_obstacle(view: PacemakerView, node: str) -> str:
     if not attempts or view.cib.relies_on_watchdog:
         return describe_gap(view, coverage)
     devices = coverage.device_names or coverage.gap_devices
-    reasons = [text for host in view.hosts.values() for text in agent_messages(host.fencer_log)]
+    reasons = [quote.text for host in view.hosts.values() for quote in resource_errors(host.fencer_log, is_unit=False)]
     for resource in (member for name in devices for member in view.members(name)):
         reasons += [failure_reason(view, resource, failure) for failure in view.failures(resource)]
     reasons += [attempt.reason for attempt in attempts]

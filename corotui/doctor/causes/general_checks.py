@@ -172,6 +172,8 @@ def _without_literals(facts: NodeFacts) -> NodeFacts:
 def _with_severity(finding: Finding, *, has_impact: bool) -> Finding:
     if has_impact:
         return replace(finding, severity=Severity.ERROR)
+    if finding.code == "address-twice":  # it does not affect corosync, but it may affect a service
+        return replace(finding, severity=Severity.WARNING)
     return replace(finding, severity=Severity.WARNING, why=f"{finding.why} {_NO_IMPACT_YET}".strip())
 
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
-from corotui.doctor.causes import fencing, services
+from corotui.doctor.causes import fencing, placement, services
 from corotui.doctor.causes.pacemaker_daemons import NOT_JOINED, daemon_findings
 from corotui.doctor.causes.shutdown import SHUTDOWN_BLOCKED, blocked_shutdowns
 from corotui.doctor.context import DiagnosisContext
@@ -52,6 +52,7 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
     view = pacemaker_view(context)
     if view is not None and state.standing is PacemakerStatus.KNOWN:
         yield from explained(view, [*daemons, *others], is_quorate=context.ring.quorate)
+        yield from placement.running_elsewhere(view)
         yield from services.unchecked_findings(view)
         return
     yield from daemons

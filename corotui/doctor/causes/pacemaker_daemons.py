@@ -11,11 +11,12 @@ from corotui.cluster.phrasing import excerpt, format_age, format_list
 from corotui.conf.document import running_nodes
 from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.evidence import NodeEvidence
-from corotui.doctor.pacemaker.failures import message_of, unit_kind, unit_messages
 from corotui.doctor.pacemaker.model import PacemakerHost
 from corotui.doctor.pacemaker.view import pacemaker_name
 from corotui.doctor.remedies import WAIT_FOR_PACEMAKER, enable_pacemaker
+from corotui.logs.failure_logs import resource_errors, unit_kind
 from corotui.logs.kinds import LogKind
+from corotui.logs.last_errors import message_of
 from corotui.logs.recognize import diagnostic_event, message_event
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.pacemaker.values import parse_seconds
@@ -123,10 +124,12 @@ def logged_reason(host: PacemakerHost) -> DaemonReason | None:
         if found := next((text for text in severe if kinds[text] is kind), None):
             return DaemonReason(f"{meaning} ({_quote(found)})", advice, may_be_over=True)
     advice = "Read the log with `journalctl -u pacemaker` on the node, fix the cause, and start Pacemaker."
-    if specific := [text for text in severe if kinds[text] is not LogKind.PACEMAKER_AFTERMATH]:
+    if specific := [
+        text for text in severe if kinds[text] is not LogKind.PACEMAKER_AFTERMATH or text.startswith("emerg")
+    ]:
         return DaemonReason(f"of an error ({_quote(specific[0])})", advice, is_recognized=False, may_be_over=True)
-    from_systemd = unit_messages([line for line in host.log if not _LEVEL.match(message_of(line))])
-    failed = [text for text in from_systemd if unit_kind(text) is not LogKind.UNIT_SUCCEEDED] + severe
+    from_systemd = resource_errors([line for line in host.log if not _LEVEL.match(message_of(line))], is_unit=True)
+    failed = [quote.text for quote in from_systemd if unit_kind(quote.text) is not LogKind.UNIT_SUCCEEDED] + severe
     if failed and host.uptime is None:
         return DaemonReason(f"its service failed ({_quote(failed[0])})", advice, may_be_over=True)
     return None

@@ -139,6 +139,8 @@ def _consequences(view: PacemakerView, root: Resource, obstacles: Sequence[Obsta
     for node in view.state.nodes:
         if node.host_resource == root.name and not root.is_implicit and not node.online:
             yield f"The guest node {node.name} is therefore offline."
+    if obstacles[0].kind is ObstacleKind.TIME_RULE:
+        yield "corotui does not evaluate dates. This is the result of Pacemaker's scheduler."
     if obstacles[0].kind is ObstacleKind.TICKET:
         yield "This is normal at a standby site."
 
@@ -152,7 +154,9 @@ def _severity(view: PacemakerView, outage: ServiceOutage) -> Severity:
     if outage.kind is ObstacleKind.TICKET:
         is_standby_site = outage.explanation.obstacles[0].subject in view.cib.booth_tickets
         return Severity.INFO if is_standby_site else Severity.WARNING
-    if outage.kind is ObstacleKind.ABOUT_TO_START:
+    constraint = outage.explanation.obstacles[0].constraint
+    is_scheduled = outage.kind is ObstacleKind.TIME_RULE and constraint is not None and constraint.is_recurring
+    if is_scheduled or outage.kind is ObstacleKind.ABOUT_TO_START:
         return Severity.INFO
     return Severity.ERROR
 

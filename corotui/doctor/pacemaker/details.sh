@@ -1,4 +1,4 @@
-# Answers the doctor's requests about Pacemaker. Each request is the name of a function and four arguments. Its answer is
+# Answers the doctor's requests about Pacemaker. Each request is the name of a function and five arguments. Its answer is
 # the section with the request's number. Pacemaker's tools run only while its daemon is running as root.
 
 journal() { limit 8 journalctl -q --no-pager -o short-iso "$@"; }
@@ -12,15 +12,23 @@ fencer_log() {
         grep -E 'fenced|stonith-ng' | tail -n 40
 }
 
-# unit_log RESOURCE SINCE UNTIL UNIT
-unit_log() { newest_entries 60 journal --since="$2" --until="$3" --unit="$4"; }
+# failure_log RESOURCE "SINCE UNTIL" UNIT NAME PATHS
+failure_log() { resource_log $2 "$1" "$3" "$4" "$5"; }
 
-# agent_log RESOURCE SINCE UNTIL [FENCE-AGENT]. Agents log through `logger`, which often exits before journald has
-# found its unit.
-agent_log() {
-    newest_entries 3000 journal --since="$2" --until="$3" _SYSTEMD_UNIT=pacemaker.service + _UID=0 _TRANSPORT=syslog |
-        grep -F -e "($1)" -e "($1:" -e " $1_" -e " $1 " -e "${4:-($1)}" | grep -v ' sudo\[' | tail -n 40
-}
+# active_units UNITS: print "UNIT STATE-AT-BOOT" for each of the units (one per line) that is active.
+active_units() (
+    set -f
+    limit 5 systemctl is-active -- $1 | units=$1 awk 'BEGIN { split(ENVIRON["units"], unit, "\n") }
+        $0 == "active" { print unit[NR] }' | head -n 50 | while read -r unit; do
+        echo "$unit $(limit 3 systemctl is-enabled -- "$unit")"
+    done
+)
+
+# mounts DIRECTORIES: print those of the directories (one per line) on which a block device is mounted.
+mounts() { awk '$1 ~ /^\/dev\// { print $2 }' "$PROC/mounts" | grep -Fx -e "$1"; }
+
+# runs_too RESOURCE: like is_running, for a resource that Pacemaker runs on another node.
+runs_too() { [ -n "$pacemaker_pids" ] && is_running "$1"; }
 
 # is_running RESOURCE [UNIT]: return 7 if the resource is not running. Without a unit, this runs the agent's monitor
 # action, as a probe does. Pacemaker does not learn the result.
@@ -78,8 +86,8 @@ daemons() {
 shift
 pacemaker_pids=$(daemon_pids pacemakerd)
 number=0
-while [ $# -ge 5 ]; do
-    section "$number" "$1" "$2" "$3" "$4" "$5"
-    shift 5
+while [ $# -ge 6 ]; do
+    section "$number" "$1" "$2" "$3" "$4" "$5" "$6"
+    shift 6
     number=$((number + 1))
 done

@@ -6,22 +6,25 @@ Logs and the scheduler's scores are read only if something is wrong. The parsers
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import lines_of, parse_int
+from corotui.doctor.causes.placement import exclusive_directory
 from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.pacemaker.analysis import analyze
 from corotui.doctor.pacemaker.model import PacemakerHost
-from corotui.doctor.pacemaker.unwatched import is_unwatched, systemd_unit
+from corotui.doctor.pacemaker.unwatched import is_unwatched
 from corotui.doctor.pacemaker.view import pacemaker_name
 from corotui.errors import CorotuiError
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.query import fetch_cib, fetch_state_and_cib
+from corotui.pacemaker.resource_config import systemd_unit
 from corotui.pacemaker.scheduler import SchedulerOutput, parse_scheduler
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem
 from corotui.pacemaker.values import listed_devices
@@ -37,6 +40,8 @@ _SETTLING_INTERVAL = 2.0  # seconds between two queries while Pacemaker is busy
 _MAX_QUERIES = 3
 _ATTRIBUTE_DELAY = 6.0  # seconds from the start of an agent until its attribute is set; ping waits 5 s
 _MAX_RESOURCES = 12  # per node, for logs and for checks
+_MAX_UNITS = 1000
+_UNIT_NAME = re.compile(r"[\w:.@\\-]+")
 _MAX_LINE = 400  # characters
 _NOT_RUNNING = 7  # the OCF exit code
 
@@ -130,11 +135,11 @@ def _is_busy(state: Pacemaker) -> bool:
 
 
 Request = tuple[str, ...]
-"""The name of a function in details.sh, and up to four arguments."""
+"""The name of a function in details.sh, and up to five arguments."""
 
 
 def _words(requests: Sequence[Request]) -> list[str]:
-    return [word for request in requests for word in (*request, "", "", "", "")[:5]]
+    return [word for request in requests for word in (*request, "", "", "", "", "")[:6]]
 
 
 def _requests(node: NodeEvidence, state: Pacemaker, cib: Cib | None, *, runs_agents: bool) -> Iterator[Request]:
@@ -148,19 +153,37 @@ def _requests(node: NodeEvidence, state: Pacemaker, cib: Cib | None, *, runs_age
         yield ("verify",)
     if node.is_running and not is_online:
         yield ("daemons",)
+    if cib is not None:
+        yield from _placement_requests(name, state, cib, runs_agents=runs_agents and is_online)
     if not is_online or cib is None:
         return
     if unclean:
         yield ("fencer_log",)
     yield from list(_log_requests(node, name, state, cib))[:_MAX_RESOURCES]
     unwatched = [item for item in state.service_resources if name in item.nodes and is_unwatched(item, cib)]
-    checked = [resource for resource in unwatched if runs_agents or systemd_unit(resource)]
-    yield from (("is_running", resource.name, systemd_unit(resource)) for resource in checked[:_MAX_RESOURCES])
+    checked = [resource for resource in unwatched if runs_agents or systemd_unit(resource.agent)]
+    yield from (("is_running", resource.name, systemd_unit(resource.agent)) for resource in checked[:_MAX_RESOURCES])
     targets = unclean
     # Only the fencer knows which nodes a device without a host list can fence.
     if any(device.is_queried and not device.is_disabled for device in cib.devices) and state.fences:
         targets = [target.name for target in state.nodes if not target.host_resource]
     yield from (("fence_devices", target) for target in targets if target != name)
+
+
+def _placement_requests(name: str, state: Pacemaker, cib: Cib, *, runs_agents: bool) -> Iterator[Request]:
+    """Yield the queries that show whether the resources of other nodes also run on this one."""
+    elsewhere = [
+        item for item in state.service_resources if item.nodes and name not in item.nodes and not item.is_clone
+    ]
+    configs = {resource.name: cib.config(resource.name) for resource in elsewhere}
+    units = [config.unit for config in configs.values() if _UNIT_NAME.fullmatch(config.unit)]
+    if units:
+        yield ("active_units", "\n".join(units[:_MAX_UNITS]))
+    if directories := list(filter(None, map(exclusive_directory, configs.values()))):
+        yield ("mounts", "\n".join(directories[:_MAX_UNITS]))
+    if runs_agents:
+        names = [name for name, config in configs.items() if config.agent.startswith(("ocf:", "lsb:"))]
+        yield from (("runs_too", name) for name in names[:_MAX_RESOURCES])
 
 
 def _log_requests(node: NodeEvidence, name: str, state: Pacemaker, cib: Cib) -> Iterator[Request]:
@@ -180,11 +203,8 @@ def _log_requests(node: NodeEvidence, name: str, state: Pacemaker, cib: Cib) -> 
             until = now + 60
         else:
             continue
-        period = (resource.name, f"@{max(since, 0):.0f}", f"@{until:.0f}")
-        if unit := systemd_unit(resource):
-            yield ("unit_log", *period, unit)
-        else:
-            yield ("agent_log", *period, resource.agent.partition(":")[2] if resource.is_fence_device else "")
+        config = replace(cib.config(resource.name), agent=resource.agent)
+        yield ("failure_log", resource.name, f"{max(since, 0):.0f} {until:.0f}", *config.log_arguments)
 
 
 def _answers(
@@ -208,7 +228,8 @@ def parse_host(sections: Mapping[str, OutputSection], requests: Sequence[Request
     for line in _lines(text_of(_answers(sections, requests, "daemons"), "")):
         key, _, value = line.partition(" ")
         facts.setdefault(key, []).append(value)
-    logs = _answers(sections, requests, "unit_log", "agent_log")
+    logs = _answers(sections, requests, "failure_log")
+    units = [line for item in _answers(sections, requests, "active_units").values() for line in _lines(item.text)]
     checks = _answers(sections, requests, "is_running")
     return PacemakerHost(
         unit=parse_assignments("\n".join(facts.get("unit", ()))),
@@ -222,6 +243,9 @@ def parse_host(sections: Mapping[str, OutputSection], requests: Sequence[Request
         fencer_log=_lines(text_of(_answers(sections, requests, "fencer_log"), "")),
         dead=tuple(name for name, section in checks.items() if section.exit_code == _NOT_RUNNING),
         checked=tuple(checks),
+        active_units={unit: boot for unit, _, boot in (line.partition(" ") for line in units)},
+        mounts=tuple(line for item in _answers(sections, requests, "mounts").values() for line in _lines(item.text)),
+        running=tuple(name for name, item in _answers(sections, requests, "runs_too").items() if item.exit_code == 0),
     )
 
 

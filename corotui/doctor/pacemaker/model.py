@@ -32,3 +32,9 @@ class PacemakerHost:
     """The resources that Pacemaker shows as started without monitoring them, and that are not running."""
     checked: tuple[str, ...] = ()
     """The resources of which the doctor has checked whether they are running."""
+    active_units: Mapping[str, str] = field(default_factory=dict)
+    """The active units of resources that Pacemaker runs on other nodes, each with its state at boot."""
+    mounts: tuple[str, ...] = ()
+    """The mounted directories of file systems that Pacemaker runs on other nodes."""
+    running: tuple[str, ...] = ()
+    """The resources that Pacemaker runs on other nodes, and whose agents find them running here too."""

@@ -37,6 +37,7 @@ _CLAUSES = {
     ObstacleKind.EXCLUDED: "Pacemaker excludes {nodes} for a reason that corotui could not determine",
     ObstacleKind.NODE_MAINTENANCE: "{nodes} {are} in maintenance mode",
     ObstacleKind.OFFLINE: "{nodes} {are} offline",
+    ObstacleKind.TIME_RULE: "the rule of {subject} ({detail}) does not allow it on {nodes} at this time",
     ObstacleKind.CONSTRAINT: "{subject} is banned from {nodes} by {constraints}",
     ObstacleKind.SHUTDOWN_LOCK: "shutdown-lock reserves it for {nodes}, which was shut down",
     ObstacleKind.NOT_ALLOWED: "symmetric-cluster is false and no location constraint allows it on {nodes}{details}",
@@ -62,6 +63,7 @@ _ADVICE = {
     ObstacleKind.APART: "Make another node available, or give the colocation a finite score.",
     ObstacleKind.OFFLINE: "Start the node, or allow the resource on another node.",
     ObstacleKind.SHUTTING_DOWN: "Wait until the shutdown has ended, then start the node again.",
+    ObstacleKind.TIME_RULE: "If it should run now, check the rule and the time zone of the nodes.",
     ObstacleKind.CONSTRAINT: "Remove or correct a location constraint.",
     ObstacleKind.SHUTDOWN_LOCK: "Start the node, or release the lock with `crm_resource --refresh --resource NAME "
     "--node NODE`.",
@@ -109,7 +111,7 @@ def obstacle_evidence(view: PacemakerView, resource: Resource, obstacles: Sequen
     """Return the failures, rules and node attributes behind the obstacles."""
     found = list(failure_evidence(view, resource, [item.failure for item in obstacles if item.failure]))
     for obstacle in obstacles:
-        if obstacle.constraint is not None and obstacle.constraint.rule:
+        if obstacle.constraint is not None and obstacle.constraint.rule not in ("", obstacle.detail):
             found.append(Evidence(f"{obstacle.constraint.name} has the rule {obstacle.constraint.rule}", source="CIB"))
         elif obstacle.kind is ObstacleKind.CAPACITY:
             capacity = view.cib.capacities.get(obstacle.node, {}).get(obstacle.subject, "not set")

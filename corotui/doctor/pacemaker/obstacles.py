@@ -42,6 +42,7 @@ class ObstacleKind(IntEnum):
     SHUTTING_DOWN = auto()
     NODE_MAINTENANCE = auto()
     OFFLINE = auto()
+    TIME_RULE = auto()
     CONSTRAINT = auto()
     SHUTDOWN_LOCK = auto()
     NOT_ALLOWED = auto()
@@ -56,8 +57,8 @@ class ObstacleKind(IntEnum):
     UNKNOWN = auto()
 
 
-DELIBERATE = (ObstacleKind.CONSTRAINT, ObstacleKind.NOT_ALLOWED)
-"""The kinds that exclude a node permanently and on purpose."""
+DELIBERATE = (ObstacleKind.TIME_RULE, ObstacleKind.CONSTRAINT, ObstacleKind.NOT_ALLOWED)
+"""The kinds that exclude a node on purpose."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,6 +183,8 @@ def _ban(view: PacemakerView, ban: Ban) -> Obstacle:
     if location.attributes:
         values = attribute_values(view, location.attributes, ban.node)
         return Obstacle(ObstacleKind.ATTRIBUTE_RULE, ban.node, location.name, values, location)
+    if location.has_date:
+        return Obstacle(ObstacleKind.TIME_RULE, ban.node, location.name, location.rule, location)
     return Obstacle(ObstacleKind.CONSTRAINT, ban.node, ban.resource, constraint=location)
 
 
@@ -235,6 +238,13 @@ def _not_allowed(view: PacemakerView, resource: Resource, node: str) -> Iterator
             yield Obstacle(
                 ObstacleKind.ATTRIBUTE_RULE, node, rule.name, attribute_values(view, rule.attributes, node), rule
             )
+        return
+    rule = next((item for item in locations if item.rule), None)
+    if rule is not None and allowed is None:  # only the scheduler evaluates rules
+        yield Obstacle(ObstacleKind.UNKNOWN, node, detail=f"the rule of {rule.name} could not be evaluated")
+        return
+    if timed := next((item for item in locations if item.has_date), None):
+        yield Obstacle(ObstacleKind.TIME_RULE, node, timed.name, timed.rule, timed)
         return
     known = {member.name for member in view.state.nodes}
     misspelled = [

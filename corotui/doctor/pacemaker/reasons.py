@@ -26,6 +26,7 @@ from corotui.pacemaker.values import PROBE, UNPROMOTED_ROLES, is_true
 _UNRUNNABLE = re.compile(r"unrunnable (\S+?)(?::\d+)? \w+|colocation with (\S+?)(?::\d+)?")
 _ID = re.compile(r"\w[\w.-]*\w|\w")
 _MAX_DEPTH = 100
+_REPEATING = 600.0  # seconds for which earlier failures explain an action that is running
 _SLOW_ACTION = 10.0  # seconds after which an unfinished action is reported
 
 
@@ -147,7 +148,17 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
     elif pending := [
         action for action in view.cib.pending if action.resource == resource.name and action.task != PROBE
     ]:
-        yield action_obstacle(view, pending[0])
+        yield from _behind_pending(view, resource, pending[0])
+
+
+def _behind_pending(view: PacemakerView, resource: Resource, action: AgentAction) -> list[Obstacle]:
+    """Return the obstacle for an unfinished action, with the failures that it is recovering from."""
+    failures = [failure for failure in view.failures(resource) if failure.task != PROBE]
+    failed = [failure_obstacle(view, resource, failure) for failure in failures]
+    counts = view.cib.fail_counts.get(resource.name, {})
+    is_repeating = sum(counts.values()) > 1 and any(view.now - failure.at < _REPEATING for failure in failures)
+    waiting = action_obstacle(view, action)
+    return [*failed, waiting] if is_repeating else [waiting, *failed]
 
 
 def _failures_of_stopped(resource: Resource, failures: list[AgentAction]) -> list[AgentAction]:
@@ -241,7 +252,7 @@ def _without_obstacle(view: PacemakerView, resource: Resource, known: tuple[Obst
     if view.cib.pending:
         oldest = min(view.cib.pending, key=lambda action: action.at)
         root = next(iter(view.members(oldest.resource)), resource)
-        return Explanation(root, (action_obstacle(view, oldest),))
+        return Explanation(root, tuple(_behind_pending(view, root, oldest)))
     scheduler = view.scheduler
     if scheduler.will_run(resource.name):
         delay = view.cib.options.get("transition-delay", "0")

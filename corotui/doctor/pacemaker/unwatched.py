@@ -4,13 +4,8 @@ from __future__ import annotations
 
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.resource_config import systemd_unit
 from corotui.pacemaker.services import is_connection
-
-
-def systemd_unit(resource: Resource) -> str:
-    """Return the unit of a systemd resource, or "" for any other resource."""
-    kind, _, name = resource.agent.partition(":")
-    return name.lstrip(":") if kind == "systemd" else ""
 
 
 def is_unwatched(resource: Resource, cib: Cib) -> bool:
@@ -21,5 +16,7 @@ def is_unwatched(resource: Resource, cib: Cib) -> bool:
     config = cib.resources.get(resource.name)
     if config is None or resource.state != "running" or is_connection(resource):
         return False
-    can_check = bool(systemd_unit(resource)) or (resource.agent.startswith(("ocf:", "lsb:")) and not resource.is_clone)
+    can_check = bool(systemd_unit(resource.agent)) or (
+        resource.agent.startswith(("ocf:", "lsb:")) and not resource.is_clone
+    )
     return can_check and not (config.is_monitored and resource.managed)

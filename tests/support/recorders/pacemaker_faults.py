@@ -25,7 +25,7 @@ FOLDER = Path(__file__).parents[2] / "fixtures" / "doctor" / "pacemaker"
 
 def record(directory: str, name: str) -> None:
     """Print the doctor's findings, and write the recording."""
-    recording: dict[str, Any] = {"status": {}, "cib": "", "details": {}, "scheduler": ""}
+    recording: dict[str, Any] = {"status": {}, "cib": "", "details": {}, "survey": {}, "scheduler": ""}
     run = FramedScript.run
 
     async def run_and_record(
@@ -37,8 +37,10 @@ def record(directory: str, name: str) -> None:
             recording["cib"] = replies.pop("cib", (0, ""))[1]
             recording["status"][shell.node] = replies
         elif script is gather.SCRIPT:
-            requests = [" ".join(args[start : start + 2]) for start in range(0, len(args), 5)]
+            requests = [" ".join(args[start : start + 2]) for start in range(0, len(args), 6)]
             recording["details"][shell.node] = {requests[int(key)]: reply for key, reply in replies.items()}
+        elif script.name == "survey":
+            recording["survey"][shell.node] = replies
         return sections
 
     def parse_and_record(report: str, verification: str) -> scheduler.SchedulerOutput:

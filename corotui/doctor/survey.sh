@@ -1,0 +1,122 @@
+# Prints the last runs of the stopped daemons, and the node's profile: one "KIND NAME<TAB>VALUE" per line, for comparison
+# with its peers. The arguments are "KIND=NAME" for the units, files, users and programs that failing resources use.
+shift
+DAEMONS='corosync corosync-qdevice pacemaker sbd dlm pve-cluster'
+named() {
+    local kind word
+    kind=$1
+    shift
+    for word; do case $word in "$kind="*) printf '%s\n' "${word#*=}" ;; esac; done
+}
+units=$(printf '%s.service\n' $DAEMONS; named unit "$@")
+programs=$(named program "$@")
+paths=$(named file "$@")
+users=$(named user "$@")
+set -f
+
+# last_run DAEMON TAG: print the minute before the last line of a daemon that is not active.
+last_run() {
+    local last
+    [ -d /run/systemd/system ] || return 127
+    case $(limit 3 systemctl is-active "$1") in active | reloading) return 125 ;; esac
+    last=$(limit 5 journalctl -q -n 1 -o export "UNIT=$1.service" _PID=1 | sed -n 's/^__REALTIME_TIMESTAMP=//p')
+    [ -n "$last" ] || return 125
+    last=${last%??????}
+    daemon_log $((last - 60)) $((last + 2)) "$1" "$2"
+}
+
+# unit_facts: print the state of each unit, the users and programs that it needs, and the files that it reads.
+unit_facts() {
+    [ -d /run/systemd/system ] || return 0
+    limit 5 systemctl show -p LoadState -p UnitFileState -p FragmentPath -p DropInPaths -p User -p ExecStart \
+        -p ExecStartPre -p EnvironmentFiles -- $units | units=$units awk '
+        function finish() {
+            print "unit " name[number] "\t" (load == "loaded" ? state : load)
+            number++
+            load = state = ""
+        }
+        BEGIN { split(ENVIRON["units"], name, "\n"); number = 1 }
+        /^$/ { finish() }
+        /^LoadState=/ { load = substr($0, 11) }
+        /^UnitFileState=/ { state = substr($0, 15) }
+        /^User=./ { print "needs user " substr($0, 6) " " name[number] }
+        /^Exec.*path=\// { sub(/^[^{]*\{ path=/, ""); print "needs program " $1 " " name[number] }
+        /^(FragmentPath|DropInPaths|EnvironmentFiles)=/ {
+            sub(/^[^=]*=/, "")
+            for (i = 1; i <= NF; i++) if ($i ~ /^\// && $i !~ /50-pacemaker.conf$/) print "reads file " $i
+        }
+        END { if (NR) finish() }'
+}
+
+# describe_files: read paths, and print the owner, mode and checksum of each. Only small, regular files are read.
+describe_files() {
+    local list
+    list=$(sort -u | grep -v '^/etc/pve' | grep '^/[[:graph:]]*$' | head -n 400)
+    [ -n "$list" ] || return 0
+    limit 5 stat -L -c "mode %n	%A %U:%G" -- $list
+    limit 5 find -L $list -maxdepth 0 -type f -size -2048k -exec sha256sum {} + | awk '{ print "content " $2 "\t" $1 }'
+}
+
+# settings FILE...: print the variables and unit settings in files. Only those that cannot be secrets have a value.
+settings() {
+    limit 5 grep -sHE '^(export +)?[A-Z][A-Za-z0-9_]*=' /dev/null "$@" | head -n 400 | awk -F : '
+        BEGIN { shown = "^(PCMK_|SBD_|COROSYNC_|DLM_|Assert|Binds|Capab|Cond|CPU|Group|IPAddr|Limit|Memory|Nice"
+            shown = shown "|Private|Protect|ReadO|Requi|Restrict|Tasks|Timeout|Type|User|Work)" }
+        {
+            line = substr($0, length($1) + 2)
+            sub(/^export +/, "", line)
+            name = substr(line, 1, index(line, "=") - 1)
+            print "setting " $1 " " name "\t" (name ~ shown ? substr(line, length(name) + 2, 200) : "set")
+        }'
+}
+
+packages() {
+    if command -v dpkg-query >/dev/null; then
+        limit 10 dpkg-query -W -f '${db:Status-Abbrev} ${Package} ${Version}\n' | awk '$1 ~ /^.i/ { print $2, $3 }'
+    else
+        limit 10 rpm -qa --qf '%{NAME} %{VERSION}-%{RELEASE}\n'
+    fi | programs=$programs awk '
+        BEGIN { count = split(ENVIRON["programs"], program, "\n") }
+        {
+            is_wanted = $1 ~ /corosync|pacemaker|knet|kronosnet|^libqb|^(resource|fence)-agents|^sbd|^dlm|^pve-cluster/
+            for (i = 1; i <= count; i++) if (index($1, program[i]) == 1) is_wanted = 1
+            if (is_wanted) print "package " $1 "\t" $2
+        }'
+}
+
+profile() {
+    local facts needed read user program
+    facts=$(unit_facts) || return
+    printf '%s\n' "$facts" | grep '^unit '
+    needed=$(printf '%s\n' "$facts" | sed -n 's/^needs program \(.*\) .*/\1/p')
+    set +f
+    read=$(printf '%s\n' "$facts" | sed -n 's/^reads file //p'
+        for program in $DAEMONS; do ls -d "/etc/default/$program" "/etc/sysconfig/$program"; done)
+    set -f
+    for user in $users; do limit 3 id -u -- "$user" >/dev/null || [ $? != 1 ] || echo "user $user	missing"; done
+    printf '%s\n' "$facts" | grep '^needs ' | while read -r _ kind name unit; do
+        if [ "$kind" = user ]; then limit 3 id -u -- "$name" >/dev/null; else [ -e "$name" ]; fi
+        [ $? != 1 ] || echo "$kind $name $unit	missing"
+    done
+    {
+        printf '%s\n' $needed $read "$paths" /etc/hosts /etc/dlm/dlm.conf /etc/pacemaker/authkey /var/lib/corosync
+        limit 3 find /etc/corosync/uidgid.d /etc/corosync/service.d -maxdepth 1 -type f
+        for program in $programs; do limit 3 find "/etc/$program" -maxdepth 3 ! -type d | sort | head -n 100; done
+    } | describe_files
+    settings $read
+    packages
+    limit 3 ip route show | head -n 100 | sed -E 's/ (src|metric|proto|scope) \S+//g; s/ +$//; s/.*/route &\tpresent/'
+    limit 3 ip rule show | head -n 50 | sed -E 's/^[0-9]+:\s*//; s/.*/rule &\tpresent/'
+    cd /proc/sys && grep -s '' net/ipv4/ip_nonlocal_bind net/ipv4/ip_unprivileged_port_start net/core/rmem_max \
+        net/core/wmem_max net/ipv4/conf/all/rp_filter net/ipv4/conf/all/arp_ignore net/ipv4/conf/all/arp_filter \
+        net/ipv6/conf/all/disable_ipv6 kernel/sched_rt_runtime_us kernel/shmmax kernel/osrelease vm/nr_hugepages \
+        vm/overcommit_memory | sed 's/:/\t/; s/^/sysctl /; s,/,.,g'
+    ! command -v getenforce >/dev/null || echo "mode SELinux	$(getenforce)"
+    return 0
+}
+
+for daemon in $DAEMONS; do
+    case $daemon in pacemaker) tag=pacemakerd ;; pve-cluster) tag=pmxcfs ;; dlm) tag=dlm_controld ;; *) tag=$daemon ;; esac
+    section "$daemon" last_run "$daemon" "$tag"
+done
+section profile profile

@@ -1,0 +1,136 @@
+"""Determines what a finding is about: its nodes, its daemon or resource, and the last errors. Pure.
+
+The general methods work on this description, and need not know the check that produced the finding.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from corotui.cluster.finding import PACKET_LOSS, UNEXPLAINED, Finding, Severity
+from corotui.doctor.causes.pacemaker_daemons import NOT_JOINED
+from corotui.doctor.context import DiagnosisContext, affected_nodes, interfaces_of_links, link_port
+from corotui.doctor.evidence import NodeEvidence
+from corotui.doctor.pacemaker.failures import logged_quotes
+from corotui.doctor.pacemaker.obstacles import DELIBERATE, start_obstacles
+from corotui.doctor.pacemaker.view import PacemakerView, pacemaker_name
+from corotui.incidents.suspects import references
+from corotui.logs.failure_logs import Quote, daemon_errors
+from corotui.messages import start_reasons
+from corotui.pacemaker.resource_config import ResourceConfig
+from corotui.ring import pmxcfs
+from corotui.ring.links import LINK_DOWN
+from corotui.ring.resources import STOPPED
+
+STOPPED_DAEMONS: Final = {
+    "daemon-stopped": "corosync",
+    STOPPED: "pacemaker",
+    "qdevice-not-running": "corosync-qdevice",
+    pmxcfs.STOPPED: "pve-cluster",
+}
+"""The unit that is not running, by finding code."""
+DAEMON_CODES: Final = {
+    **STOPPED_DAEMONS,
+    **dict.fromkeys((start_reasons.CONF, start_reasons.LIBRARY, "daemon-hung", "corosync-service-refused"), "corosync"),
+    NOT_JOINED: "pacemaker",
+    "qdevice-not-connected": "corosync-qdevice",
+}
+"""The unit that has a fault, by finding code."""
+_NETWORK_CODES = (UNEXPLAINED, LINK_DOWN, PACKET_LOSS, "silent-drop", "link-flaps", "route-missing", "route-wrong")
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """What a finding is about."""
+
+    nodes: tuple[str, ...]
+    """The nodes on which it fails, by their names in cluster.toml."""
+    names: tuple[str, ...]
+    """The resources, units, programs, files and addresses that it concerns."""
+    daemon: str = ""
+    config: ResourceConfig = field(default_factory=ResourceConfig)
+    errors: tuple[Quote, ...] = ()
+    """The messages before the failure on the first node, the best first."""
+    at: float | None = None
+    """When it failed, or None if that is not known."""
+    is_network: bool = False
+    unfit_nodes: tuple[str, ...] = ()
+    """The nodes from which the resource is banned on purpose. They need not have its software."""
+    moving_paths: tuple[str, ...] = ()
+    """The directories that Pacemaker mounts, whose content is on one node at a time."""
+
+    @property
+    def quoted_paths(self) -> set[str]:
+        """The files and directories that the errors name."""
+        return {name for name in references(quote.text for quote in self.errors[:3]) if name.startswith("/")}
+
+    @property
+    def compared_names(self) -> set[str]:
+        """The names of which a difference between the nodes must concern one to be a cause."""
+        return {*self.names, *self.quoted_paths, self.config.agent_file} - {""}
+
+    @property
+    def can_be_compared(self) -> bool:
+        """True if a difference between the nodes could explain the failure."""
+        return bool(self.nodes) and bool(self.daemon or self.config.agent or self.is_network)
+
+
+def subject_of(context: DiagnosisContext, view: PacemakerView | None, finding: Finding) -> Subject | None:
+    """Return what an error or a warning is about. A note has no subject."""
+    if finding.severity not in (Severity.ERROR, Severity.WARNING):
+        return None
+    if view is not None and not finding.node and view.members(finding.place):
+        return _resource_subject(context, view, finding.place)
+    names = affected_nodes(finding) or {remedy.node or "" for remedy in finding.remedies}
+    nodes = [node for node in context.nodes if node.name in names]
+    if finding.code in DAEMON_CODES and nodes:
+        return _daemon_subject(DAEMON_CODES[finding.code], nodes)
+    is_network = finding.code in _NETWORK_CODES
+    links = [name for node in nodes for name in _link_names(context, node)] if is_network else []
+    return Subject(tuple(node.name for node in nodes), (finding.place, *links), is_network=is_network)
+
+
+def _daemon_subject(daemon: str, nodes: Sequence[NodeEvidence]) -> Subject:
+    logs = nodes[0].daemon_logs.get(daemon) or (nodes[0].journal if daemon == "corosync" else ())
+    is_stopped = daemon in nodes[0].daemon_logs or (daemon == "corosync" and nodes[0].is_down)
+    errors = tuple(daemon_errors(logs, daemon)) if is_stopped else ()
+    at = errors[0].line.stamp.exact if errors and errors[0].line else None
+    return Subject(tuple(node.name for node in nodes), (daemon,), daemon, errors=errors, at=at)
+
+
+def _resource_subject(context: DiagnosisContext, view: PacemakerView, name: str) -> Subject:
+    members = view.members(name)
+    resource = next((member for member in members if view.failures(member)), members[0])
+    failures = sorted(view.failures(resource), key=lambda failure: failure.at)
+    config = view.config(resource)
+    names = (resource.name, *resource.parents, *(location.name for location in view.locations(resource)))
+    if not failures:
+        return Subject((), names)
+    by_name = {pacemaker_name(node, view.state): node.name for node in context.nodes}
+    first = failures[0]
+    unfit = [
+        by_name[node.name]
+        for node in view.ordinary_nodes
+        if node.name in by_name and any(item.kind in DELIBERATE for item in start_obstacles(view, resource, node))
+    ]
+    mounts = (
+        item.parameters.get("directory", "") for item in view.cib.resources.values() if item.program == "Filesystem"
+    )
+    return Subject(
+        tuple(by_name[failure.node] for failure in failures if failure.node in by_name),
+        (*names, *config.names),
+        config=config,
+        errors=tuple(logged_quotes(view, resource, first.node)),
+        at=first.at + first.seconds,
+        unfit_nodes=tuple(unfit),
+        moving_paths=tuple(filter(None, mounts)),
+    )
+
+
+def _link_names(context: DiagnosisContext, node: NodeEvidence) -> list[str]:
+    names = []
+    for link, (interface, address) in interfaces_of_links(context, node).items():
+        names += [interface, str(address), str(link_port(context, link))]
+    return names
