@@ -15,7 +15,7 @@ from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.differences import Difference, difference_text, find_differences, missing_requirements
 from corotui.doctor.pacemaker.view import pacemaker_view
 from corotui.doctor.symptoms import STOPPED_DAEMONS, Subject, subject_of
-from corotui.incidents.change_text import change_text, dated_change_text
+from corotui.incidents.change_text import dated_change_text, group_text, simultaneous
 from corotui.incidents.model import Change
 from corotui.incidents.suspects import Symptom, changes_before
 from corotui.logs.last_errors import Gravity
@@ -61,12 +61,12 @@ def _with_last_error(finding: Finding, subject: Subject) -> Finding:
     program = first.line.program if first.line else first.source
     lines = [Evidence(error.text, node, error.source) for error in subject.errors[1:_MAX_LINES]]
     others = [item for item in finding.evidence if not any(error.text in item.text for error in subject.errors)]
-    manual = f"Read the context with `journalctl -u {subject.daemon}` on {node}."
+    manual = "Read the context with `journalctl` on the node."
     return replace(
         finding,
         what=f'{finding.what} The last error, from {program}, was "{quote}".',
         evidence=(*lines, *others),
-        remedies=(Remedy("correct the cause of that error", node, manual=manual), *finding.remedies),
+        remedies=(Remedy("correct the cause of that error", manual=manual), *finding.remedies),
         ruled_out=(),
     )
 
@@ -126,7 +126,7 @@ def with_changes(context: DiagnosisContext, findings: Sequence[Finding], changes
         listed = () if subject is None else changes_before(changes, _symptom(subject, now))
         causes = [change for change in listed if change.is_cause]
         others = [change for change in listed if not change.is_cause and lists_all][-_MAX_LINES:]
-        if finding.severity is not Severity.ERROR or not _is_open(finding, subject):
+        if finding.severity is not Severity.ERROR:
             others = []
         lists_all = lists_all and not others
         evidence = (*finding.evidence, *(Evidence(dated_change_text(change), source=CHANGED) for change in others))
@@ -134,21 +134,14 @@ def with_changes(context: DiagnosisContext, findings: Sequence[Finding], changes
     return explained
 
 
-def _is_open(finding: Finding, subject: Subject | None) -> bool:
-    """True unless a check has found the cause itself, so that a list of other changes would only distract."""
-    return subject is not None and (subject.can_be_compared or not finding.certain)
-
-
 def _symptom(subject: Subject, now: float) -> Symptom:
     errors = [error.text for error in subject.errors[:_MAX_LINES]]
-    if subject.at is None:
-        return Symptom(now + 1, subject.nodes, subject.names, errors, is_running=True, period=_UNKNOWN_ONSET)
-    return Symptom(subject.at + 1, subject.nodes, subject.names, errors, is_running=not subject.daemon)
+    symptom = Symptom(now + 1, subject.nodes, subject.names, errors, is_running=subject.was_running)
+    return replace(symptom, period=_UNKNOWN_ONSET) if subject.at is None else replace(symptom, at=subject.at + 1)
 
 
 def _reasons(finding: Finding, causes: Sequence[Change], now: float) -> Iterator[str]:
-    if causes:
-        when = f"{format_clock(causes[0].at)} ({format_age(max(0.0, now - causes[0].at))} ago)"
-        yield f"At {when}, {', and '.join(map(change_text, causes))}."
+    for group in simultaneous(causes):
+        yield f"At {format_clock(group[0].at)} ({format_age(max(0.0, now - group[0].at))} ago), {group_text(group)}."
     if finding.why:
         yield finding.why

@@ -55,6 +55,8 @@ class Subject:
     """The messages before the failure on the first node, the best first."""
     at: float | None = None
     """When it failed, or None if that is not known."""
+    was_running: bool = False
+    """True if a monitor has found the resource dead."""
     is_network: bool = False
     unfit_nodes: tuple[str, ...] = ()
     """The nodes from which the resource is banned on purpose. They need not have its software."""
@@ -69,7 +71,7 @@ class Subject:
     @property
     def compared_names(self) -> set[str]:
         """The names of which a difference between the nodes must concern one to be a cause."""
-        return {*self.names, *self.quoted_paths, self.config.agent_file} - {""}
+        return {*self.names, *self.quoted_paths} - {""}
 
     @property
     def can_be_compared(self) -> bool:
@@ -82,13 +84,13 @@ def subject_of(context: DiagnosisContext, view: PacemakerView | None, finding: F
     if finding.severity not in (Severity.ERROR, Severity.WARNING):
         return None
     if view is not None and not finding.node and view.members(finding.place):
-        return _resource_subject(context, view, finding.place)
+        return _resource_subject(context, view, finding)
     names = affected_nodes(finding) or {remedy.node or "" for remedy in finding.remedies}
     nodes = [node for node in context.nodes if node.name in names]
     if finding.code in DAEMON_CODES and nodes:
         return _daemon_subject(DAEMON_CODES[finding.code], nodes)
     is_network = finding.code in _NETWORK_CODES
-    links = [name for node in nodes for name in _link_names(context, node)] if is_network else []
+    links = [name for node in nodes if _lacks_link(node) for name in _link_names(context, node)]
     return Subject(tuple(node.name for node in nodes), (finding.place, *links), is_network=is_network)
 
 
@@ -100,15 +102,16 @@ def _daemon_subject(daemon: str, nodes: Sequence[NodeEvidence]) -> Subject:
     return Subject(tuple(node.name for node in nodes), (daemon,), daemon, errors=errors, at=at)
 
 
-def _resource_subject(context: DiagnosisContext, view: PacemakerView, name: str) -> Subject:
-    members = view.members(name)
+def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: Finding) -> Subject:
+    members = view.members(finding.place)
     resource = next((member for member in members if view.failures(member)), members[0])
     failures = sorted(view.failures(resource), key=lambda failure: failure.at)
     config = view.config(resource)
     names = (resource.name, *resource.parents, *(location.name for location in view.locations(resource)))
-    if not failures:
-        return Subject((), names)
     by_name = {pacemaker_name(node, view.state): node.name for node in context.nodes}
+    if not failures:
+        nodes = tuple(by_name[name] for name in sorted(affected_nodes(finding)) if name in by_name)
+        return Subject(nodes, (*names, *config.names))
     first = failures[0]
     unfit = [
         by_name[node.name]
@@ -124,9 +127,14 @@ def _resource_subject(context: DiagnosisContext, view: PacemakerView, name: str)
         config=config,
         errors=tuple(logged_quotes(view, resource, first.node)),
         at=first.at + first.seconds,
+        was_running=first.task == "monitor",
         unfit_nodes=tuple(unfit),
         moving_paths=tuple(filter(None, mounts)),
     )
+
+
+def _lacks_link(node: NodeEvidence) -> bool:
+    return any(not link.connected for link in node.view.links)
 
 
 def _link_names(context: DiagnosisContext, node: NodeEvidence) -> list[str]:

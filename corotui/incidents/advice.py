@@ -42,7 +42,12 @@ _BY_TRIGGER = {
     TriggerKind.QDEVICE_LOST: PreventionKind.CHECK_QDEVICE,
 }
 _NETWORK_TRIGGERS = (TriggerKind.NETWORK, TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG)
-_SEARCHES = (PreventionKind.FIX_RESOURCE, PreventionKind.FIX_STOP, PreventionKind.RAISE_TIMEOUT)
+_SEARCHES = (
+    PreventionKind.FIX_RESOURCE,
+    PreventionKind.FIX_STOP,
+    PreventionKind.RAISE_TIMEOUT,
+    PreventionKind.INVESTIGATE_DAEMON,
+)
 _AGENT_RUN = 5.0  # seconds between a timeout and the result of its operation
 _LINKS_FAIL = 15.0  # seconds within which all links to a lost node go down
 

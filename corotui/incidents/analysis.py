@@ -282,6 +282,7 @@ def _classify(index: EventIndex, draft: _Draft, inquorate: Sequence[str]) -> tup
     is_orderly = trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE) and not fencings
     is_unexplained_stop = trigger.kind is TriggerKind.UNKNOWN and bool(trigger.subject)
     stopped = [trigger.node, *(event.node for event in episode.of(Signal.STOP))]
+    crashed = list(dict.fromkeys(event.node for event in episode.of(Signal.CRASH)))
     has_majority = any(node not in inquorate for node in index.nodes if node not in draft.lost_nodes)
     results = (
         (IncidentKind.WATCHDOG_RESET, resets),
@@ -292,9 +293,10 @@ def _classify(index: EventIndex, draft: _Draft, inquorate: Sequence[str]) -> tup
         (_orderly_kind(trigger), stopped if is_orderly else []),
         (IncidentKind.FENCING_DECIDED, [item.target for item in fencings if trigger.kind is TriggerKind.ADMINISTRATOR]),
         (IncidentKind.DAEMON_STOPPED, stopped if is_unexplained_stop else []),
+        (IncidentKind.DAEMON_FAILED, crashed if trigger.kind is TriggerKind.DAEMON_DIED and crashed[1:] else []),
         (IncidentKind.QUORUM_LOST, [] if has_majority and draft.lost_nodes else inquorate),
         (IncidentKind.NODE_LOST, draft.lost_nodes),
-        (IncidentKind.DAEMON_FAILED, [event.node for event in episode.of(Signal.CRASH)]),
+        (IncidentKind.DAEMON_FAILED, crashed),
         (IncidentKind.DAEMON_FAILED, [trigger.node] if trigger.kind is TriggerKind.DAEMON_DIED else []),
         (IncidentKind.NODE_LOST, [trigger.node] if fencings and trigger.kind is TriggerKind.UNREACHABLE else []),
         (IncidentKind.RESOURCE_FAILED, [event.target for event in episode.of(Signal.RESOURCE)]),

@@ -9,6 +9,7 @@ from corotui.incidents.model import Change, ChangeKind, LastError
 from corotui.logs.model import JOURNAL
 
 _MAX_QUOTE = 200
+_IMMEDIATE = 2.0  # seconds
 # The placeholders are fields of Change.
 _CHANGES = {
     ChangeKind.COMMAND: "{user} ran `{detail}` on {node}",
@@ -39,14 +40,30 @@ def dated_change_text(change: Change) -> str:
     return f"{format_clock(change.at)} {change_text(change)}"
 
 
+def simultaneous(changes: Sequence[Change]) -> list[list[Change]]:
+    """Group changes, which are in time order, so that a command is together with its effect."""
+    groups: list[list[Change]] = []
+    for change in changes:
+        if groups and change.at - groups[-1][0].at <= _IMMEDIATE:
+            groups[-1].append(change)
+        else:
+            groups.append([change])
+    return groups
+
+
+def group_text(changes: Sequence[Change]) -> str:
+    """Return one clause for changes that happened together."""
+    return ", and ".join(map(change_text, changes))
+
+
 def causes_text(changes: Sequence[Change], at: float) -> str:
-    """Return the sentence about the changes that caused a symptom at a time, or "" if none did."""
-    causes = [change for change in changes if change.is_cause]
-    if not causes:
-        return ""
-    age = at - causes[0].at
-    when = "Immediately before" if age < 2 else f"{format_age(age)} earlier"
-    return f"{when}, {', and '.join(map(change_text, causes))}."
+    """Return the sentences about the changes that caused a symptom at a time, or "" if none did."""
+    sentences = []
+    for group in simultaneous([change for change in changes if change.is_cause]):
+        age = at - group[0].at
+        when = "Immediately before" if age < _IMMEDIATE else f"{format_age(age)} earlier"
+        sentences.append(f"{when}, {group_text(group)}.")
+    return " ".join(sentences)
 
 
 def error_text(error: LastError) -> str:

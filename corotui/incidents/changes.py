@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
@@ -18,6 +19,8 @@ _SIMPLE_KINDS = {
     LogKind.LOGIN: ChangeKind.LOGIN,
 }
 _UNIT_VERBS = {LogKind.UNIT_STARTING: "started", LogKind.UNIT_STARTED: "started", LogKind.UNIT_STOPPING: "stopped"}
+_ON_DEMAND = re.compile(r"systemd-(?:time|host|locale|tmpfiles)|Time & Date|Hostname Service")
+"""The services that any query can start, including corotui's."""
 _ONE_DIFF = 0.1  # seconds between two lines of one update of the CIB
 _SAME_CHANGE = 3.0  # seconds within which all nodes log a change, and a command takes effect
 _INSTALLATION = 30.0  # seconds in which a package changes files
@@ -69,10 +72,6 @@ def _packages(index: EventIndex) -> Iterator[Change]:
         yield _change(ChangeKind.PACKAGE, event, f"{event.action} {event.detail}".strip(), subject=event.unit)
 
 
-def _is_booting(index: EventIndex, event: LogEvent) -> bool:
-    return bool(index.find((LogKind.BOOT, LogKind.SHUTDOWN), event.at - _BOOTING, event.at + 5, event.node))
-
-
 def _files(index: EventIndex) -> Iterator[Change]:
     for event in index.find((LogKind.FILE_CHANGED,)):
         packages = index.find((LogKind.PACKAGE_CHANGED,), event.at - _INSTALLATION, event.at + 1, event.node)
@@ -93,13 +92,17 @@ def _units(index: EventIndex) -> Iterator[Change]:
         has_begun = event.kind is LogKind.UNIT_STARTED and event.at - starting.pop(key, 0.0) <= _LONGEST_START
         if event.kind is LogKind.UNIT_STARTING:
             starting[key] = event.at
-        is_routine = event.unit in CLUSTER_UNITS and event.kind is not LogKind.UNIT_STOPPING
-        if has_begun or is_routine or _is_by_pacemaker(index, event):
-            continue
-        if event.kind is LogKind.UNIT_STOPPING:
-            is_routine = bool(index.find((LogKind.SHUTDOWN,), event.at - _BOOTING, event.at + 5, event.node))
-        if not (is_routine or (event.kind is not LogKind.UNIT_STOPPING and _is_booting(index, event))):
+        if not has_begun and not _is_routine(index, event) and not _is_by_pacemaker(index, event):
             yield _change(ChangeKind.UNIT, event, _UNIT_VERBS[event.kind], subject=event.unit)
+
+
+def _is_routine(index: EventIndex, event: LogEvent) -> bool:
+    """True for a unit that a boot, a shutdown or a query starts or stops, and for the start of the cluster's units."""
+    is_stop = event.kind is LogKind.UNIT_STOPPING
+    if _ON_DEMAND.match(event.unit) or (event.unit in CLUSTER_UNITS and not is_stop):
+        return True
+    kinds = (LogKind.SHUTDOWN,) if is_stop else (LogKind.BOOT, LogKind.SHUTDOWN)
+    return bool(index.find(kinds, event.at - _BOOTING, event.at + 5, event.node))
 
 
 def _is_by_pacemaker(index: EventIndex, event: LogEvent) -> bool:

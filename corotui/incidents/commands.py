@@ -117,7 +117,7 @@ def _by_package(index: EventIndex, first: LogEvent, subject: str, action: str) -
         Confidence.LIKELY,
         subject,
         action,
-        detail=command.detail if command else "",
+        detail=command.detail if command else evidence[0].line.text,
         user=command.user if command else "",
         evidence=(*evidence, first),
     )

@@ -18,7 +18,6 @@ from corotui.incidents.model import Change, ChangeKind
 
 _RECENT = 600.0  # seconds before a symptom in which a change is listed
 _MAX_LISTED = 5
-_MAX_CAUSES = 2
 _MAX_FILE_AGE = 86400.0  # a daemon reads a broken file only at its next start
 _WORD = re.compile(r"[\w./@:+-]+")
 _REFERENCE = re.compile(r"(?<![\w.])(?:/[\w.@+-]+){2,}|\b\d{1,3}(?:\.\d{1,3}){3}\b|\b[a-z]+(?:-[a-z]+)+\b")
@@ -89,12 +88,31 @@ def _causes(changes: Sequence[Change], symptom: Symptom) -> list[Change]:
     # An error that names a file or an option points to one change. The name of the resource fits many.
     specific = [change for change in candidates if _is_named(change, quoted, symptom.nodes)]
     latest = (specific or candidates)[-1]
-    together = [change for change in candidates if _is_part_of(change, latest)]
-    together.sort(key=lambda change: _PREFERENCE.index(change.kind))
-    distinct = {
-        change.kind: change for change in together if change.kind is not ChangeKind.UNIT or change is together[0]
-    }
-    return list(distinct.values())[:_MAX_CAUSES]
+    causes = _with_its_parts(latest, candidates)
+    # Moving a resource to a node only exposes what was changed on that node.
+    local = [change for change in candidates if _alters_node(change) and not _is_part_of(change, latest)]
+    if local and not specific and not _alters_node(latest) and latest.kind is not ChangeKind.UNIT:
+        causes = [*_with_its_parts(local[-1], candidates)[:1], *causes]
+    return causes
+
+
+def _alters_node(change: Change) -> bool:
+    """True for a change of what is installed on a node, other than the first installation."""
+    is_installation = change.kind is ChangeKind.PACKAGE and change.detail.startswith("install")
+    is_local = change.kind in _LOCAL_KINDS and change.kind is not ChangeKind.UNIT
+    return is_local and not is_installation and not _is_for_cluster(change)
+
+
+def _is_for_cluster(change: Change) -> bool:
+    return change.kind is ChangeKind.COMMAND and _CLUSTER_TOOL.search(change.detail) is not None
+
+
+def _with_its_parts(change: Change, candidates: Sequence[Change]) -> list[Change]:
+    """Return a change, or the command that made it. If the command's values are left out, its effect follows."""
+    together = [other for other in candidates if _is_part_of(other, change)]
+    first = min(reversed(together), key=lambda other: _PREFERENCE.index(other.kind))
+    updates = [other for other in together if other.kind is ChangeKind.CONFIGURATION and other is not first]
+    return [first, *updates[-1:]] if "…" in first.detail else [first]
 
 
 def _is_part_of(change: Change, other: Change) -> bool:
@@ -146,5 +164,4 @@ def _most_telling(changes: Sequence[Change], nodes: Collection[str]) -> list[Cha
 
 def _is_elsewhere(change: Change, nodes: Collection[str]) -> bool:
     """True if a change affects only a node that has no symptom."""
-    is_for_cluster = change.kind is ChangeKind.COMMAND and _CLUSTER_TOOL.search(change.detail) is not None
-    return change.kind in _LOCAL_KINDS and change.node not in nodes and not is_for_cluster
+    return change.kind in _LOCAL_KINDS and change.node not in nodes and not _is_for_cluster(change)

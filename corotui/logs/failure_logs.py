@@ -18,6 +18,7 @@ from corotui.logs.last_errors import Gravity, gravity, without_decoration
 from corotui.logs.messages import AGENT_OUTPUT, PACEMAKER_PROGRAMS
 from corotui.logs.model import JOURNAL
 from corotui.logs.recognize import diagnostic_event, message_event
+from corotui.messages.scope import explain_logged
 
 KERNEL_LOG = "kernel log"
 DAEMON_TAGS = {
@@ -50,7 +51,7 @@ _CONSEQUENCES = (
     LogKind.COROSYNC_DISCONNECTED,
     LogKind.RESOURCES_LEFT_RUNNING,
 )
-_LEAD = 30.0  # seconds by which an error may precede the end of a daemon
+_LEAD = 10.0  # seconds by which an error may precede the end of a daemon
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,7 +189,10 @@ def _agent_quotes(lines: Sequence[ParsedLine]) -> Iterator[Quote]:
 
 def _daemon_quote(line: ParsedLine) -> Quote:
     rating = gravity(line.text)
-    if line.program.startswith(("pacemaker", *PACEMAKER_PROGRAMS)) and "emerg:" not in line.text:
+    known = explain_logged(line.program, line.text.strip())
+    if known is not None and not known.message.is_significant:
+        rating = Gravity.NONE
+    elif line.program.startswith(("pacemaker", *PACEMAKER_PROGRAMS)) and "emerg:" not in line.text:
         event = diagnostic_event("pacemakerd", line.text)
         if event is not None and event.kind in _CONSEQUENCES:
             rating = min(rating, Gravity.AFTERMATH)

@@ -149,9 +149,9 @@ class ResourceConfig:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The unit, program, files, address and interface that the resource uses."""
+        """The unit, program, agent, files, address and interface that the resource uses."""
         devices = (self.parameters.get(name, "") for name in ("ip", "nic"))
-        return tuple(filter(None, (self.unit, self.program, *self.paths, *devices)))
+        return tuple(filter(None, (self.unit, self.program, self.agent_file, *self.paths, *devices)))
 
     @property
     def log_arguments(self) -> tuple[str, str, str]:

@@ -359,11 +359,14 @@ def vote_findings(views: Sequence[NodeView], main: Partition | None, expected_ri
     if not wrong:
         return []
     first = next(iter(wrong))
+    has_single_votes = expected_ring.total_votes == len(expected_ring.nodes) + expected_ring.device_votes
+    odd = [view for view in views if has_single_votes and view.votes not in (None, 1)]
+    culprits = "".join(f" {view.name} has {view.votes} votes instead of 1." for view in odd[:3])
     return [
         Finding(
             Severity.ERROR,
             VOTES_DIFFER,
-            f"The cluster has {first}.",
+            f"The cluster has {first}.{culprits}",
             why="Quorum is calculated from the vote counts in the running daemons, not from corosync.conf.",
             evidence=tuple(Evidence(text, ", ".join(names), "corosync-quorumtool -s") for text, names in wrong.items()),
         )

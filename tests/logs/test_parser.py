@@ -190,6 +190,18 @@ EVENTS = [
     ("pve-ha-crm", "node 'b': state changed from 'unknown' => 'fence'", "pve-fence-decided", {"target": "b"}),
     ("pve-ha-lrm", "service status vm:100 started", "operation-result", {"resource": "vm:100", "ok": True}),
     ("watchdog-mux", "client (PID 9) watchdog expired - disable watchdog updates", "pve-watchdog-expired", {}),
+    (
+        CONTROLLER,
+        "notice: db_stop_0@a output [ Cluster node b will be fenced: x ]",
+        "agent-output",
+        {"resource": "db", "action": "stop", "detail": "Cluster node b will be fenced: x"},
+    ),
+    (
+        "pacemaker-attrd",
+        "notice: Setting pingd[b] in instance_attributes: 1000 -> 0",
+        "node-attribute",
+        {"target": "b", "unit": "pingd"},
+    ),
 ]
 
 NOT_EVENTS = [

@@ -27,8 +27,8 @@ active_units() (
 # mounts DIRECTORIES: print those of the directories (one per line) on which a block device is mounted.
 mounts() { awk '$1 ~ /^\/dev\// { print $2 }' "$PROC/mounts" | grep -Fx -e "$1"; }
 
-# runs_too RESOURCE: like is_running, for a resource that Pacemaker runs on another node.
-runs_too() { [ -n "$pacemaker_pids" ] && is_running "$1"; }
+# runs_too RESOURCE: print "running" if the agent finds a resource that Pacemaker runs on another node.
+runs_too() { [ -n "$pacemaker_pids" ] && is_running "$1" && echo running; }
 
 # is_running RESOURCE [UNIT]: return 7 if the resource is not running. Without a unit, this runs the agent's monitor
 # action, as a probe does. Pacemaker does not learn the result.

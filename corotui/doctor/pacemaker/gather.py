@@ -245,7 +245,7 @@ def parse_host(sections: Mapping[str, OutputSection], requests: Sequence[Request
         checked=tuple(checks),
         active_units={unit: boot for unit, _, boot in (line.partition(" ") for line in units)},
         mounts=tuple(line for item in _answers(sections, requests, "mounts").values() for line in _lines(item.text)),
-        running=tuple(name for name, item in _answers(sections, requests, "runs_too").items() if item.exit_code == 0),
+        running=tuple(name for name, item in _answers(sections, requests, "runs_too").items() if item.text.strip()),
     )
 
 
