@@ -27,6 +27,7 @@ COMPARED = "comparison of the nodes"
 _VOLATILE = re.compile(r"^/(?:var/)?(?:run/(?!systemd)|tmp/|log/)|\.(?:pid|sock|log|state)$")
 _MAX_QUOTE = 200
 _MAX_LINES = 3
+_LINK_TIMEOUT = 30.0  # seconds after which corosync has noticed a change of the network
 _UNKNOWN_ONSET = 3600.0  # seconds in which a change may have caused a problem whose beginning is not known
 
 
@@ -137,11 +138,15 @@ def with_changes(context: DiagnosisContext, findings: Sequence[Finding], changes
 def _symptom(subject: Subject, now: float) -> Symptom:
     errors = [error.text for error in subject.errors[:_MAX_LINES]]
     symptom = Symptom(now + 1, subject.nodes, subject.names, errors, is_running=subject.was_running)
-    return replace(symptom, period=_UNKNOWN_ONSET) if subject.at is None else replace(symptom, at=subject.at + 1)
+    if subject.at is None:
+        return replace(symptom, period=_UNKNOWN_ONSET)
+    symptom = replace(symptom, at=subject.at + 1)
+    return symptom if subject.daemon or subject.config.agent else replace(symptom, period=_LINK_TIMEOUT)
 
 
 def _reasons(finding: Finding, causes: Sequence[Change], now: float) -> Iterator[str]:
     for group in simultaneous(causes):
-        yield f"At {format_clock(group[0].at)} ({format_age(max(0.0, now - group[0].at))} ago), {group_text(group)}."
+        when = f"{format_clock(group[0].at)} ({format_age(max(0.0, now - group[0].at))} ago)"
+        yield f"Related change at {when}: {group_text(group)}."
     if finding.why:
         yield finding.why

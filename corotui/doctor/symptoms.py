@@ -18,6 +18,8 @@ from corotui.doctor.pacemaker.obstacles import DELIBERATE, start_obstacles
 from corotui.doctor.pacemaker.view import PacemakerView, pacemaker_name
 from corotui.incidents.suspects import references
 from corotui.logs.failure_logs import Quote, daemon_errors
+from corotui.logs.kinds import LogKind
+from corotui.logs.recognize import lines_of_kind
 from corotui.messages import start_reasons
 from corotui.pacemaker.resource_config import ResourceConfig
 from corotui.ring import pmxcfs
@@ -91,7 +93,20 @@ def subject_of(context: DiagnosisContext, view: PacemakerView | None, finding: F
         return _daemon_subject(DAEMON_CODES[finding.code], nodes)
     is_network = finding.code in _NETWORK_CODES
     links = [name for node in nodes if _lacks_link(node) for name in _link_names(context, node)]
-    return Subject(tuple(node.name for node in nodes), (finding.place, *links), is_network=is_network)
+    at = _last_link_failure(context, nodes) if links else None
+    return Subject(tuple(node.name for node in nodes), (finding.place, *links), at=at, is_network=is_network)
+
+
+def _last_link_failure(context: DiagnosisContext, nodes: Sequence[NodeEvidence]) -> float | None:
+    """Return when a link of one of the nodes last went down, by the log of either end."""
+    node_ids = {context.node_ids.get(node.name) for node in nodes}
+    times = [
+        event.at
+        for node in context.nodes
+        for _, event in lines_of_kind(node.journal, LogKind.LINK_DOWN)
+        if node in nodes or event.node_id in node_ids
+    ]
+    return max(times, default=None)
 
 
 def _daemon_subject(daemon: str, nodes: Sequence[NodeEvidence]) -> Subject:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from corotui.cluster.finding import PACKET_LOSS, Evidence, Finding
+from corotui.cluster.finding import PACKET_LOSS, Evidence, Finding, Remedy
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.evidence import NodeEvidence
@@ -31,10 +31,12 @@ def with_local_suspect(context: DiagnosisContext, finding: Finding) -> Finding:
     ]
     if not suspects:
         return finding
+    manual = f"Start with `{suspects[0].source}` on {suspects[0].node}."
     return replace(
         finding,
         what=f"{finding.what} The cause may be on {suspects[0].node}: {suspects[0].text}.",
         evidence=(*suspects[:3], *finding.evidence),
+        remedies=(Remedy(f"check that setting on {suspects[0].node}", manual=manual), *finding.remedies),
     )
 
 
