@@ -72,6 +72,11 @@ def unit_kind(message: str) -> LogKind | None:
     return None if event is None else event.kind
 
 
+def may_explain(line: str) -> bool:
+    """False for an ordinary line of a log file. It may hold the application's data, so it is neither shown nor kept."""
+    return not line.startswith("/") or gravity(line.partition(": ")[2]) >= Gravity.WARNING
+
+
 def resource_errors(lines: Sequence[str], *, is_unit: bool) -> list[Quote]:
     """Return the messages that explain a failed action, the best first.
 
@@ -204,8 +209,8 @@ def _daemon_quote(line: ParsedLine) -> Quote:
 def _file_quotes(lines: Sequence[str]) -> Iterator[Quote]:
     for line in lines:
         path, _, text = line.partition(": ")
-        if line.startswith("/") and (rating := gravity(text)) >= Gravity.WARNING:
-            yield Quote(without_decoration(redact(text)), path, rating)
+        if line.startswith("/") and may_explain(line):
+            yield Quote(without_decoration(redact(text)), path, gravity(text))
 
 
 def _kernel_quotes(lines: Iterable[ParsedLine]) -> Iterator[Quote]:

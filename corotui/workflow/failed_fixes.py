@@ -51,7 +51,7 @@ def record_failed_fix(directory: Directory, findings: Sequence[Finding], error: 
                 FailedFix(remedy.title, remedy.node, time.time(), excerpt(outgoing_text(error), _MAX_ERROR))
             )
     with suppress(CorotuiError):
-        write_atomic(directory.make_state_dir() / _FILE, json.dumps(encode(tuple(failures))).encode())
+        write_atomic(directory.make_state_dir() / _FILE, json.dumps(encode(tuple(failures))).encode(), mode=0o600)
 
 
 def without_failed_fixes(

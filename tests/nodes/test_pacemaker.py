@@ -228,6 +228,44 @@ def test_doctor_fix_that_would_move_a_resource_needs_the_flag(running: PracticeC
         inside(running, "node1", "crm_standby -N node3 -D; crm_resource -r db --clear")
 
 
+SHOP_UNIT = r"""printf '[Service]\nExecStartPre=/bin/sh /etc/shop/check\nExecStart=/bin/sleep infinity\n' \
+    >/etc/systemd/system/shop.service; mkdir -p /etc/shop; echo true >/etc/shop/check; systemctl daemon-reload"""
+SHOP = (
+    '<configuration><resources><primitive id="shop" class="systemd" type="shop"/></resources><constraints>'
+    '<rsc_location id="shop-first" rsc="shop" node="node1" score="100"/></constraints></configuration>'
+)
+
+
+def test_second_instance_and_unknown_error_are_explained(running: PracticeCluster, db: Path) -> None:
+    def finding() -> dict:
+        [found] = [
+            item for item in documents(corotui("doctor", db, "--json"))[-1]["findings"] if item["place"] == "shop"
+        ]
+        return found
+
+    for node in NODES:
+        inside(running, node, SHOP_UNIT)
+    inside(running, "node1", f"cibadmin -M -c -o configuration -X '{SHOP}'; sleep 1; crm_resource --wait")
+    try:
+        inside(running, "node3", "runuser -u ec2-user -- sudo systemctl start shop")
+        twice = finding()
+        inside(running, "node3", "systemctl stop shop")
+        inside(running, "node2", "echo 'echo the till is missing; exit 1' >/etc/shop/check")
+        inside(running, "node1", "crm_resource -r shop -M -N node2; sleep 1; crm_resource --wait")
+        failed = finding()
+        incident = documents(corotui("why", db, "--json"))[-1]["incidents"][-1]
+    finally:
+        remove = "crm_resource -r shop -U; cibadmin -D -X '<rsc_location id=\"shop-first\"/>'"
+        inside(running, "node1", f"{remove}; crm_resource -r shop -t primitive -D; sleep 1; crm_resource --wait")
+        inside(running, "node1", "crm_resource -C; crm_resource --wait")
+    assert (twice["code"], twice["evidence"][0]["node"]) == ("resource-twice", "node3")
+    assert "systemctl start shop" in twice["why"]
+    assert "the till is missing" in failed["what"]
+    assert "content of /etc/shop/check" in failed["why"]
+    assert [error["text"] for error in incident["errors"]] == ["the till is missing"]
+    assert "/etc/shop/check" in [change["subject"] for change in incident["changes"] if change["is_cause"]]
+
+
 def test_review_finds_the_node_that_no_device_covers(running: PracticeCluster, db: Path) -> None:
     places = running_resources(running, "node1", NODES)
     covered = " ".join(name for name in NODES if name != places["db"])

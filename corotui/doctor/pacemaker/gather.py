@@ -21,6 +21,7 @@ from corotui.doctor.pacemaker.model import PacemakerHost
 from corotui.doctor.pacemaker.unwatched import is_unwatched
 from corotui.doctor.pacemaker.view import pacemaker_name
 from corotui.errors import CorotuiError
+from corotui.logs.failure_logs import may_explain
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.query import fetch_cib, fetch_state_and_cib
@@ -239,7 +240,7 @@ def parse_host(sections: Mapping[str, OutputSection], requests: Sequence[Request
         full_directories=tuple(facts.get("full", ())),
         unwritable=tuple(facts.get("unwritable", ())),
         suspended=tuple(facts.get("suspended", ())),
-        resource_logs={name: _lines(section.text) for name, section in logs.items()},
+        resource_logs={name: tuple(filter(may_explain, _lines(section.text))) for name, section in logs.items()},
         fencer_log=_lines(text_of(_answers(sections, requests, "fencer_log"), "")),
         dead=tuple(name for name, section in checks.items() if section.exit_code == _NOT_RUNNING),
         checked=tuple(checks),
