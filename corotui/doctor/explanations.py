@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
-from corotui.cluster.phrasing import excerpt, format_age, format_clock
+from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_list
 from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.differences import Difference, difference_text, find_differences, missing_requirements
 from corotui.doctor.pacemaker.view import pacemaker_view
@@ -19,6 +19,7 @@ from corotui.incidents.change_text import dated_change_text, group_text, simulta
 from corotui.incidents.model import Change
 from corotui.incidents.suspects import Symptom, changes_before
 from corotui.logs.last_errors import Gravity
+from corotui.pacemaker.agents import traits_of
 
 CHANGED = "recent change"
 """The source of the evidence about changes."""
@@ -46,7 +47,8 @@ def with_errors_and_differences(context: DiagnosisContext, findings: Sequence[Fi
             explained.append(finding)
         else:
             others = [other for other in found if other and other is not subject]
-            explained.append(_with_differences(context, _with_last_error(finding, subject), subject, others))
+            quoted = _with_suppliers(_with_last_error(finding, subject), subject)
+            explained.append(_with_differences(context, quoted, subject, others))
     return explained
 
 
@@ -70,6 +72,15 @@ def _with_last_error(finding: Finding, subject: Subject) -> Finding:
         remedies=(Remedy("correct the cause of that error", manual=manual), *finding.remedies),
         ruled_out=(),
     )
+
+
+def _with_suppliers(finding: Finding, subject: Subject) -> Finding:
+    if not subject.suppliers:
+        return finding
+    supplier = subject.suppliers[0]
+    thing = "address" if traits_of(supplier.agent).is_address else "directory"
+    state = f"runs on {format_list(supplier.nodes, most=3)}" if supplier.nodes else "is stopped"
+    return replace(finding, what=f"{finding.what} That {thing} belongs to {supplier.name}, which {state}.")
 
 
 def _with_differences(
@@ -138,6 +149,7 @@ def with_changes(context: DiagnosisContext, findings: Sequence[Finding], changes
 def _symptom(subject: Subject, now: float) -> Symptom:
     errors = [error.text for error in subject.errors[:_MAX_LINES]]
     symptom = Symptom(now + 1, subject.nodes, subject.names, errors, is_running=subject.was_running)
+    symptom = replace(symptom, depends_on_files=not subject.was_ended)
     if subject.at is None:
         return replace(symptom, period=_UNKNOWN_ONSET)
     symptom = replace(symptom, at=subject.at + 1)

@@ -89,9 +89,11 @@ def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], n
 
 
 def _is_reported(incident: Incident, finding: Finding) -> bool:
-    """True if a current finding is about the resource or daemon whose failure is all that the incident has."""
+    """True if a current finding reports the failure of a resource, daemon or fencing that the incident consists of."""
     if incident.kind is IncidentKind.RESOURCE_FAILED:
         return finding.place == incident.trigger.subject and _is_current_problem(finding)
+    if incident.kind is IncidentKind.FENCING_FAILED:
+        return finding.code == "node-unclean" and finding.node in incident.nodes
     is_daemon = incident.kind is IncidentKind.DAEMON_FAILED and finding.severity is Severity.ERROR
     return is_daemon and not affected_nodes(finding).isdisjoint(incident.nodes) and finding.code in DAEMON_CODES
 

@@ -5,7 +5,7 @@ The general methods work on this description, and need not know the check that p
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -21,6 +21,7 @@ from corotui.logs.failure_logs import Quote, daemon_errors
 from corotui.logs.kinds import LogKind
 from corotui.logs.recognize import lines_of_kind
 from corotui.messages import start_reasons
+from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.resource_config import ResourceConfig
 from corotui.ring import pmxcfs
 from corotui.ring.links import LINK_DOWN
@@ -57,11 +58,15 @@ class Subject:
     """The messages before the failure on the first node, the best first."""
     at: float | None = None
     """When it failed, or None if that is not known."""
+    was_ended: bool = False
+    """True if a daemon was stopped or killed, and has not failed by itself."""
     was_running: bool = False
     """True if a monitor has found the resource dead."""
     is_network: bool = False
     unfit_nodes: tuple[str, ...] = ()
     """The nodes from which the resource is banned on purpose. They need not have its software."""
+    suppliers: tuple[Resource, ...] = ()
+    """The other resources that provide an address or a directory that the errors name."""
     moving_paths: tuple[str, ...] = ()
     """The directories that Pacemaker mounts, whose content is on one node at a time."""
 
@@ -114,7 +119,9 @@ def _daemon_subject(daemon: str, nodes: Sequence[NodeEvidence]) -> Subject:
     is_stopped = daemon in nodes[0].daemon_logs or (daemon == "corosync" and nodes[0].is_down)
     errors = tuple(daemon_errors(logs, daemon)) if is_stopped else ()
     at = errors[0].line.stamp.exact if errors and errors[0].line else None
-    return Subject(tuple(node.name for node in nodes), (daemon,), daemon, errors=errors, at=at)
+    has_failed = bool(errors) or (daemon == "corosync" and nodes[0].unit.result == "exit-code")
+    names = tuple(node.name for node in nodes)
+    return Subject(names, (daemon,), daemon, errors=errors, at=at, was_ended=is_stopped and not has_failed)
 
 
 def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: Finding) -> Subject:
@@ -128,6 +135,7 @@ def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: F
         nodes = tuple(by_name[name] for name in sorted(affected_nodes(finding)) if name in by_name)
         return Subject(nodes, (*names, *config.names))
     first = failures[0]
+    errors = tuple(logged_quotes(view, resource, first.node))
     unfit = [
         by_name[node.name]
         for node in view.ordinary_nodes
@@ -140,12 +148,25 @@ def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: F
         tuple(by_name[failure.node] for failure in failures if failure.node in by_name),
         (*names, *config.names),
         config=config,
-        errors=tuple(logged_quotes(view, resource, first.node)),
+        errors=errors,
+        suppliers=tuple(_suppliers(view, errors, resource, first.node)),
         at=first.at + first.seconds,
         was_running=first.task == "monitor",
         unfit_nodes=tuple(unfit),
         moving_paths=tuple(filter(None, mounts)),
     )
+
+
+def _suppliers(view: PacemakerView, errors: Sequence[Quote], failed: Resource, node: str) -> Iterator[Resource]:
+    """Yield the resources that provide what an error names, and that Pacemaker does not tie to the failed one."""
+    quoted = references(quote.text for quote in errors[:3])
+    partners = {member.name for item in view.dependencies(failed) for member in view.members(item.needed)}
+    for other in view.state.resources:
+        parameters = view.config(other).parameters
+        provided = parameters.get("directory" if view.config(other).program == "Filesystem" else "ip", "")
+        is_apart = other is not failed and other.name not in partners and node not in other.nodes
+        if is_apart and provided and any(f"{name}/".startswith(f"{provided.rstrip('/')}/") for name in quoted):
+            yield other
 
 
 def _lacks_link(node: NodeEvidence) -> bool:

@@ -138,7 +138,8 @@ def _symptom(
     if daemon := failed_daemon(incident):
         has_failed = trigger.kind is TriggerKind.DAEMON_DIED or bool(errors)
         names = (daemon, *_LIBRARIES.get(daemon, ())) if trigger.kind is TriggerKind.PACKAGE or has_failed else ()
-        return replace(symptom, names=names, worked_at=-inf if errors else trigger.at - _UNNOTICED)
+        worked_at = -inf if errors else trigger.at - _UNNOTICED
+        return replace(symptom, names=names, worked_at=worked_at, depends_on_files=bool(errors))
     return replace(symptom, names=(trigger.subject,), errors=(), worked_at=trigger.at - _UNNOTICED)
 
 

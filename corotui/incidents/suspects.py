@@ -45,6 +45,8 @@ class Symptom:
     """The last time at which it is known to have worked. An earlier change is not the cause."""
     period: float = _RECENT
     """The seconds before it in which a change that names it is the cause."""
+    depends_on_files: bool = True
+    """False if a daemon was stopped or killed, which none of its files can explain."""
     is_running: bool = False
     """True if something that was running has ended, which the stop of a unit can explain."""
 
@@ -76,6 +78,8 @@ def _causes(changes: Sequence[Change], symptom: Symptom) -> list[Change]:
         if change.during_corotui or change.at < symptom.worked_at:
             continue
         if change.kind is ChangeKind.UNIT and not (symptom.is_running and change.detail == "stopped"):
+            continue
+        if change.kind is ChangeKind.FILE and not symptom.depends_on_files:
             continue
         if change.at >= symptom.at - symptom.period:
             is_named = _is_named(change, names, symptom.nodes)
@@ -154,12 +158,13 @@ def _bare(word: str) -> str:
 def _most_telling(changes: Sequence[Change], nodes: Collection[str]) -> list[Change]:
     """Return the changes, the latest and those on the nodes first. A long series does not displace other kinds."""
     counts: Counter[ChangeKind] = Counter()
-    ranked = []
+    ranked: dict[tuple[object, ...], tuple[int, Change]] = {}  # the same change on several nodes is listed once
     for change in sorted(changes, key=lambda change: (_is_elsewhere(change, nodes), -change.at)):
-        counts[change.kind] += 1
+        key = (change.kind, change.subject, change.detail or change.subject or change.node)
+        counts[change.kind] += key not in ranked
         is_minor = change.kind in (ChangeKind.UNIT, ChangeKind.FILE) and _is_elsewhere(change, nodes)
-        ranked.append((max(counts[change.kind], 2) + is_minor, change))
-    return [change for _, change in sorted(ranked, key=lambda pair: pair[0])]
+        ranked.setdefault(key, (max(counts[change.kind], 2) + is_minor, change))
+    return [change for _, change in sorted(ranked.values(), key=lambda pair: pair[0])]
 
 
 def _is_elsewhere(change: Change, nodes: Collection[str]) -> bool:
