@@ -19,7 +19,7 @@ _MISSING = "missing"
 
 
 @dataclass(frozen=True, slots=True)
-class Difference:
+class ProfileDifference:
     """An entry in which a node differs from all of its healthy peers. A value is None where the entry is absent."""
 
     kind: str
@@ -41,7 +41,7 @@ class Difference:
         return any(refers_to(self.path, name, is_package=self.kind == "package") for name in names)
 
 
-def find_differences(node: NodeEvidence, peers: Sequence[NodeEvidence]) -> list[Difference]:
+def find_differences(node: NodeEvidence, peers: Sequence[NodeEvidence]) -> list[ProfileDifference]:
     """Return the differences, the most specific first. Each file appears once."""
     own = _profile(node)
     profiles = [_profile(peer) for peer in peers if peer.profile]
@@ -52,7 +52,7 @@ def find_differences(node: NodeEvidence, peers: Sequence[NodeEvidence]) -> list[
         values = {profile.get(key) for profile in profiles}
         kind, _, name = key.partition(" ")
         if len(values) == 1 and own.get(key) not in values and kind in _KIND_ORDER:
-            found.append(Difference(kind, name, own.get(key), *values))
+            found.append(ProfileDifference(kind, name, own.get(key), *values))
     found.sort(key=lambda difference: _KIND_ORDER.index(difference.kind))
     settings = {item.path for item in found if item.kind == "setting"}
     absent = {item.path for item in found if item.kind == "mode" and None in (item.own, item.others)}
@@ -65,17 +65,17 @@ def _profile(node: NodeEvidence) -> Mapping[str, str]:
     return node.profile if votes is None else {**node.profile, "votes expected": str(votes)}
 
 
-def missing_requirements(node: NodeEvidence, config: ResourceConfig) -> list[Difference]:
+def missing_requirements(node: NodeEvidence, config: ResourceConfig) -> list[ProfileDifference]:
     """Return the users and programs that a resource or its unit needs and that the node lacks."""
     found = []
     for key, value in node.profile.items():
         kind, name, unit, *_ = (*key.split(" "), "", "")
         if value == _MISSING and (unit == config.unit if unit else name in config.users):
-            found.append(Difference(kind, name, _MISSING, None))
+            found.append(ProfileDifference(kind, name, _MISSING, None))
     return found
 
 
-def difference_text(difference: Difference, node: str, peers: Sequence[str]) -> str:
+def difference_text(difference: ProfileDifference, node: str, peers: Sequence[str]) -> str:
     """Return a clause such as "the package corosync is 3.1.7 on node3, but 3.1.9 on node1 and node2"."""
     others = format_list(peers, most=3)
     kind = difference.kind

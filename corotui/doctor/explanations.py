@@ -12,12 +12,12 @@ from dataclasses import replace
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_list
 from corotui.doctor.context import DiagnosisContext
-from corotui.doctor.differences import Difference, difference_text, find_differences, missing_requirements
+from corotui.doctor.differences import ProfileDifference, difference_text, find_differences, missing_requirements
 from corotui.doctor.pacemaker.view import pacemaker_view
-from corotui.doctor.symptoms import STOPPED_DAEMONS, Subject, subject_of
+from corotui.doctor.symptoms import STOPPED_DAEMONS, FindingSubject, subject_of
 from corotui.incidents.change_text import dated_change_text, group_text, simultaneous
-from corotui.incidents.model import Change
-from corotui.incidents.suspects import Symptom, changes_before
+from corotui.incidents.model import LoggedChange
+from corotui.incidents.suspects import ObservedSymptom, changes_before
 from corotui.logs.last_errors import Gravity
 from corotui.pacemaker.agents import traits_of
 
@@ -32,7 +32,7 @@ _LINK_TIMEOUT = 30.0  # seconds after which corosync has noticed a change of the
 _UNKNOWN_ONSET = 3600.0  # seconds in which a change may have caused a problem whose beginning is not known
 
 
-def subjects(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Subject | None]:
+def subjects(context: DiagnosisContext, findings: Sequence[Finding]) -> list[FindingSubject | None]:
     """Return the subject of each finding."""
     view = pacemaker_view(context)
     return [subject_of(context, view, finding) for finding in findings]
@@ -52,7 +52,7 @@ def with_errors_and_differences(context: DiagnosisContext, findings: Sequence[Fi
     return explained
 
 
-def _with_last_error(finding: Finding, subject: Subject) -> Finding:
+def _with_last_error(finding: Finding, subject: FindingSubject) -> Finding:
     """Quote the last error of a stopped daemon. It replaces the causes that were ruled out."""
     if finding.code not in STOPPED_DAEMONS or not subject.errors:
         return finding
@@ -74,7 +74,7 @@ def _with_last_error(finding: Finding, subject: Subject) -> Finding:
     )
 
 
-def _with_suppliers(finding: Finding, subject: Subject) -> Finding:
+def _with_suppliers(finding: Finding, subject: FindingSubject) -> Finding:
     if not subject.suppliers:
         return finding
     supplier = subject.suppliers[0]
@@ -84,7 +84,7 @@ def _with_suppliers(finding: Finding, subject: Subject) -> Finding:
 
 
 def _with_differences(
-    context: DiagnosisContext, finding: Finding, subject: Subject, others: Sequence[Subject]
+    context: DiagnosisContext, finding: Finding, subject: FindingSubject, others: Sequence[FindingSubject]
 ) -> Finding:
     """Add the differences. One that is about the subject is in the headline, unless an error has given the reason."""
     node = context.node(subject.nodes[0]) if subject.can_be_compared else None
@@ -111,25 +111,27 @@ def _with_differences(
     return replace(finding, evidence=(*finding.evidence, *evidence))
 
 
-def _is_expected(difference: Difference, subject: Subject) -> bool:
+def _is_expected(difference: ProfileDifference, subject: FindingSubject) -> bool:
     """True for what differs because a resource runs on only one of the nodes."""
     is_moving = any(f"{difference.path}/".startswith(f"{path.rstrip('/')}/") for path in subject.moving_paths)
     is_mode = difference.kind == "mode" and None not in (difference.own, difference.others)
     return is_moving or (_VOLATILE.search(difference.path) is not None and not is_mode)
 
 
-def _is_boot_setting(difference: Difference) -> bool:
+def _is_boot_setting(difference: ProfileDifference) -> bool:
     return difference.kind == "unit" and {difference.own, difference.others} <= {"enabled", "disabled"}
 
 
-def _may_matter(difference: Difference, subject: Subject) -> bool:
+def _may_matter(difference: ProfileDifference, subject: FindingSubject) -> bool:
     if subject.is_network:
         return difference.is_network or difference.kind == "package"
     # A node on which a resource has failed lacks the routes that come with the resource.
     return difference.kind not in ("route", "votes", "unit")
 
 
-def with_changes(context: DiagnosisContext, findings: Sequence[Finding], changes: Sequence[Change]) -> list[Finding]:
+def with_changes(
+    context: DiagnosisContext, findings: Sequence[Finding], changes: Sequence[LoggedChange]
+) -> list[Finding]:
     """Return the findings with the changes that name their subjects. The first error also lists the other changes."""
     now = max((node.now for node in context.nodes if node.reachable), default=0.0)
     explained = []
@@ -146,9 +148,9 @@ def with_changes(context: DiagnosisContext, findings: Sequence[Finding], changes
     return explained
 
 
-def _symptom(subject: Subject, now: float) -> Symptom:
+def _symptom(subject: FindingSubject, now: float) -> ObservedSymptom:
     errors = [error.text for error in subject.errors[:_MAX_LINES]]
-    symptom = Symptom(now + 1, subject.nodes, subject.names, errors, is_running=subject.was_running)
+    symptom = ObservedSymptom(now + 1, subject.nodes, subject.names, errors, is_running=subject.was_running)
     symptom = replace(symptom, depends_on_files=not subject.was_ended)
     if subject.at is None:
         return replace(symptom, period=_UNKNOWN_ONSET)
@@ -156,7 +158,7 @@ def _symptom(subject: Subject, now: float) -> Symptom:
     return symptom if subject.daemon or subject.config.agent else replace(symptom, period=_LINK_TIMEOUT)
 
 
-def _reasons(finding: Finding, causes: Sequence[Change], now: float) -> Iterator[str]:
+def _reasons(finding: Finding, causes: Sequence[LoggedChange], now: float) -> Iterator[str]:
     for group in simultaneous(causes):
         when = f"{format_clock(group[0].at)} ({format_age(max(0.0, now - group[0].at))} ago)"
         yield f"Related change at {when}: {group_text(group)}."

@@ -26,7 +26,7 @@ from corotui.doctor.explanations import with_changes
 from corotui.doctor.incident_findings import with_incidents
 from corotui.errors import FileError
 from corotui.facts.model import PortUse
-from corotui.incidents.model import Change, Incident
+from corotui.incidents.model import Incident, LoggedChange
 from corotui.incidents.text import headline, summary
 from corotui.logs.summary import summarize_log
 from corotui.review.model import Review
@@ -66,7 +66,7 @@ class Bundle:
     """The cluster's past changes and events, newest first."""
     incidents: tuple[Incident, ...] = ()
     """The recent incidents in the nodes' logs, oldest first."""
-    changes: tuple[Change, ...] = ()
+    changes: tuple[LoggedChange, ...] = ()
     """The latest changes on the nodes, oldest first."""
     review: Review | None = None
     """The resilience review, or None if it failed. A report stores it for people, and corotui does not read it back."""

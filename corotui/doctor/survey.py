@@ -11,7 +11,7 @@ from corotui.cluster.redaction import redact
 from corotui.cluster.text import lines_of, one_line
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.gather import log_lines
-from corotui.doctor.symptoms import Subject
+from corotui.doctor.symptoms import FindingSubject
 from corotui.logs.failure_logs import DAEMON_TAGS
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, read_script
@@ -22,7 +22,7 @@ _MAX_ENTRIES = 2000
 
 
 async def survey(
-    shells: Shells, nodes: Sequence[NodeEvidence], subjects: Sequence[Subject]
+    shells: Shells, nodes: Sequence[NodeEvidence], subjects: Sequence[FindingSubject]
 ) -> tuple[NodeEvidence, ...]:
     """Return the evidence with the survey of each node that responds. A node that fails keeps its evidence."""
     words = list(dict.fromkeys(word for subject in subjects for word in _arguments(subject)))[:_MAX_WORDS]
@@ -32,7 +32,7 @@ async def survey(
     return tuple(with_survey(node, answers[node.name], key) if node.name in answers else node for node in nodes)
 
 
-def _arguments(subject: Subject) -> Iterator[str]:
+def _arguments(subject: FindingSubject) -> Iterator[str]:
     config = subject.config
     for kind, names in (
         ("unit", [config.unit]),

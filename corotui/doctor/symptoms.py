@@ -45,7 +45,7 @@ _NETWORK_CODES = (UNEXPLAINED, LINK_DOWN, PACKET_LOSS, "silent-drop", "link-flap
 
 
 @dataclass(frozen=True, slots=True)
-class Subject:
+class FindingSubject:
     """What a finding is about."""
 
     nodes: tuple[str, ...]
@@ -86,7 +86,7 @@ class Subject:
         return bool(self.nodes) and bool(self.daemon or self.config.agent or self.is_network)
 
 
-def subject_of(context: DiagnosisContext, view: PacemakerView | None, finding: Finding) -> Subject | None:
+def subject_of(context: DiagnosisContext, view: PacemakerView | None, finding: Finding) -> FindingSubject | None:
     """Return what an error or a warning is about. A note has no subject."""
     if finding.severity not in (Severity.ERROR, Severity.WARNING):
         return None
@@ -99,7 +99,7 @@ def subject_of(context: DiagnosisContext, view: PacemakerView | None, finding: F
     is_network = finding.code in _NETWORK_CODES
     links = [name for node in nodes if _lacks_link(node) for name in _link_names(context, node)]
     at = _last_link_failure(context, nodes) if links else None
-    return Subject(tuple(node.name for node in nodes), (finding.place, *links), at=at, is_network=is_network)
+    return FindingSubject(tuple(node.name for node in nodes), (finding.place, *links), at=at, is_network=is_network)
 
 
 def _last_link_failure(context: DiagnosisContext, nodes: Sequence[NodeEvidence]) -> float | None:
@@ -114,17 +114,17 @@ def _last_link_failure(context: DiagnosisContext, nodes: Sequence[NodeEvidence])
     return max(times, default=None)
 
 
-def _daemon_subject(daemon: str, nodes: Sequence[NodeEvidence]) -> Subject:
+def _daemon_subject(daemon: str, nodes: Sequence[NodeEvidence]) -> FindingSubject:
     logs = nodes[0].daemon_logs.get(daemon) or (nodes[0].journal if daemon == "corosync" else ())
     is_stopped = daemon in nodes[0].daemon_logs or (daemon == "corosync" and nodes[0].is_down)
     errors = tuple(daemon_errors(logs, daemon)) if is_stopped else ()
     at = errors[0].line.stamp.exact if errors and errors[0].line else None
     has_failed = bool(errors) or (daemon == "corosync" and nodes[0].unit.result == "exit-code")
     names = tuple(node.name for node in nodes)
-    return Subject(names, (daemon,), daemon, errors=errors, at=at, was_ended=is_stopped and not has_failed)
+    return FindingSubject(names, (daemon,), daemon, errors=errors, at=at, was_ended=is_stopped and not has_failed)
 
 
-def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: Finding) -> Subject:
+def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: Finding) -> FindingSubject:
     members = view.members(finding.place)
     resource = next((member for member in members if view.failures(member)), members[0])
     failures = sorted(view.failures(resource), key=lambda failure: failure.at)
@@ -133,7 +133,7 @@ def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: F
     by_name = {pacemaker_name(node, view.state): node.name for node in context.nodes}
     if not failures:
         nodes = tuple(by_name[name] for name in sorted(affected_nodes(finding)) if name in by_name)
-        return Subject(nodes, (*names, *config.names))
+        return FindingSubject(nodes, (*names, *config.names))
     first = failures[0]
     errors = tuple(logged_quotes(view, resource, first.node))
     unfit = [
@@ -144,7 +144,7 @@ def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: F
     mounts = (
         item.parameters.get("directory", "") for item in view.cib.resources.values() if item.program == "Filesystem"
     )
-    return Subject(
+    return FindingSubject(
         tuple(by_name[failure.node] for failure in failures if failure.node in by_name),
         (*names, *config.names),
         config=config,

@@ -10,11 +10,11 @@ from corotui.incidents.coverage import Topic
 from corotui.incidents.episodes import Episode
 from corotui.incidents.index import EventIndex
 from corotui.incidents.model import (
-    ChangeKind,
     Confidence,
     FenceMethod,
     Fencing,
     Incident,
+    LoggedChangeKind,
     Prevention,
     PreventionKind,
     Trigger,
@@ -71,7 +71,7 @@ def with_known_cause(incident: Incident) -> Iterator[Prevention]:
     """Yield the measures of an incident. An error or a change replaces the advice to look for the cause."""
     causes = [change for change in incident.changes if change.is_cause]
     reasons = [error for error in incident.errors if error.gives_reason]
-    was_stopped = any(change.kind is ChangeKind.UNIT or is_unit_stop(change.detail) for change in causes)
+    was_stopped = any(change.kind is LoggedChangeKind.UNIT or is_unit_stop(change.detail) for change in causes)
     for measure in incident.prevention:
         if measure.kind is PreventionKind.FIX_RESOURCE and was_stopped:
             yield replace(measure, kind=PreventionKind.USE_PACEMAKER, evidence=causes[0].evidence)
@@ -81,7 +81,7 @@ def with_known_cause(incident: Incident) -> Iterator[Prevention]:
             yield Prevention(kind, measure.node, measure.subject, reasons[0].text, evidence=evidence)
         elif measure.kind is not PreventionKind.CHECK_PLACEMENT or not causes:
             yield measure
-        elif any(change.kind is ChangeKind.CONFIGURATION for change in causes):
+        elif any(change.kind is LoggedChangeKind.CONFIGURATION for change in causes):
             yield replace(measure, kind=PreventionKind.SIMULATE_CHANGE, evidence=causes[0].evidence)
 
 

@@ -19,8 +19,6 @@ from corotui.incidents.interruptions import group_interruptions, interruption_tr
 from corotui.incidents.link_failures import find_link_failures
 from corotui.incidents.loss import LOOKBACK, Loss
 from corotui.incidents.model import (
-    Change,
-    ChangeKind,
     Confidence,
     Downtime,
     DowntimeEnding,
@@ -31,6 +29,8 @@ from corotui.incidents.model import (
     Incident,
     IncidentKind,
     IncidentReport,
+    LoggedChange,
+    LoggedChangeKind,
     Promotion,
     Trigger,
     TriggerKind,
@@ -141,7 +141,7 @@ def _end_of_reaction(index: EventIndex, first: float, last: float) -> float:
     return end
 
 
-def _assign_outages(index: EventIndex, drafts: Sequence[_Draft], changes: Sequence[Change]) -> list[Downtime]:
+def _assign_outages(index: EventIndex, drafts: Sequence[_Draft], changes: Sequence[LoggedChange]) -> list[Downtime]:
     """Give each draft the downtimes that it caused. Return the other downtimes."""
     by_failure = {id(failure): draft for draft in drafts for failure in draft.failures}
     by_event = {id(event): draft for draft in drafts for _, event in draft.episode.signals}
@@ -165,11 +165,11 @@ def _assign_outages(index: EventIndex, drafts: Sequence[_Draft], changes: Sequen
     return unexplained
 
 
-def _follows_reconfiguration(changes: Sequence[Change], outage: TrackedOutage) -> bool:
+def _follows_reconfiguration(changes: Sequence[LoggedChange], outage: TrackedOutage) -> bool:
     """True if an outage immediately follows a change of the configuration, and so is no reaction to a failure."""
     first = bisect_right(changes, outage.noticed - _AFTER_UPDATE, key=TIME)
     recent = changes[first : bisect_right(changes, outage.noticed, key=TIME)]
-    return any(change.kind is ChangeKind.CONFIGURATION and not change.during_corotui for change in recent)
+    return any(change.kind is LoggedChangeKind.CONFIGURATION and not change.during_corotui for change in recent)
 
 
 def _reacting(drafts: Sequence[_Draft], outage: TrackedOutage) -> _Draft | None:

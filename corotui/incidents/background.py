@@ -10,15 +10,15 @@ from math import inf
 from corotui.incidents.advice import with_known_cause
 from corotui.incidents.index import EventIndex
 from corotui.incidents.model import (
-    Change,
-    ChangeKind,
     Incident,
     IncidentKind,
     LastError,
+    LoggedChange,
+    LoggedChangeKind,
     Trigger,
     TriggerKind,
 )
-from corotui.incidents.suspects import Symptom, changes_before
+from corotui.incidents.suspects import ObservedSymptom, changes_before
 from corotui.logs.failure_logs import Quote, output_quotes, ranked
 from corotui.logs.kinds import LogKind
 from corotui.logs.last_errors import Gravity
@@ -89,7 +89,7 @@ def failed_daemon(incident: Incident) -> str:
 def with_background(
     index: EventIndex,
     incident: Incident,
-    changes: Sequence[Change],
+    changes: Sequence[LoggedChange],
     errors: Sequence[LastError],
     names: Collection[str] = (),
 ) -> Incident:
@@ -107,7 +107,7 @@ def with_background(
     listed = tuple(change for change in listed if id(change.evidence[0]) not in known)
     if incident.planned:
         listed = ()
-    if any(change.is_cause and change.kind is not ChangeKind.CONFIGURATION for change in listed):
+    if any(change.is_cause and change.kind is not LoggedChangeKind.CONFIGURATION for change in listed):
         errors = [error for error in errors if error.gives_reason]
     incident = replace(incident, errors=tuple(errors), changes=listed)
     return replace(incident, prevention=tuple(with_known_cause(incident)))
@@ -116,13 +116,13 @@ def with_background(
 def _symptom(
     index: EventIndex,
     incident: Incident,
-    changes: Sequence[Change],
+    changes: Sequence[LoggedChange],
     errors: Sequence[LastError],
     names: Collection[str],
-) -> Symptom:
+) -> ObservedSymptom:
     trigger = incident.trigger
     texts = [trigger.detail if not trigger.user else "", *(error.text for error in errors)]
-    symptom = Symptom(trigger.at + trigger.evidence[-1].line.resolution, (trigger.node,), errors=texts)
+    symptom = ObservedSymptom(trigger.at + trigger.evidence[-1].line.resolution, (trigger.node,), errors=texts)
     if trigger.kind in RESOURCE_TRIGGERS:
         is_monitor = trigger.action in ("monitor", "probe", "")
         killers = _KILL_COMMANDS if is_monitor and any(map(_SIGNAL.search, texts)) else ()
@@ -143,20 +143,20 @@ def _symptom(
     return replace(symptom, names=(trigger.subject,), errors=(), worked_at=trigger.at - _UNNOTICED)
 
 
-def _reconfigured(changes: Sequence[Change], trigger: Trigger, names: Collection[str]) -> list[str]:
+def _reconfigured(changes: Sequence[LoggedChange], trigger: Trigger, names: Collection[str]) -> list[str]:
     """Return the names of a resource, and what was reconfigured immediately before the decision to interrupt it.
 
     Every update of the configuration makes the scheduler run, so the decision is its result, whatever it names.
     """
     found = [trigger.subject, *names]
     for change in changes:
-        if change.kind is ChangeKind.CONFIGURATION and 0 <= trigger.at + 1 - change.at <= _DECISION + 1:
+        if change.kind is LoggedChangeKind.CONFIGURATION and 0 <= trigger.at + 1 - change.at <= _DECISION + 1:
             found += [change.subject] if change.subject else re.findall(r"[\w-]+(?==)|(?<= )\w+-[\w-]+", change.detail)
     return found
 
 
-def _with_attribute_as_cause(changes: Sequence[Change], trigger: Trigger) -> Iterator[Change]:
+def _with_attribute_as_cause(changes: Sequence[LoggedChange], trigger: Trigger) -> Iterator[LoggedChange]:
     """A node attribute decides where resources run, so one that changed on the node that a resource left is a cause."""
     for change in changes:
-        is_attribute = change.kind is ChangeKind.ATTRIBUTE and change.node == trigger.node
+        is_attribute = change.kind is LoggedChangeKind.ATTRIBUTE and change.node == trigger.node
         yield replace(change, is_cause=is_attribute and trigger.at - change.at <= _DAMPENING)

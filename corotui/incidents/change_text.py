@@ -5,28 +5,28 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from corotui.cluster.phrasing import excerpt, format_age, format_clock
-from corotui.incidents.model import Change, ChangeKind, LastError
+from corotui.incidents.model import LastError, LoggedChange, LoggedChangeKind
 from corotui.logs.model import JOURNAL
 
 _MAX_QUOTE = 200
 _IMMEDIATE = 2.0  # seconds
-# The placeholders are fields of Change.
+# The placeholders are fields of LoggedChange.
 _CHANGES = {
-    ChangeKind.COMMAND: "{user} ran `{detail}` on {node}",
-    ChangeKind.LOGIN: "{user} logged in to {node} from {detail}",
-    ChangeKind.ATTRIBUTE: "an attribute of {node} changed: {detail}",
-    ChangeKind.PACKAGE: "the package {subject} changed on {node} ({detail})",
-    ChangeKind.FILE: "{subject} changed on {node}",
-    ChangeKind.UNIT: "systemd {detail} {subject} on {node}",
-    ChangeKind.DEPARTURE: "{node} left the cluster",
-    ChangeKind.COROTUI: "corotui began a change for {user}",
+    LoggedChangeKind.COMMAND: "{user} ran `{detail}` on {node}",
+    LoggedChangeKind.LOGIN: "{user} logged in to {node} from {detail}",
+    LoggedChangeKind.ATTRIBUTE: "an attribute of {node} changed: {detail}",
+    LoggedChangeKind.PACKAGE: "the package {subject} changed on {node} ({detail})",
+    LoggedChangeKind.FILE: "{subject} changed on {node}",
+    LoggedChangeKind.UNIT: "systemd {detail} {subject} on {node}",
+    LoggedChangeKind.DEPARTURE: "{node} left the cluster",
+    LoggedChangeKind.COROTUI: "corotui began a change for {user}",
 }
 
 
-def change_text(change: Change) -> str:
+def change_text(change: LoggedChange) -> str:
     """Return a clause such as "ec2-user ran `systemctl stop wiki` on node2"."""
     detail = excerpt(change.detail, _MAX_QUOTE)
-    if change.kind is ChangeKind.CONFIGURATION:
+    if change.kind is LoggedChangeKind.CONFIGURATION:
         part = f"the configuration of {change.subject}" if change.subject else "the cluster's configuration"
         text = f"{change.client} on {change.node} changed {part}" if change.client else f"{part} changed"
         text += f" ({detail})"
@@ -35,14 +35,14 @@ def change_text(change: Change) -> str:
     return f"{text}, during a change by corotui" if change.during_corotui else text
 
 
-def dated_change_text(change: Change) -> str:
+def dated_change_text(change: LoggedChange) -> str:
     """Return a change with its time, for a list."""
     return f"{format_clock(change.at)} {change_text(change)}"
 
 
-def simultaneous(changes: Sequence[Change]) -> list[list[Change]]:
+def simultaneous(changes: Sequence[LoggedChange]) -> list[list[LoggedChange]]:
     """Group changes, which are in time order, so that a command is together with its effect."""
-    groups: list[list[Change]] = []
+    groups: list[list[LoggedChange]] = []
     for change in changes:
         if groups and change.at - groups[-1][0].at <= _IMMEDIATE:
             groups[-1].append(change)
@@ -51,12 +51,12 @@ def simultaneous(changes: Sequence[Change]) -> list[list[Change]]:
     return groups
 
 
-def group_text(changes: Sequence[Change]) -> str:
+def group_text(changes: Sequence[LoggedChange]) -> str:
     """Return one clause for changes that happened together."""
     return ", and ".join(map(change_text, changes))
 
 
-def causes_text(changes: Sequence[Change], at: float) -> str:
+def causes_text(changes: Sequence[LoggedChange], at: float) -> str:
     """Return the sentences about the changes that caused a symptom at a time, or "" if none did."""
     sentences = []
     for group in simultaneous([change for change in changes if change.is_cause]):

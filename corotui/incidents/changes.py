@@ -9,14 +9,14 @@ from itertools import groupby
 
 from corotui.incidents.episodes import CLUSTER_UNITS
 from corotui.incidents.index import CONTROLLERS, TIME, EventIndex
-from corotui.incidents.model import Change, ChangeKind
+from corotui.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 
 _SIMPLE_KINDS = {
-    LogKind.SUDO_COMMAND: ChangeKind.COMMAND,
-    LogKind.OTHER_COMMAND: ChangeKind.COMMAND,
-    LogKind.LOGIN: ChangeKind.LOGIN,
+    LogKind.SUDO_COMMAND: LoggedChangeKind.COMMAND,
+    LogKind.OTHER_COMMAND: LoggedChangeKind.COMMAND,
+    LogKind.LOGIN: LoggedChangeKind.LOGIN,
 }
 _UNIT_VERBS = {LogKind.UNIT_STARTING: "started", LogKind.UNIT_STARTED: "started", LogKind.UNIT_STOPPING: "stopped"}
 _ON_DEMAND = re.compile(r"systemd-(?:time|host|locale|tmpfiles)|Time & Date|Hostname Service")
@@ -30,19 +30,19 @@ _LONGEST_CHANGE = 3600.0  # seconds; a change by corotui that was killed logs no
 _MAX_SETTINGS = 4
 
 
-def find_changes(index: EventIndex) -> list[Change]:
+def find_changes(index: EventIndex) -> list[LoggedChange]:
     """Return the changes on all nodes, oldest first. What Pacemaker, a boot or corotui does on its way is left out."""
     found = [*_simple(index), *_packages(index), *_files(index), *_units(index), *_departures(index)]
     found += [*_configuration(index), *_attributes(index)]
     changes = []
     for change in sorted(found, key=TIME):
-        is_operators = change.kind in (ChangeKind.COMMAND, ChangeKind.LOGIN)
+        is_operators = change.kind in (LoggedChangeKind.COMMAND, LoggedChangeKind.LOGIN)
         if is_operators or corotui_change(index, change.node, change.at) is None:
             changes.append(change)
-        elif change.kind in (ChangeKind.PACKAGE, ChangeKind.CONFIGURATION, ChangeKind.ATTRIBUTE):
+        elif change.kind in (LoggedChangeKind.PACKAGE, LoggedChangeKind.CONFIGURATION, LoggedChangeKind.ATTRIBUTE):
             changes.append(replace(change, during_corotui=True))
     begins = [event for event in index.find((LogKind.COROTUI_CHANGE,)) if event.action == "begin"]
-    own = [_change(ChangeKind.COROTUI, event, "", node="") for event in begins]
+    own = [_change(LoggedChangeKind.COROTUI, event, "", node="") for event in begins]
     return _without_copies(sorted((*changes, *own), key=TIME))
 
 
@@ -58,21 +58,25 @@ def corotui_change(index: EventIndex, node: str, at: float) -> LogEvent | None:
     return None
 
 
-def _change(kind: ChangeKind, event: LogEvent, detail: str, *, node: str | None = None, subject: str = "") -> Change:
-    return Change(kind, event.node if node is None else node, event.at, detail, subject, event.user, evidence=(event,))
+def _change(
+    kind: LoggedChangeKind, event: LogEvent, detail: str, *, node: str | None = None, subject: str = ""
+) -> LoggedChange:
+    return LoggedChange(
+        kind, event.node if node is None else node, event.at, detail, subject, event.user, evidence=(event,)
+    )
 
 
-def _simple(index: EventIndex) -> Iterator[Change]:
+def _simple(index: EventIndex) -> Iterator[LoggedChange]:
     for event in index.find(_SIMPLE_KINDS):
         yield _change(_SIMPLE_KINDS[event.kind], event, event.detail)
 
 
-def _packages(index: EventIndex) -> Iterator[Change]:
+def _packages(index: EventIndex) -> Iterator[LoggedChange]:
     for event in index.find((LogKind.PACKAGE_CHANGED,)):
-        yield _change(ChangeKind.PACKAGE, event, f"{event.action} {event.detail}".strip(), subject=event.unit)
+        yield _change(LoggedChangeKind.PACKAGE, event, f"{event.action} {event.detail}".strip(), subject=event.unit)
 
 
-def _files(index: EventIndex) -> Iterator[Change]:
+def _files(index: EventIndex) -> Iterator[LoggedChange]:
     for event in index.find((LogKind.FILE_CHANGED,)):
         packages = index.find((LogKind.PACKAGE_CHANGED,), event.at - _INSTALLATION, event.at + 1, event.node)
         # A directory changes with its entries. On its own, the change is a deleted file, a new owner or a new mode.
@@ -82,10 +86,10 @@ def _files(index: EventIndex) -> Iterator[Change]:
         )
         is_boot = bool(index.find((LogKind.BOOT,), event.at - 5, event.at + 5, event.node))
         if not packages and not has_entry and not is_boot:
-            yield _change(ChangeKind.FILE, event, "", subject=event.detail)
+            yield _change(LoggedChangeKind.FILE, event, "", subject=event.detail)
 
 
-def _units(index: EventIndex) -> Iterator[Change]:
+def _units(index: EventIndex) -> Iterator[LoggedChange]:
     starting: dict[tuple[str, str], float] = {}
     for event in index.find(_UNIT_VERBS):
         key = (event.node, event.unit)
@@ -93,7 +97,7 @@ def _units(index: EventIndex) -> Iterator[Change]:
         if event.kind is LogKind.UNIT_STARTING:
             starting[key] = event.at
         if not has_begun and not _is_routine(index, event) and not _is_by_pacemaker(index, event):
-            yield _change(ChangeKind.UNIT, event, _UNIT_VERBS[event.kind], subject=event.unit)
+            yield _change(LoggedChangeKind.UNIT, event, _UNIT_VERBS[event.kind], subject=event.unit)
 
 
 def _is_routine(index: EventIndex, event: LogEvent) -> bool:
@@ -113,21 +117,21 @@ def _is_by_pacemaker(index: EventIndex, event: LogEvent) -> bool:
     )
 
 
-def _departures(index: EventIndex) -> Iterator[Change]:
+def _departures(index: EventIndex) -> Iterator[LoggedChange]:
     for event in index.find((LogKind.MEMBERSHIP,)):
         left = index.names.left(event)
         if 2 * len(left) <= len(index.nodes):  # otherwise, the node that logged the line was the one that left
-            yield from (_change(ChangeKind.DEPARTURE, event, "", node=node) for node in left)
+            yield from (_change(LoggedChangeKind.DEPARTURE, event, "", node=node) for node in left)
 
 
-def _attributes(index: EventIndex) -> Iterator[Change]:
+def _attributes(index: EventIndex) -> Iterator[LoggedChange]:
     """Yield the changes of node attributes. A node that joins learns all values, which is no change."""
     for event in index.find((LogKind.NODE_ATTRIBUTE,)):
         if not index.find((LogKind.PACEMAKER_STARTED,), event.at - _BOOTING / 2, event.at, event.node):
-            yield _change(ChangeKind.ATTRIBUTE, event, event.detail, node=event.target, subject=event.unit)
+            yield _change(LoggedChangeKind.ATTRIBUTE, event, event.detail, node=event.target, subject=event.unit)
 
 
-def _configuration(index: EventIndex) -> Iterator[Change]:
+def _configuration(index: EventIndex) -> Iterator[LoggedChange]:
     for node in index.nodes:
         diff: list[LogEvent] = []
         for event in index.find((LogKind.CIB_CHANGED, LogKind.CIB_UPDATED), node=node):
@@ -143,7 +147,7 @@ def _configuration(index: EventIndex) -> Iterator[Change]:
             yield from _update(index, diff, None)
 
 
-def _update(index: EventIndex, diff: Sequence[LogEvent], completion: LogEvent | None) -> Iterator[Change]:
+def _update(index: EventIndex, diff: Sequence[LogEvent], completion: LogEvent | None) -> Iterator[LoggedChange]:
     """Yield one change for each resource or node in an update. The controller's updates only copy or record."""
     if completion is not None and completion.client in CONTROLLERS:
         return
@@ -158,8 +162,8 @@ def _update(index: EventIndex, diff: Sequence[LogEvent], completion: LogEvent | 
     for subject, pairs in groupby(owned, key=lambda pair: pair[0]):
         events = [event for _, event in pairs]
         settings = [event.detail for event in events[:_MAX_SETTINGS]] + ["…"] * bool(events[_MAX_SETTINGS:])
-        yield Change(
-            ChangeKind.CONFIGURATION,
+        yield LoggedChange(
+            LoggedChangeKind.CONFIGURATION,
             events[0].node if origin == "local" else origin,
             events[0].at,
             ", ".join(settings),
@@ -169,12 +173,12 @@ def _update(index: EventIndex, diff: Sequence[LogEvent], completion: LogEvent | 
         )
 
 
-def _without_copies(changes: Sequence[Change]) -> list[Change]:
+def _without_copies(changes: Sequence[LoggedChange]) -> list[LoggedChange]:
     """Keep one copy of each change that several nodes or several logs have recorded."""
     kept = []
     latest: dict[tuple[object, ...], float] = {}
     for change in changes:
-        node = "" if change.kind is ChangeKind.CONFIGURATION else change.node
+        node = "" if change.kind is LoggedChangeKind.CONFIGURATION else change.node
         key = (change.kind, node, change.subject, change.detail, change.user)
         if key not in latest or change.at - latest[key] > _SAME_CHANGE:
             kept.append(change)

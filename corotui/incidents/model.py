@@ -111,8 +111,8 @@ class Trigger(Statement):
         return self.kind is TriggerKind.SILENT and not self.action
 
 
-class ChangeKind(StrEnum):
-    """What changed. The comments give the fields of `Change` that the kind sets."""
+class LoggedChangeKind(StrEnum):
+    """What changed. The comments give the fields of `LoggedChange` that the kind sets."""
 
     COMMAND = "command"  # user, detail
     LOGIN = "login"  # user, detail (the client's address or the terminal)
@@ -126,10 +126,10 @@ class ChangeKind(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Change(Statement):
+class LoggedChange(Statement):
     """Something that a person, a program or a package did."""
 
-    kind: ChangeKind
+    kind: LoggedChangeKind
     node: str
     at: float
     detail: str = ""
@@ -420,7 +420,7 @@ class Incident:
     unknowns: tuple[Unknown, ...] = ()
     errors: tuple[LastError, ...] = ()
     """The most severe first."""
-    changes: tuple[Change, ...] = ()
+    changes: tuple[LoggedChange, ...] = ()
     """What changed before the trigger, oldest first."""
 
     @property
@@ -459,5 +459,5 @@ class IncidentReport:
     since: float | None = None
     """The start of the period that was searched, or None for the whole logs."""
     link_failures: tuple[LinkFailures, ...] = ()
-    changes: tuple[Change, ...] = ()
+    changes: tuple[LoggedChange, ...] = ()
     """All changes in the logs, oldest first."""

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from corotui.incidents.index import TIME
-from corotui.incidents.model import Change, ChangeKind
+from corotui.incidents.model import LoggedChange, LoggedChangeKind
 
 _RECENT = 600.0  # seconds before a symptom in which a change is listed
 _MAX_LISTED = 5
@@ -26,12 +26,18 @@ _SUFFIX = re.compile(r"\.(?:service|mount|socket)(?:\.d)?$|(?<=\d)/\d{1,3}$|\.co
 _CLUSTER_TOOL = re.compile(r"(?:^|/)(?:pcs|crm|crm_\w+|cibadmin|ha-manager) ")
 _COMMON_PATHS = frozenset({"/etc/passwd", "/etc/group", "/dev/null", "/usr/bin", "/var/lib", "/var/log", "/var/run"})
 _CONFIGURATION_PATHS = ("/etc/", "/usr/lib/ocf/", "/usr/lib/systemd/", "/lib/systemd/", "/run/systemd/")
-_LOCAL_KINDS = (ChangeKind.COMMAND, ChangeKind.PACKAGE, ChangeKind.FILE, ChangeKind.UNIT)
-_PREFERENCE = (ChangeKind.COMMAND, ChangeKind.PACKAGE, ChangeKind.CONFIGURATION, ChangeKind.FILE, ChangeKind.UNIT)
+_LOCAL_KINDS = (LoggedChangeKind.COMMAND, LoggedChangeKind.PACKAGE, LoggedChangeKind.FILE, LoggedChangeKind.UNIT)
+_PREFERENCE = (
+    LoggedChangeKind.COMMAND,
+    LoggedChangeKind.PACKAGE,
+    LoggedChangeKind.CONFIGURATION,
+    LoggedChangeKind.FILE,
+    LoggedChangeKind.UNIT,
+)
 
 
 @dataclass(frozen=True, slots=True)
-class Symptom:
+class ObservedSymptom:
     """A failure, and what it is about."""
 
     at: float
@@ -57,7 +63,7 @@ def references(texts: Iterable[str]) -> set[str]:
     return found - _COMMON_PATHS
 
 
-def changes_before(changes: Sequence[Change], symptom: Symptom) -> tuple[Change, ...]:
+def changes_before(changes: Sequence[LoggedChange], symptom: ObservedSymptom) -> tuple[LoggedChange, ...]:
     """Return the causes of a symptom and the other recent changes, oldest first. `changes` are in time order."""
     first = bisect_left(changes, symptom.at - _MAX_FILE_AGE, key=TIME)
     earlier = changes[first : bisect_right(changes, symptom.at, key=TIME)]
@@ -69,7 +75,7 @@ def changes_before(changes: Sequence[Change], symptom: Symptom) -> tuple[Change,
     return tuple(sorted(listed, key=TIME))
 
 
-def _causes(changes: Sequence[Change], symptom: Symptom) -> list[Change]:
+def _causes(changes: Sequence[LoggedChange], symptom: ObservedSymptom) -> list[LoggedChange]:
     """Return the latest change that names the symptom, and the command or package that made that change."""
     quoted = references(symptom.errors)
     names = {*symptom.names, *quoted} - {""}
@@ -77,14 +83,16 @@ def _causes(changes: Sequence[Change], symptom: Symptom) -> list[Change]:
     for change in changes:
         if change.during_corotui or change.at < symptom.worked_at:
             continue
-        if change.kind is ChangeKind.UNIT and not (symptom.is_running and change.detail == "stopped"):
+        if change.kind is LoggedChangeKind.UNIT and not (symptom.is_running and change.detail == "stopped"):
             continue
-        if change.kind is ChangeKind.FILE and not symptom.depends_on_files:
+        if change.kind is LoggedChangeKind.FILE and not symptom.depends_on_files:
             continue
         if change.at >= symptom.at - symptom.period:
             is_named = _is_named(change, names, symptom.nodes)
         else:
-            is_named = change.kind is ChangeKind.FILE and change.subject in quoted and change.node in symptom.nodes
+            is_named = (
+                change.kind is LoggedChangeKind.FILE and change.subject in quoted and change.node in symptom.nodes
+            )
         if is_named:
             candidates.append(change)
     if not candidates:
@@ -95,44 +103,47 @@ def _causes(changes: Sequence[Change], symptom: Symptom) -> list[Change]:
     causes = _with_its_parts(latest, candidates)
     # Moving a resource to a node only exposes what was changed on that node.
     local = [change for change in candidates if _alters_node(change) and not _is_part_of(change, latest)]
-    if local and not specific and not _alters_node(latest) and latest.kind is not ChangeKind.UNIT:
+    if local and not specific and not _alters_node(latest) and latest.kind is not LoggedChangeKind.UNIT:
         causes = [*_with_its_parts(local[-1], candidates)[:1], *causes]
     return causes
 
 
-def _alters_node(change: Change) -> bool:
+def _alters_node(change: LoggedChange) -> bool:
     """True for a change of what is installed on a node, other than the first installation."""
-    is_installation = change.kind is ChangeKind.PACKAGE and change.detail.startswith("install")
-    is_local = change.kind in _LOCAL_KINDS and change.kind is not ChangeKind.UNIT
+    is_installation = change.kind is LoggedChangeKind.PACKAGE and change.detail.startswith("install")
+    is_local = change.kind in _LOCAL_KINDS and change.kind is not LoggedChangeKind.UNIT
     return is_local and not is_installation and not _is_for_cluster(change)
 
 
-def _is_for_cluster(change: Change) -> bool:
-    return change.kind is ChangeKind.COMMAND and _CLUSTER_TOOL.search(change.detail) is not None
+def _is_for_cluster(change: LoggedChange) -> bool:
+    return change.kind is LoggedChangeKind.COMMAND and _CLUSTER_TOOL.search(change.detail) is not None
 
 
-def _with_its_parts(change: Change, candidates: Sequence[Change]) -> list[Change]:
+def _with_its_parts(change: LoggedChange, candidates: Sequence[LoggedChange]) -> list[LoggedChange]:
     """Return a change, or the command that made it. If the command's values are left out, its effect follows."""
     together = [other for other in candidates if _is_part_of(other, change)]
     first = min(reversed(together), key=lambda other: _PREFERENCE.index(other.kind))
-    updates = [other for other in together if other.kind is ChangeKind.CONFIGURATION and other is not first]
+    updates = [other for other in together if other.kind is LoggedChangeKind.CONFIGURATION and other is not first]
     return [first, *updates[-1:]] if "…" in first.detail else [first]
 
 
-def _is_part_of(change: Change, other: Change) -> bool:
+def _is_part_of(change: LoggedChange, other: LoggedChange) -> bool:
     """True for the same change, and for a command and its immediate effect."""
-    is_pair = {change.kind, other.kind} & {ChangeKind.COMMAND, ChangeKind.PACKAGE} and change.kind is not other.kind
+    is_pair = {change.kind, other.kind} & {
+        LoggedChangeKind.COMMAND,
+        LoggedChangeKind.PACKAGE,
+    } and change.kind is not other.kind
     is_close = change.node == other.node and abs(change.at - other.at) <= 2
-    return change is other or bool(is_pair and is_close and ChangeKind.LOGIN not in (change.kind, other.kind))
+    return change is other or bool(is_pair and is_close and LoggedChangeKind.LOGIN not in (change.kind, other.kind))
 
 
-def _is_named(change: Change, names: Collection[str], nodes: Collection[str]) -> bool:
+def _is_named(change: LoggedChange, names: Collection[str], nodes: Collection[str]) -> bool:
     if change.kind not in _PREFERENCE:
         return False
     words = _WORD.findall(f"{change.subject} {change.detail}")
     if _is_elsewhere(change, nodes):
         names = [name for name in names if _ADDRESS.fullmatch(name)]  # another node can take an address
-    is_package = change.kind is ChangeKind.PACKAGE
+    is_package = change.kind is LoggedChangeKind.PACKAGE
     return any(refers_to(word, name, is_package=is_package) for name in names for word in words)
 
 
@@ -155,18 +166,18 @@ def _bare(word: str) -> str:
     return _SUFFIX.sub("", word.rstrip("/"))
 
 
-def _most_telling(changes: Sequence[Change], nodes: Collection[str]) -> list[Change]:
+def _most_telling(changes: Sequence[LoggedChange], nodes: Collection[str]) -> list[LoggedChange]:
     """Return the changes, the latest and those on the nodes first. A long series does not displace other kinds."""
-    counts: Counter[ChangeKind] = Counter()
-    ranked: dict[tuple[object, ...], tuple[int, Change]] = {}  # the same change on several nodes is listed once
+    counts: Counter[LoggedChangeKind] = Counter()
+    ranked: dict[tuple[object, ...], tuple[int, LoggedChange]] = {}  # the same change on several nodes is listed once
     for change in sorted(changes, key=lambda change: (_is_elsewhere(change, nodes), -change.at)):
         key = (change.kind, change.subject, change.detail or change.subject or change.node)
         counts[change.kind] += key not in ranked
-        is_minor = change.kind in (ChangeKind.UNIT, ChangeKind.FILE) and _is_elsewhere(change, nodes)
+        is_minor = change.kind in (LoggedChangeKind.UNIT, LoggedChangeKind.FILE) and _is_elsewhere(change, nodes)
         ranked.setdefault(key, (max(counts[change.kind], 2) + is_minor, change))
     return [change for _, change in sorted(ranked.values(), key=lambda pair: pair[0])]
 
 
-def _is_elsewhere(change: Change, nodes: Collection[str]) -> bool:
+def _is_elsewhere(change: LoggedChange, nodes: Collection[str]) -> bool:
     """True if a change affects only a node that has no symptom."""
     return change.kind in _LOCAL_KINDS and change.node not in nodes and not _is_for_cluster(change)

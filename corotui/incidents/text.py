@@ -11,13 +11,13 @@ from corotui.incidents.change_text import causes_text, dated_change_text, error_
 from corotui.incidents.downtime_text import downtime_text
 from corotui.incidents.evidence import Statement
 from corotui.incidents.model import (
-    ChangeKind,
     Confidence,
     FenceMethod,
     FenceOutcome,
     Fencing,
     Incident,
     IncidentKind,
+    LoggedChangeKind,
     Promotion,
     TimelineEntry,
     Trigger,
@@ -96,12 +96,12 @@ _SHORT_CAUSES = {
 }
 
 _SHORT_CHANGES = {
-    ChangeKind.COMMAND: "a command by {user}",
-    ChangeKind.CONFIGURATION: "a configuration change",
-    ChangeKind.ATTRIBUTE: "a change of a node attribute",
-    ChangeKind.PACKAGE: "a package change",
-    ChangeKind.FILE: "a file change",
-    ChangeKind.UNIT: "a stop of its unit",
+    LoggedChangeKind.COMMAND: "a command by {user}",
+    LoggedChangeKind.CONFIGURATION: "a configuration change",
+    LoggedChangeKind.ATTRIBUTE: "a change of a node attribute",
+    LoggedChangeKind.PACKAGE: "a package change",
+    LoggedChangeKind.FILE: "a file change",
+    LoggedChangeKind.UNIT: "a stop of its unit",
 }
 _WATCHDOGS = {FenceMethod.SBD_WATCHDOG: "SBD", FenceMethod.PROXMOX_WATCHDOG: "the Proxmox HA watchdog"}
 _EXECUTIONS = (LogKind.FENCE_DEVICE_RESULT, LogKind.SBD_MESSAGE_RECEIVED)

@@ -24,7 +24,7 @@ from corotui.doctor.past_events import SECONDS_BEFORE, diagnose_past, examined_p
 from corotui.doctor.report import Bundle, PastChange
 from corotui.errors import CorotuiError, WorkError, is_known_error, known_errors
 from corotui.incidents.live import find_incidents
-from corotui.incidents.model import Change, Incident, IncidentReport
+from corotui.incidents.model import Incident, IncidentReport, LoggedChange
 from corotui.ring import query as ring_query
 from corotui.ring.expected import names_from_conf
 from corotui.ring.history.store import latest_events
@@ -74,7 +74,7 @@ class Doctor(Operations):
     """True if the operator allows the doctor to run the monitor actions of resource agents."""
     incidents: tuple[Incident, ...] = field(default=(), init=False)
     """The incidents that the last complete diagnosis found in the nodes' logs."""
-    changes: tuple[Change, ...] = field(default=(), init=False)
+    changes: tuple[LoggedChange, ...] = field(default=(), init=False)
     """The changes that it found there."""
     offers_failed_fixes: bool = field(default=False, init=False)
     """True if the operator has asked for a fix by name, so that an earlier failure does not withdraw it."""
@@ -275,7 +275,7 @@ def make_bundle(
     directory: Directory,
     now: float,
     incidents: Sequence[Incident] = (),
-    changes: Sequence[Change] = (),
+    changes: Sequence[LoggedChange] = (),
 ) -> Bundle:
     """Return the diagnostic report built from the findings and evidence in `state`. `now` is in Unix seconds."""
     return Bundle(

@@ -15,12 +15,18 @@ from corotui.cluster.text import outgoing_text
 from corotui.directory import Directory
 from corotui.directory.files import read_optional, write_atomic
 from corotui.errors import CorotuiError
-from corotui.incidents.model import Change, ChangeKind
+from corotui.incidents.model import LoggedChange, LoggedChangeKind
 
 _FILE = "failed-fixes.json"
 _MAX_AGE = 3600.0  # seconds; the logs do not show every correction
 _MAX_ERROR = 400
-_CORRECTIONS = (ChangeKind.COMMAND, ChangeKind.CONFIGURATION, ChangeKind.PACKAGE, ChangeKind.FILE, ChangeKind.COROTUI)
+_CORRECTIONS = (
+    LoggedChangeKind.COMMAND,
+    LoggedChangeKind.CONFIGURATION,
+    LoggedChangeKind.PACKAGE,
+    LoggedChangeKind.FILE,
+    LoggedChangeKind.COROTUI,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +61,7 @@ def record_failed_fix(directory: Directory, findings: Sequence[Finding], error: 
 
 
 def without_failed_fixes(
-    findings: Sequence[Finding], failures: Sequence[FailedFix], changes: Sequence[Change], clock_offset: float
+    findings: Sequence[Finding], failures: Sequence[FailedFix], changes: Sequence[LoggedChange], clock_offset: float
 ) -> tuple[Finding, ...]:
     """Return the findings, with each fix that has failed replaced by its error, unless something has changed since.
 

@@ -80,6 +80,7 @@ def test_invalid_option_is_a_usage_error(run: CommandLine, options: tuple[str, .
 
 
 RESTART = """\
+2026-12-26T{0}:00:00Z db1 sudo[8]: ann : PWD=/ ; USER=root ; COMMAND=/usr/bin/systemctl restart corosync
 2026-12-26T{0}:00:00Z db1 corosync[9]: Node was shut down by a signal
 2026-12-26T{0}:00:02Z db1 corosync[9]: Corosync Cluster Engine 3.1.9 starting up
 """

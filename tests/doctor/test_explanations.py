@@ -13,13 +13,13 @@ from corotui.directory import Directory
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.explanations import COMPARED
 from corotui.doctor.survey import with_survey
-from corotui.incidents.model import Change, ChangeKind
+from corotui.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent, LogLine
 from corotui.ring.model import NodeView
 from corotui.ssh.remote_script import OutputSection
 from corotui.workflow.failed_fixes import read_failed_fixes, record_failed_fix, without_failed_fixes
-from tests.doctor.test_services import about, diagnose
+from tests.support.pacemaker_replay import about, diagnose
 from tests.support.recorded_evidence import RecordedNode, findings, recorded_nodes, remove_from_ring
 
 FAILED_START = """\
@@ -125,7 +125,7 @@ def test_failed_fix_is_withdrawn_until_something_changes(tmp_path: Path) -> None
     assert withdrawn.chosen_remedies == ()
     assert "The start failed." in withdrawn.remedies[0].manual
     event = LogEvent(LogKind.FILE_CHANGED, LogLine(0.0, "a", "", ""))
-    correction = Change(ChangeKind.FILE, "a", time.time() + 5, evidence=(event,))
+    correction = LoggedChange(LoggedChangeKind.FILE, "a", time.time() + 5, evidence=(event,))
     assert without_failed_fixes([STOPPED], failures, [correction], 0.0) == (STOPPED,)
     other = replace(STOPPED, node="b", remedies=(Remedy("start corosync on b", "b", starts_corosync=True),))
     assert without_failed_fixes([other], failures, (), 0.0) == (other,)

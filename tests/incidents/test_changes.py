@@ -10,7 +10,7 @@ import pytest
 from corotui.incidents.analysis import analyse
 from corotui.incidents.change_records import file_events, login_events, package_events
 from corotui.incidents.json_form import report_document
-from corotui.incidents.model import ChangeKind, Confidence, Incident, IncidentKind, PreventionKind, TriggerKind
+from corotui.incidents.model import Confidence, Incident, IncidentKind, LoggedChangeKind, PreventionKind, TriggerKind
 from corotui.incidents.suspects import refers_to
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
@@ -46,7 +46,7 @@ def update(seconds: float, line: str, client: str = "crm_resource") -> str:
     return f"{seconds} abc pacemaker-based info: {line}\n{seconds + 0.01} abc pacemaker-based info: {completed}"
 
 
-def causes(incident: Incident) -> list[tuple[ChangeKind, str]]:
+def causes(incident: Incident) -> list[tuple[LoggedChangeKind, str]]:
     return [(change.kind, change.node) for change in incident.changes if change.is_cause]
 
 
@@ -57,7 +57,7 @@ def with_records(*texts: str, records: list[LogEvent]) -> Incident:
 
 def test_command_that_names_the_resource_is_the_cause() -> None:
     incident = only_incident(RUNNING, sudo(-6, "b", "/usr/bin/systemctl stop wiki.service"), MONITOR_FAILS)
-    assert causes(incident) == [(ChangeKind.COMMAND, "b")]
+    assert causes(incident) == [(LoggedChangeKind.COMMAND, "b")]
     assert [measure.kind for measure in incident.prevention] == [PreventionKind.USE_PACEMAKER]
 
 
@@ -72,12 +72,12 @@ def test_command_that_names_the_resource_is_the_cause() -> None:
 )
 def test_other_command_is_only_listed(line: str) -> None:
     incident = only_incident(RUNNING, line, MONITOR_FAILS)
-    assert [(change.kind, change.is_cause) for change in incident.changes] == [(ChangeKind.COMMAND, False)]
+    assert [(change.kind, change.is_cause) for change in incident.changes] == [(LoggedChangeKind.COMMAND, False)]
 
 
 def test_stop_of_the_unit_is_the_cause_unless_pacemaker_requested_it() -> None:
     stop = "-6 b systemd Stopping wiki.service - Wiki..."
-    assert causes(only_incident(RUNNING, stop, MONITOR_FAILS)) == [(ChangeKind.UNIT, "b")]
+    assert causes(only_incident(RUNNING, stop, MONITOR_FAILS)) == [(LoggedChangeKind.UNIT, "b")]
     own = "0.5 b systemd Stopping wiki.service - Wiki..."
     assert analyse(log_set(RUNNING, RESTARTED, own)).changes == ()
 
@@ -113,15 +113,15 @@ def test_update_by_the_controller_is_no_change() -> None:
 def test_attribute_of_the_node_that_a_resource_left_is_the_cause() -> None:
     moved = RESTARTED.replace("Restart wiki ( b ) due to resource definition change", "Move wiki ( b -> a )")
     attribute = "-5 abc pacemaker-attrd Setting pingd[b]: 1000 -> 0"
-    assert causes(only_incident(RUNNING, attribute, moved)) == [(ChangeKind.ATTRIBUTE, "b")]
+    assert causes(only_incident(RUNNING, attribute, moved)) == [(LoggedChangeKind.ATTRIBUTE, "b")]
 
 
 def test_change_during_a_rollout_is_never_the_cause() -> None:
     begin = "-3 abc corotui corotui change: begin, user ann"
     incident = only_incident(RUNNING, begin, update(-0.1, f"+  {NVPAIR.format('nic')}:  @value=eth1"), RESTARTED)
     assert [(change.kind, change.during_corotui, change.is_cause) for change in incident.changes] == [
-        (ChangeKind.COROTUI, False, False),
-        (ChangeKind.CONFIGURATION, True, False),
+        (LoggedChangeKind.COROTUI, False, False),
+        (LoggedChangeKind.CONFIGURATION, True, False),
     ]
 
 
