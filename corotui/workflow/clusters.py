@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from corotui.cluster.events import EventSink, ignore_event
+from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster, Node
 from corotui.directory import Directory
@@ -212,6 +212,8 @@ async def adopt(target: Path, seed: Node, prompter: Prompter, *, report: EventSi
         directory = write_directory(target, found)
         if keys := read_optional(known_hosts):
             write_atomic(directory.known_hosts, keys)
+    for warning in found.warnings:
+        report(Note(text=warning, is_warning=True))
     return found.cluster
 
 

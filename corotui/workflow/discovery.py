@@ -27,6 +27,7 @@ from corotui.ssh.reachability import (
     inherited_settings,
     is_own_login,
 )
+from corotui.workflow.imported_nodes import shared_address_warnings
 from corotui.workflow.peer_hosts import ListedNode, listed_nodes, node_names, shared_settings
 from corotui.workflow.pull import complete_conf
 
@@ -48,6 +49,8 @@ class DiscoveredCluster:
 
     cluster: Cluster
     conf: bytes
+    warnings: tuple[str, ...] = ()
+    """Reasons why a host in `cluster` may be wrong."""
 
 
 async def with_local(seed: Node) -> Node:
@@ -75,7 +78,7 @@ async def discover(connections: Connections, seed: Node, *, fallback_name: str) 
     name = next((name for name in names if not name_fault(name)), "cluster")
     shared = shared_settings(nodes)
     nodes = tuple(replace(node, ssh=shared) if node.local else node for node in nodes)
-    return DiscoveredCluster(Cluster(name, nodes, ssh=shared), conf)
+    return DiscoveredCluster(Cluster(name, nodes, ssh=shared), conf, tuple(shared_address_warnings(facts)))
 
 
 async def query_seed(connections: Connections, seed: Node) -> tuple[Node, NodeFacts]:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from itertools import count
 
 from corotui.cluster.model import Node, host_fault, name_fault
+from corotui.cluster.phrasing import format_list
 from corotui.conf.document import ConfNode
 from corotui.facts.model import NodeFacts
 from corotui.rollout.outside_changes import Nodelist
@@ -23,8 +24,29 @@ def is_machine_of(entry: ConfNode, facts: NodeFacts) -> bool:
 
 
 def management_address(entry: ConfNode, facts: NodeFacts) -> str:
-    """Return the address at which Proxmox VE logs in to a node, according to another node's facts, or ""."""
-    return facts.pmxcfs.addresses.get(entry.name, "") if facts.pmxcfs else ""
+    """Return the address at which Proxmox VE logs in to a node, according to another node's facts, or "".
+
+    Each node publishes the address that its own /etc/hosts gives it. That address is ignored if another node has
+    published it too, and the name of only that other node resolves to it here.
+    """
+    addresses = facts.pmxcfs.addresses if facts.pmxcfs else {}
+    address = addresses.get(entry.name, "")
+    claimants = [name for name, published in addresses.items() if published == address]
+    owners = [name for name in claimants if address in map(str, facts.resolves.get(name, ()))]
+    return "" if owners and entry.name not in owners else address
+
+
+def shared_address_warnings(facts: NodeFacts) -> Iterator[str]:
+    """Yield a warning for each management address that several Proxmox VE nodes have published."""
+    names_by_address: dict[str, list[str]] = {}
+    for name, address in (facts.pmxcfs.addresses if facts.pmxcfs else {}).items():
+        names_by_address.setdefault(address, []).append(name)
+    for address, names in names_by_address.items():
+        if len(names) > 1:
+            yield (
+                f"Proxmox VE lists {address} for {format_list(names, most=4)}, because /etc/hosts on one of them is "
+                "wrong. Check their hosts in cluster.toml, and run `corotui doctor`."
+            )
 
 
 def find_entry(node: Node, nodelist: Nodelist, facts: NodeFacts | None) -> ConfNode | None:

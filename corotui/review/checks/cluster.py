@@ -38,7 +38,7 @@ def _current_state(evidence: ReviewEvidence) -> Iterator[Finding]:
         what = "The cluster has no quorum, so further failures cannot be reviewed."
         yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor)
         return
-    if not evidence.ring.healthy:
+    if not evidence.ring.is_operational:
         what = "The cluster is already degraded. The review assumes one more failure."
         yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor)
     omitted = [] if status is None else [item.name for item in status.services if item.state in _NOT_WORKING]

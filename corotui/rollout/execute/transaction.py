@@ -470,7 +470,7 @@ def _with_revert(outcome: Outcome, plan: Plan) -> Outcome:
     """Return the outcome with the command that reverts the change, if the change replaced a configuration."""
     if not outcome.is_applied or plan.current_conf is None or plan.current_conf == plan.conf:
         return outcome
-    return replace(outcome, revert=revert_sentence(plan.conf, plan.current_conf))
+    return replace(outcome, revert=revert_sentence(plan.conf, plan.current_conf, is_proxmox=plan.proxmox is not None))
 
 
 async def _confirm_unchanged(plan: Plan, shells: Shells, report: EventSink, stop: StopRequest) -> Outcome:

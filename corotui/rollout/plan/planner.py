@@ -137,7 +137,7 @@ def make_plan(given: PlanInputs) -> Plan:
     sentences += step_sentences(step for step in steps if step.nodes != (DIRECTORY,))
     revert = ""
     if inputs.current_conf is not None and any(node.gets_conf for node in plan.nodes):
-        revert = revert_sentence(inputs.conf, inputs.current_conf)
+        revert = revert_sentence(inputs.conf, inputs.current_conf, is_proxmox=plan.proxmox is not None)
     return replace(
         plan,
         summary=tuple(sentences),

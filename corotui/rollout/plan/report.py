@@ -186,7 +186,7 @@ def step_sentences(steps: Iterable[PlanStep]) -> Iterator[str]:
         yield f"{what} on {format_list(nodes)}{order}."
 
 
-def revert_sentence(conf: bytes, previous: bytes) -> str:
+def revert_sentence(conf: bytes, previous: bytes, *, is_proxmox: bool) -> str:
     """Return a sentence with the commands that revert the cluster from `conf` to `previous`.
 
     `restore` does not change members: it refuses a file that omits a running node.
@@ -198,7 +198,9 @@ def revert_sentence(conf: bytes, previous: bytes) -> str:
     commands = []
     if added:
         commands.append(f"`corotui member remove` for {format_list(added)}")
-    if removed:
+    if removed and is_proxmox:
+        commands.append(f"`pvecm add` on {format_list(removed)} after a reinstallation")
+    elif removed:
         commands.append(f"`corotui member add` for {format_list(removed)}")
     return f"To revert this change later, use {' and '.join(commands) or '`corotui restore`'}."
 
