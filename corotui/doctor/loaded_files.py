@@ -24,13 +24,13 @@ loaded() {{
     now=$(date +%s) maps=
     read -r up _ <"$PROC/uptime"
     echo "now $now"
-    for process in $(grep -lsxE 'corosync|corosync-qdevic|pacemakerd|sbd' "$PROC"/[0-9]*/comm); do
+    for process in $(grep -lsxE 'corosync|corosync-qdevic|pacemakerd|sbd|pmxcfs' "$PROC"/[0-9]*/comm); do
         process=${{process%/comm}}
         [ -O "$process" ] && [ "$process/root/." -ef / ] || continue
         read -r name <"$process/comm" && read -r line <"$process/stat" || continue
         set -- ${{line##*) }}
         echo "started $name ${{process##*/}} $((now - ${{up%%.*}} + ${{20:-0}} / 100))"
-        maps="$maps $process/maps"
+        [ "$name" = pmxcfs ] || maps="$maps $process/maps"
     done
     [ -z "$maps" ] || grep -sHE ' r-xp .* /(usr|lib|opt).*(corosync|knet|libqb|pacemaker|libcrm|sbd).* .deleted.$' $maps
     stat -L -c 'file %Y %Z %n' {" ".join(_FILES)}

@@ -193,12 +193,13 @@ def shared_version(views: Sequence[NodeView]) -> int | None:
 
 
 def edited_nodes(views: Sequence[NodeView]) -> dict[str, int]:
-    """Return the config_version of each local corosync.conf that is newer than /etc/pve, unless all are the same."""
+    """Return the config_version of each local corosync.conf that is newer than /etc/pve and than another node's."""
     shared = shared_version(views)
-    local = {name: pmxcfs.local_version or 0 for name, pmxcfs in _states(views).items()}
-    if shared is None or (len(local) == len(views) and len(set(local.values())) == 1):
+    local = {name: pmxcfs.local_version for name, pmxcfs in _states(views).items() if pmxcfs.local_version}
+    if shared is None or not local:
         return {}
-    return {name: version for name, version in local.items() if version > shared}
+    usual = max(shared, min(local.values()))
+    return {name: version for name, version in local.items() if version > usual}
 
 
 def describe_local_edit(edited: Mapping[str, int]) -> str:

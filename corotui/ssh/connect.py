@@ -360,6 +360,7 @@ class Connector:
             )
         if self.target.user == "root" and not login.refused_because:
             step += " On Proxmox VE, root's keys are in /etc/pve: check `systemctl status pve-cluster` on the console."
+            step += " A wrong entry for the node in /etc/hosts is a common reason why that service fails."
         if ignored := self.target.without_effect:
             step += f" corotui ignores these settings in your ssh configuration: {', '.join(ignored)}."
         return AuthenticationError(what, node=self.node, stage="authenticate", next_step=step)

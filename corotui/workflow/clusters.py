@@ -194,11 +194,14 @@ def new_directory_path(target: Path) -> Path:
     return path
 
 
-async def adopt(target: Path, seed: Node, prompter: Prompter, *, report: EventSink = ignore_event) -> Cluster:
+async def adopt(
+    target: Path, seed: Node, prompter: Prompter, *, report: EventSink = ignore_event, warn: EventSink = ignore_event
+) -> Cluster:
     """Create the cluster directory `target` from the corosync.conf on the node `seed`. No node is changed.
 
     `target` must be empty or not exist. `prompter` handles host key and password prompts, and `report` receives each
-    command that runs. A relative key file path is resolved against the working directory.
+    command that runs. `warn` receives any doubts about the nodes' hosts. A relative key file path is resolved against
+    the working directory.
     """
     target = new_directory_path(target)
     seed = with_absolute_key(seed)
@@ -213,7 +216,7 @@ async def adopt(target: Path, seed: Node, prompter: Prompter, *, report: EventSi
         if keys := read_optional(known_hosts):
             write_atomic(directory.known_hosts, keys)
     for warning in found.warnings:
-        report(Note(text=warning, is_warning=True))
+        warn(Note(text=warning, is_warning=True))
     return found.cluster
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,7 @@ from corotui.conf.constants import CONF_PATH, MAX_NODES
 from corotui.directory import Directory
 from corotui.errors import NodeUnreachableError, UsageError, WorkError
 from corotui.facts.model import NodeFacts
+from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.ssh.connections import Connections
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.clusters import adopt
@@ -191,3 +193,17 @@ def test_parse_node_rejects_invalid_destinations(text: str) -> None:
 @given(st.text(max_size=40))
 def test_parse_node_raises_no_exception_other_than_usage_error(text: str) -> None:
     assert_never_raises(parse_node, text, allowed=UsageError)
+
+
+@pytest.mark.parametrize("owner", ["n2", "n3"])
+async def test_address_that_two_proxmox_nodes_publish_goes_to_its_owner(owner: str, tmp_path: Path) -> None:
+    shared = "192.0.2.9"
+    pmxcfs = Pmxcfs(PmxcfsState.OK, addresses={"n2": shared, "n3": shared})
+    node_facts = replace(COMPLETE, hostname="n1", pmxcfs=pmxcfs, resolves={owner: (ip_address(shared),)})
+    warnings: list[object] = []
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        fake_network(monkeypatch, answering(node_facts))
+        cluster = await adopt(tmp_path / "db", CONTACT, NonInteractive(), warn=warnings.append)
+    hosts = {node.name: node.host for node in cluster.nodes if node.name != "n1"}
+    assert hosts == {"n2": "10.77.0.2", "n3": "10.77.0.3", owner: shared}
+    assert len(warnings) == 1

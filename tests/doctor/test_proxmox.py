@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import hashlib
+
 import pytest
 
 from corotui.cluster.finding import Finding, RollOut, Severity
 from corotui.errors import AuthenticationError, NodeUnreachableError
-from tests.support.pmxcfs_outputs import FROZEN, STOPPED, mounted
+from tests.support.pmxcfs_outputs import FROZEN, SHARED, STOPPED, mounted
 from tests.support.recorded_evidence import RecordedNode, conf_of, findings, remove_from_ring
 
 Nodes = dict[str, RecordedNode]
@@ -99,3 +101,86 @@ async def test_forcing_quorum_is_offered_although_the_unreachable_nodes_have_no_
     nodes["node3"].error = NodeUnreachableError("no route", node="node3", stage="connect")
     advice = [remedy for finding in await findings(nodes) for remedy in finding.remedies]
     assert [remedy.node for remedy in advice if "pvecm expected 1" in remedy.manual] == ["node1"]
+
+
+def edit_locally(nodes: Nodes, *, quorate: bool = True) -> None:
+    """Raise config_version on node3 from 1 to 7. The other nodes have the file that is in /etc/pve."""
+    digest = hashlib.sha256(conf_of(nodes["node1"])).hexdigest()
+    outputs = (mounted(quorate=quorate, local=local) for local in (f"local {digest} 1", f"local {'b' * 64} 7"))
+    set_pmxcfs(nodes, *(output.replace(SHARED, f"shared {digest} 1") for output in outputs))
+    nodes["node3"].conf("config_version: 1", "config_version: 7")
+
+
+def lock_out_node2(nodes: Nodes) -> None:
+    remove_from_ring(nodes, "node2")
+    pmxcfs = nodes["node2"].ring["pmxcfs"]
+    nodes["node2"].stopped()
+    nodes["node2"].ring["pmxcfs"] = (0, pmxcfs[1].replace('"quorate": 1', '"quorate": 0'))
+    logged = "[CMAP  ] Received config version (7) is different than my config version (1)! Exiting"
+    nodes["node2"].doctor["journal"] = (0, f"2026-11-22T08:45:40+0000 node2 corosync[7]:   {logged}")
+
+
+@pytest.mark.parametrize("has_restarted", [False, True])
+async def test_local_edit_is_one_finding_with_a_fix_through_etc_pve(nodes: Nodes, has_restarted: bool) -> None:
+    edit_locally(nodes)
+    if has_restarted:
+        lock_out_node2(nodes)
+    (finding,) = await findings(nodes)
+    assert (finding.code, finding.node) == ("pmxcfs-conf-differs", "node3")
+    assert ("node2" in {item.node for item in finding.evidence}) is has_restarted
+    assert [remedy.action for remedy in finding.remedies] == [RollOut(), None]
+
+
+async def test_local_edit_that_was_put_back_but_still_runs_is_the_cause(nodes: Nodes) -> None:
+    edit_locally(nodes)
+    nodes["node3"].conf("config_version: 7", "config_version: 1")
+    nodes["node3"].ring["pmxcfs"] = nodes["node1"].ring["pmxcfs"]
+    nodes["node3"].change("ring", "cmap", "totem.config_version (u64) = 1", "totem.config_version (u64) = 7")
+    lock_out_node2(nodes)
+    assert errors(await findings(nodes)) == [("pmxcfs-conf-differs", "node3")]
+
+
+async def test_local_edit_has_no_rollout_if_the_directory_differs_from_etc_pve(nodes: Nodes) -> None:
+    edit_locally(nodes)
+    found = await findings(nodes, conf=conf_of(nodes["node1"]) + b"# pending\n")
+    assert not found[0].chosen_remedies
+
+
+def resolve_own_name(nodes: Nodes, address: str) -> None:
+    lines = nodes["node3"].facts["names"].splitlines()
+    if not address:
+        lines = [line for line in lines if "10.77.3.3" not in line]
+    nodes["node3"].facts["names"] = "\n".join(lines).replace("10.77.3.3", address)
+
+
+@pytest.mark.parametrize("address", ["127.0.1.1", ""])
+async def test_fix_for_pmxcfs_that_cannot_resolve_its_name_corrects_hosts_first(nodes: Nodes, address: str) -> None:
+    set_pmxcfs(nodes, mounted(offline=["node3"]), STOPPED)
+    resolve_own_name(nodes, address)
+    logged = (
+        "2026-12-27T13:10:38+00:00 node3 pmxcfs[9931]: [main] crit: Unable to resolve node name 'node3' to a "
+        "non-loopback IP address - missing entry in '/etc/hosts' or DNS?"
+    )
+    nodes["node3"].doctor["stack-log"] = (0, logged)
+    (finding,) = await findings(nodes)
+    assert (finding.code, finding.node, finding.evidence[0].text) == ("pmxcfs-stopped", "node3", logged)
+    (remedy,) = finding.remedies
+    assert "address=10.77.3.3" in remedy.commands[-2]
+    assert "restart pve-cluster" in remedy.commands[-1]
+
+
+@pytest.mark.parametrize(
+    ("address", "code"), [("127.0.1.1", "name-on-loopback"), ("", "name-unresolved"), ("10.77.3.2", "name-wrong")]
+)
+async def test_wrong_own_name_is_a_warning_while_pmxcfs_runs(nodes: Nodes, address: str, code: str) -> None:
+    set_pmxcfs(nodes, mounted(), mounted())
+    resolve_own_name(nodes, address)
+    (finding,) = await findings(nodes)
+    assert (finding.code, finding.node, finding.severity) == (code, "node3", Severity.WARNING)
+    assert finding.chosen_remedies
+
+
+async def test_unreachable_node_that_published_another_nodes_address_is_named(nodes: Nodes) -> None:
+    set_pmxcfs(nodes, mounted().replace("192.0.2.3", "10.77.3.2"), mounted())
+    nodes["node3"].error = NodeUnreachableError("cannot resolve", node="node3", stage="resolve")
+    assert errors(await findings(nodes)) == [("name-wrong", "node3"), ("node-unreachable", "node3")]

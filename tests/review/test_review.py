@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.cluster_toml import parse_cluster
+from corotui.cluster.finding import Severity
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.review import render_outcomes
 from corotui.errors import FileError
@@ -274,3 +275,9 @@ def test_monitor_that_fences_on_failure_is_noted(action, expected):
     )
     live = replace(POWER, agents=cib.config.agents, resources=cib.config.resources)
     assert [finding.code for finding in review(replace(cluster(), live_cib=live)).findings] == expected
+
+
+def test_cluster_with_a_stopped_pmxcfs_is_already_degraded():
+    evidence = cluster()
+    stopped = replace(evidence.ring, pmxcfs_severity=Severity.ERROR)
+    assert codes(review(replace(evidence, ring=stopped))) == {"already-degraded"}

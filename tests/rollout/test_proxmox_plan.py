@@ -245,3 +245,8 @@ def test_start_arms_ha_only_when_all_nodes_run() -> None:
     assert rebooted.changes_nothing
     assert not with_ha_resume(rebooted, [stop]).changes_nothing
     assert with_ha_resume(service_plan(HEALTHY, "start"), [stop]).changes_nothing, "the operator has armed HA"
+
+
+def test_removed_node_is_added_again_with_pvecm() -> None:
+    alone = all_on_proxmox({"node1": on_node("node1", CONF, CONF, (1,))}, None, PmxcfsState.READ_ONLY)
+    assert "`pvecm add`" in plan(ring_conf(1), alone).report.revert

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import argparse
 import re
+from functools import partial
 from pathlib import Path
 
 from corotui.cli import exit_codes
 from corotui.cli.node_arguments import listed_nodes, node_lines, with_login
 from corotui.cli.output import Output
 from corotui.cli.prompts import TerminalPrompter
-from corotui.cli.session import open_workflow
+from corotui.cli.session import open_workflow, print_note
 from corotui.cli.steps import StepReporter
 from corotui.cluster.commands import command
 from corotui.cluster.destination import is_named_by_address, parse_destination
@@ -70,7 +71,7 @@ async def _adopt(args: argparse.Namespace, out: Output) -> int:
     prompter = TerminalPrompter(out, accept_new_host_keys=args.accept_new_host_keys)
     out.show_status(f"  querying {contact.name} ...")
     report = ignore_event if out.json else StepReporter(out, verbose=args.verbose).event
-    adopted = await clusters.adopt(target, contact, prompter, report=report)
+    adopted = await clusters.adopt(target, contact, prompter, report=report, warn=partial(print_note, out))
     if args.accept_new_host_keys:  # store the other nodes' keys now, because the next command may be unattended
         async with open_workflow(args, out) as workflow:
             await workflow.nodes.connect()

@@ -91,6 +91,8 @@ def local_edit(context: DiagnosisContext) -> Iterator[Finding]:
         return
     names = list(edited)
     what = f"corosync.conf was edited locally on {joined(names)}, and not in /etc/pve."
+    if any(node.name in edited and node.conf == context.conf for node in context.nodes):  # corotui may have written it
+        what = f"{joined(names)} received a corosync.conf with a higher config_version than the one in /etc/pve."
     if exits:
         what = f"corosync exited on {joined(list(exits))} because {what}"
     changes = [change for change in context.differences.get(names[0], ()) if change.what != "totem.config_version"]
