@@ -188,8 +188,10 @@ def _read_only_findings(states: Mapping[str, Pmxcfs], views: Sequence[NodeView])
 
 def shared_version(views: Sequence[NodeView]) -> int | None:
     """Return the config_version in /etc/pve, or None if it is unknown. A node without quorum may have an older one."""
-    versions = [pmxcfs.conf_version for pmxcfs in _states(views).values() if pmxcfs.conf_version is not None]
-    return max(versions, default=None)
+    known = [pmxcfs for pmxcfs in _states(views).values() if pmxcfs.conf_version is not None]
+    if len(known) < len(views) and not any(pmxcfs.state is PmxcfsState.OK for pmxcfs in known):
+        return None
+    return max((pmxcfs.conf_version or 0 for pmxcfs in known), default=None)
 
 
 def edited_nodes(views: Sequence[NodeView]) -> dict[str, int]:

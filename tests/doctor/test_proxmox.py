@@ -184,3 +184,20 @@ async def test_unreachable_node_that_published_another_nodes_address_is_named(no
     set_pmxcfs(nodes, mounted().replace("192.0.2.3", "10.77.3.2"), mounted())
     nodes["node3"].error = NodeUnreachableError("cannot resolve", node="node3", stage="resolve")
     assert errors(await findings(nodes)) == [("name-wrong", "node3"), ("node-unreachable", "node3")]
+
+
+@pytest.mark.parametrize("is_reachable", [True, False])
+async def test_locked_out_node_is_started_only_if_no_node_can_have_the_edit(nodes: Nodes, is_reachable: bool) -> None:
+    set_pmxcfs(nodes, mounted(), mounted())
+    lock_out_node2(nodes)
+    if not is_reachable:
+        nodes["node3"].error = NodeUnreachableError("no route", node="node3", stage="connect")
+    (finding,) = (finding for finding in await findings(nodes) if finding.node == "node2")
+    assert (finding.code, finding.remedies[0].starts_corosync) == ("daemon-stopped", is_reachable)
+
+
+async def test_outdated_etc_pve_of_an_isolated_node_does_not_make_the_other_files_edits(nodes: Nodes) -> None:
+    set_pmxcfs(nodes, STOPPED.replace(" 3\n", " 7\n"), mounted(quorate=False))
+    remove_from_ring(nodes)
+    nodes["node3"].alone()
+    assert "pmxcfs-conf-differs" not in {finding.code for finding in await findings(nodes)}

@@ -16,6 +16,7 @@ from corotui.doctor.causes.daemon import find_start_failure
 from corotui.doctor.causes.files import list_changes
 from corotui.doctor.context import DiagnosisContext, addresses_of, is_older
 from corotui.doctor.evidence import NodeEvidence, resolved
+from corotui.doctor.remedies import start
 from corotui.facts.pmxcfs import PmxcfsState
 from corotui.messages import last_line, start_reasons
 from corotui.network.names import Resolution
@@ -88,6 +89,7 @@ def local_edit(context: DiagnosisContext) -> Iterator[Finding]:
             edited[node.name] = version
             evidence.append(Evidence(f"corosync runs config_version {version}, and /etc/pve has {shared}", node.name))
     if not edited:
+        yield from _exits_without_edit(context, exits)
         return
     names = list(edited)
     what = f"corosync.conf was edited locally on {joined(names)}, and not in /etc/pve."
@@ -105,6 +107,29 @@ def local_edit(context: DiagnosisContext) -> Iterator[Finding]:
         evidence=(*evidence, *exits.values(), *list_changes(names[0], changes)),
         remedies=_end_local_edit(context, edited, list(exits)),
     )
+
+
+def _exits_without_edit(context: DiagnosisContext, exits: Mapping[str, Evidence]) -> Iterator[Finding]:
+    """`daemon-stopped`: a node exited because of a config_version that no examined node has any longer."""
+    unknown = [node.name for node in context.nodes if not node.reachable]
+    for node in context.nodes:
+        if node.name not in exits:
+            continue
+        why = "That local edit has been undone."
+        remedy = start(context, node)
+        if unknown:
+            why = f"corosync.conf was probably edited locally on {joined(unknown)}, which is unreachable."
+            manual = f"Restore access to {joined(unknown)}, then run `corotui doctor` again."
+            remedy = Remedy("find the edited node", privileged=False, manual=manual)
+        yield Finding(
+            Severity.ERROR,
+            "daemon-stopped",
+            f"corosync exited on {node.name} because another node had a higher config_version than /etc/pve.",
+            node.name,
+            why=why,
+            evidence=(exits[node.name],),
+            remedies=(remedy,),
+        )
 
 
 def _version_exits(context: DiagnosisContext, *, above: int) -> dict[str, Evidence]:
