@@ -151,11 +151,16 @@ def with_changes(
 def _symptom(subject: FindingSubject, now: float) -> ObservedSymptom:
     errors = [error.text for error in subject.errors[:_MAX_LINES]]
     symptom = ObservedSymptom(now + 1, subject.nodes, subject.names, errors, is_running=subject.was_running)
-    symptom = replace(symptom, depends_on_files=not subject.was_ended)
+    symptom = replace(symptom, depends_on_files=subject.depends_on_files)
     if subject.at is None:
         return replace(symptom, period=_UNKNOWN_ONSET)
     symptom = replace(symptom, at=subject.at + 1)
-    return symptom if subject.daemon or subject.config.agent else replace(symptom, period=_LINK_TIMEOUT)
+    if subject.was_running:
+        is_address = traits_of(subject.config.agent).is_address
+        return replace(symptom, period=subject.config.detection_seconds + 1, uses_network=is_address)
+    return (
+        symptom if subject.daemon or subject.config.agent else replace(symptom, period=_LINK_TIMEOUT, uses_network=True)
+    )
 
 
 def _reasons(finding: Finding, causes: Sequence[LoggedChange], now: float) -> Iterator[str]:

@@ -64,6 +64,8 @@ def incident_finding(incident: Incident, command: str = "") -> Finding:
 
 def _is_failure(incident: Incident) -> bool:
     """An administrator who moves or disables a resource without sudo leaves only the scheduler's decision."""
+    if incident.trigger.kind is TriggerKind.VOTES_CHANGED and not incident.fencings:
+        return any(downtime.resource for downtime in incident.downtimes)  # a second node costs the first its quorum
     return not incident.is_orderly and incident.kind not in (
         IncidentKind.SERVICE_INTERRUPTED,
         IncidentKind.DAEMON_STOPPED,

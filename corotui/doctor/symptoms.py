@@ -23,6 +23,7 @@ from corotui.logs.recognize import lines_of_kind
 from corotui.messages import start_reasons
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.resource_config import ResourceConfig
+from corotui.pacemaker.values import PROBE
 from corotui.ring import pmxcfs
 from corotui.ring.links import LINK_DOWN
 from corotui.ring.resources import STOPPED
@@ -37,6 +38,8 @@ STOPPED_DAEMONS: Final = {
 DAEMON_CODES: Final = {
     **STOPPED_DAEMONS,
     **dict.fromkeys((start_reasons.CONF, start_reasons.LIBRARY, "daemon-hung", "corosync-service-refused"), "corosync"),
+    "running-differs": "corosync",
+    "node-standby": "pacemaker",
     NOT_JOINED: "pacemaker",
     "qdevice-not-connected": "corosync-qdevice",
 }
@@ -58,8 +61,8 @@ class FindingSubject:
     """The messages before the failure on the first node, the best first."""
     at: float | None = None
     """When it failed, or None if that is not known."""
-    was_ended: bool = False
-    """True if a daemon was stopped or killed, and has not failed by itself."""
+    depends_on_files: bool = False
+    """True if it failed to start or to work, as opposed to being stopped, killed or not placed."""
     was_running: bool = False
     """True if a monitor has found the resource dead."""
     is_network: bool = False
@@ -99,7 +102,9 @@ def subject_of(context: DiagnosisContext, view: PacemakerView | None, finding: F
     is_network = finding.code in _NETWORK_CODES
     links = [name for node in nodes if _lacks_link(node) for name in _link_names(context, node)]
     at = _last_link_failure(context, nodes) if links else None
-    return FindingSubject(tuple(node.name for node in nodes), (finding.place, *links), at=at, is_network=is_network)
+    return FindingSubject(
+        tuple(node.name for node in nodes), (finding.place, *links), at=at, depends_on_files=True, is_network=is_network
+    )
 
 
 def _last_link_failure(context: DiagnosisContext, nodes: Sequence[NodeEvidence]) -> float | None:
@@ -121,7 +126,7 @@ def _daemon_subject(daemon: str, nodes: Sequence[NodeEvidence]) -> FindingSubjec
     at = errors[0].line.stamp.exact if errors and errors[0].line else None
     has_failed = bool(errors) or (daemon == "corosync" and nodes[0].unit.result == "exit-code")
     names = tuple(node.name for node in nodes)
-    return FindingSubject(names, (daemon,), daemon, errors=errors, at=at, was_ended=is_stopped and not has_failed)
+    return FindingSubject(names, (daemon,), daemon, errors=errors, at=at, depends_on_files=has_failed or not is_stopped)
 
 
 def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: Finding) -> FindingSubject:
@@ -152,6 +157,7 @@ def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: F
         suppliers=tuple(_suppliers(view, errors, resource, first.node)),
         at=first.at + first.seconds,
         was_running=first.task == "monitor",
+        depends_on_files=first.task in ("start", PROBE),
         unfit_nodes=tuple(unfit),
         moving_paths=tuple(filter(None, mounts)),
     )

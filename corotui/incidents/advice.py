@@ -81,7 +81,7 @@ def with_known_cause(incident: Incident) -> Iterator[Prevention]:
             yield Prevention(kind, measure.node, measure.subject, reasons[0].text, evidence=evidence)
         elif measure.kind is not PreventionKind.CHECK_PLACEMENT or not causes:
             yield measure
-        elif any(change.kind is LoggedChangeKind.CONFIGURATION for change in causes):
+        elif any(change.kind is LoggedChangeKind.CONFIGURATION and not change.expires_at for change in causes):
             yield replace(measure, kind=PreventionKind.SIMULATE_CHANGE, evidence=causes[0].evidence)
 
 

@@ -23,6 +23,7 @@ from corotui.logs.failure_logs import Quote, output_quotes, ranked
 from corotui.logs.kinds import LogKind
 from corotui.logs.last_errors import Gravity
 from corotui.logs.model import LogEvent, LogLine
+from corotui.pacemaker.agents import traits_of
 
 RESOURCE_TRIGGERS = (TriggerKind.RESOURCE_FAILED, TriggerKind.STOP_FAILED)
 _DAEMON_TRIGGERS = (TriggerKind.DAEMON_DIED, TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE, TriggerKind.UNKNOWN)
@@ -31,8 +32,10 @@ _UNNOTICED = 120.0  # seconds for which a resource may be dead before its monito
 _LONGEST_ACTION = 1800.0
 _DECISION = 3.0  # seconds from an update of the CIB to the scheduler's decision
 _DAMPENING = 30.0  # seconds from the change of an attribute until it is written to the CIB
+_RECHECK = 900.0  # seconds after which Pacemaker before 2.0.3 notices that a rule has expired
+_LINK_TIMEOUT = 15.0  # seconds from a change of the network until corosync logs a failed link
 _MAX_ERRORS = 3
-_SIGNAL = re.compile(r"code=killed|signal \d")
+_SIGNAL = re.compile(r"code=killed|signal (?:\d|SIG)")
 _KILL_COMMANDS = ("kill", "pkill", "killall")
 
 
@@ -101,7 +104,7 @@ def with_background(
     errors = errors[:_MAX_ERRORS]
     listed = changes_before(changes, _symptom(index, incident, changes, errors, names))
     if trigger.kind is TriggerKind.SCHEDULED and not any(change.is_cause for change in listed):
-        listed = tuple(_with_attribute_as_cause(listed, trigger))
+        listed = _with_expired_rule(listed, changes, trigger) or tuple(_with_attribute_as_cause(listed, trigger))
     # The trigger may already be a command.
     known = {id(event) for event in trigger.evidence}
     listed = tuple(change for change in listed if id(change.evidence[0]) not in known)
@@ -124,15 +127,12 @@ def _symptom(
     texts = [trigger.detail if not trigger.user else "", *(error.text for error in errors)]
     symptom = ObservedSymptom(trigger.at + trigger.evidence[-1].line.resolution, (trigger.node,), errors=texts)
     if trigger.kind in RESOURCE_TRIGGERS:
-        is_monitor = trigger.action in ("monitor", "probe", "")
-        killers = _KILL_COMMANDS if is_monitor and any(map(_SIGNAL.search, texts)) else ()
-        worked_at = failure_period(index, trigger)[0] if trigger.action != "start" else -inf
-        if trigger.kind is TriggerKind.STOP_FAILED:
-            worked_at -= _DECISION * 2  # what requested the stop
-        elif is_monitor:
-            worked_at -= 1
-        names = (trigger.subject, *names, *killers)
-        return replace(symptom, names=names, worked_at=worked_at, is_running=is_monitor)
+        return _resource_symptom(index, trigger, replace(symptom, names=(trigger.subject, *names)))
+    if trigger.kind in (TriggerKind.NETWORK, TriggerKind.NIC_DOWN):
+        nodes = (trigger.node,) if trigger.node else index.nodes
+        return ObservedSymptom(
+            symptom.at, nodes, (trigger.subject,), period=_LINK_TIMEOUT, uses_network=not trigger.user
+        )
     if trigger.kind is TriggerKind.SCHEDULED:
         return replace(symptom, names=_reconfigured(changes, trigger, names), errors=(), worked_at=trigger.at - 10)
     if daemon := failed_daemon(incident):
@@ -141,6 +141,25 @@ def _symptom(
         worked_at = -inf if errors else trigger.at - _UNNOTICED
         return replace(symptom, names=names, worked_at=worked_at, depends_on_files=bool(errors))
     return replace(symptom, names=(trigger.subject,), errors=(), worked_at=trigger.at - _UNNOTICED)
+
+
+def _resource_symptom(index: EventIndex, trigger: Trigger, symptom: ObservedSymptom) -> ObservedSymptom:
+    if trigger.action == "start":
+        return symptom
+    # A start before the beginning of the log may have succeeded after any earlier change.
+    logged_since, _ = index.span(trigger.node) or (trigger.at, trigger.at)
+    began, _ = failure_period(index, trigger)
+    if trigger.kind is TriggerKind.STOP_FAILED:
+        return replace(symptom, worked_at=began - 2 * _DECISION)  # the request for the stop precedes it
+    killers = _KILL_COMMANDS if any(map(_SIGNAL.search, symptom.errors)) else ()
+    return replace(
+        symptom,
+        names=(*symptom.names, *killers),
+        worked_at=max(began - 1, logged_since),
+        is_running=True,
+        depends_on_files=False,
+        uses_network=any(traits_of(f"ocf:{name}").is_address for name in symptom.names),
+    )
 
 
 def _reconfigured(changes: Sequence[LoggedChange], trigger: Trigger, names: Collection[str]) -> list[str]:
@@ -153,6 +172,17 @@ def _reconfigured(changes: Sequence[LoggedChange], trigger: Trigger, names: Coll
         if change.kind is LoggedChangeKind.CONFIGURATION and 0 <= trigger.at + 1 - change.at <= _DECISION + 1:
             found += [change.subject] if change.subject else re.findall(r"[\w-]+(?==)|(?<= )\w+-[\w-]+", change.detail)
     return found
+
+
+def _with_expired_rule(
+    listed: Sequence[LoggedChange], changes: Sequence[LoggedChange], trigger: Trigger
+) -> tuple[LoggedChange, ...]:
+    """Return the list with the rule of the resource that had just expired as the cause, or () if there is none."""
+    for change in reversed(changes):
+        has_expired = change.expires_at is not None and -1 <= trigger.at - change.expires_at <= _RECHECK
+        if has_expired and (change.subject == trigger.subject or trigger.at - (change.expires_at or 0) <= _DECISION):
+            return (replace(change, is_cause=True), *(other for other in listed if other is not change))
+    return ()
 
 
 def _with_attribute_as_cause(changes: Sequence[LoggedChange], trigger: Trigger) -> Iterator[LoggedChange]:

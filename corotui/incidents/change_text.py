@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from math import inf
 
 from corotui.cluster.phrasing import excerpt, format_age, format_clock
 from corotui.incidents.model import LastError, LoggedChange, LoggedChangeKind
@@ -63,6 +64,8 @@ def causes_text(changes: Sequence[LoggedChange], at: float) -> str:
         age = at - group[0].at
         when = "Immediately before" if age < _IMMEDIATE else f"{format_age(age)} earlier"
         sentences.append(f"{when}, {group_text(group)}.")
+        if any((change.expires_at or inf) <= at + 1 for change in group):
+            sentences.append("That rule had just expired.")
     return " ".join(sentences)
 
 

@@ -85,7 +85,7 @@ def _files(index: EventIndex) -> Iterator[LoggedChange]:
             other is not event and other.detail.startswith(event.detail) for other in near
         )
         is_boot = bool(index.find((LogKind.BOOT,), event.at - 5, event.at + 5, event.node))
-        if not packages and not has_entry and not is_boot:
+        if not (packages or has_entry or is_boot or ".wants/" in event.detail):
             yield _change(LoggedChangeKind.FILE, event, "", subject=event.detail)
 
 
@@ -169,6 +169,7 @@ def _update(index: EventIndex, diff: Sequence[LogEvent], completion: LogEvent | 
             ", ".join(settings),
             subject,
             client="" if completion is None else completion.client,
+            expires_at=next((event.seconds for event in events if event.seconds), None),
             evidence=(*events[:_MAX_SETTINGS], *filter(None, (completion,))),
         )
 

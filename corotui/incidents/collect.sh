@@ -133,7 +133,7 @@ if [ -z "$read_files" ]; then
     part cib-log
     for file in /var/log/pacemaker/pacemaker.log.1 /var/log/pacemaker/pacemaker.log /var/log/pacemaker.log; do
         [ ! -f "$file" ] || limit 5 tail -c 50000000 "$file"
-    done 2>/dev/null | grep -a -F -e /cib/configuration -e '<nvpair ' -e '<primitive ' -e '.0)' |
+    done 2>/dev/null | grep -a -F -e /cib/configuration -e '<nvpair ' -e '<primitive ' -e '<date_expr' -e '.0)' |
         grep -a -v 'id="status-\|@id=[^/]*, @\|section status' | tail -n 2000
 fi
 

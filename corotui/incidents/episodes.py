@@ -268,9 +268,19 @@ class _Sweep:
             is_recovery_of_stop = event.action == "recover" and event.resource in episode.failed_resources
             return event.action not in ("stop", "demote") and not is_recovery_of_stop
         if signal is Signal.LOSS:
-            return self._is_abrupt_loss_of_other(episode, event)
+            return self._is_abrupt_loss_of_other(episode, event) or self._is_later_loss_of_quorum(event)
         is_late = event.at - episode.last > _UNTIL_NOTICED
         return is_late or fence_target(event) not in episode.nodes
+
+    def _is_later_loss_of_quorum(self, event: LogEvent) -> bool:
+        """True if a node kept quorum in its membership, and lost it only later, together with the quorum device."""
+        if event.kind is not LogKind.QUORUM_LOST:
+            return False
+        change = self._index.latest((LogKind.MEMBERSHIP, LogKind.MEMBERS), event.node, event.at - 1)
+        is_settled = change is not None and change.kind is LogKind.MEMBERS
+        has_changed = self._index.find((LogKind.MEMBERSHIP,), event.at - 1, event.at + 1, event.node)
+        device = self._index.find((LogKind.QDEVICE_LOST,), event.at - QUIET, event.at + QUIET, event.node)
+        return is_settled and not has_changed and bool(device)
 
     def _is_abrupt_loss_of_other(self, stop: Episode, event: LogEvent) -> bool:
         """True if the token was lost because of a node that was not being stopped, or had started again."""

@@ -70,6 +70,8 @@ class TriggerKind(StrEnum):
     NEVER_JOINED = "never-joined"
     SBD_DISK_LOST = "sbd-disk-lost"
     QDEVICE_LOST = "qdevice-lost"
+    VOTES_CHANGED = "votes-changed"
+    """A reload of corosync.conf raised the expected votes, as when a node is added."""
     ADMINISTRATOR = "administrator"
     """A stop or reboot was requested. The confidence is `certain` only if the logs show by whom."""
     PACKAGE = "package"
@@ -137,6 +139,8 @@ class LoggedChange(Statement):
     user: str = ""
     client: str = ""
     """The program that changed the CIB."""
+    expires_at: float | None = None
+    """When a new rule ends, as that of a move with a lifetime does."""
     during_corotui: bool = False
     """True if corotui was changing the node at that time, and may have done it."""
     is_cause: bool = False

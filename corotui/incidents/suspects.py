@@ -17,6 +17,7 @@ from corotui.incidents.index import TIME
 from corotui.incidents.model import LoggedChange, LoggedChangeKind
 
 _RECENT = 600.0  # seconds before a symptom in which a change is listed
+_JUST_BEFORE = 120.0
 _MAX_LISTED = 5
 _MAX_FILE_AGE = 86400.0  # a daemon reads a broken file only at its next start
 _WORD = re.compile(r"[\w./@:+-]+")
@@ -25,6 +26,10 @@ _ADDRESS = re.compile(r"\d{1,3}(?:\.\d{1,3}){3}")
 _SUFFIX = re.compile(r"\.(?:service|mount|socket)(?:\.d)?$|(?<=\d)/\d{1,3}$|\.conf$")
 _CLUSTER_TOOL = re.compile(r"(?:^|/)(?:pcs|crm|crm_\w+|cibadmin|ha-manager) ")
 _COMMON_PATHS = frozenset({"/etc/passwd", "/etc/group", "/dev/null", "/usr/bin", "/var/lib", "/var/log", "/var/run"})
+_NETWORK_TOOLS = (
+    *("nft", "nftables", "iptables", "netfilter-persistent", "ufw", "firewalld", "firewall-cmd", "ip", "tc", "ethtool"),
+    *("ifdown", "ifreload", "networking", "networkctl", "systemd-networkd", "netplan", "nmcli", "NetworkManager"),
+)
 _CONFIGURATION_PATHS = ("/etc/", "/usr/lib/ocf/", "/usr/lib/systemd/", "/lib/systemd/", "/run/systemd/")
 _LOCAL_KINDS = (LoggedChangeKind.COMMAND, LoggedChangeKind.PACKAGE, LoggedChangeKind.FILE, LoggedChangeKind.UNIT)
 _PREFERENCE = (
@@ -52,7 +57,9 @@ class ObservedSymptom:
     period: float = _RECENT
     """The seconds before it in which a change that names it is the cause."""
     depends_on_files: bool = True
-    """False if a daemon was stopped or killed, which none of its files can explain."""
+    """False if a running program has ended. Only a file that its error names can explain that."""
+    uses_network: bool = False
+    """True if a link or an address was lost, which any tool for the firewall or the interfaces can cause."""
     is_running: bool = False
     """True if something that was running has ended, which the stop of a unit can explain."""
 
@@ -70,9 +77,18 @@ def changes_before(changes: Sequence[LoggedChange], symptom: ObservedSymptom) ->
     recent = [change for change in earlier if change.at >= symptom.at - _RECENT]
     causes = _causes(earlier, symptom)
     others = [change for change in recent if not any(_is_part_of(change, cause) for cause in causes)]
+    others = [change for change in others if _is_worth_listing(change, symptom)]
     listed = [replace(cause, is_cause=True) for cause in causes]
     listed += _most_telling(others, symptom.nodes)[: _MAX_LISTED - len(causes)]
     return tuple(sorted(listed, key=TIME))
+
+
+def _is_worth_listing(change: LoggedChange, symptom: ObservedSymptom) -> bool:
+    """Files and units change all the time. They are listed only if they are close to the symptom in time and place."""
+    if change.kind not in (LoggedChangeKind.FILE, LoggedChangeKind.UNIT):
+        return True
+    is_near = change.at >= symptom.at - _JUST_BEFORE
+    return is_near and not change.subject.endswith("/") and not _is_elsewhere(change, symptom.nodes)
 
 
 def _causes(changes: Sequence[LoggedChange], symptom: ObservedSymptom) -> list[LoggedChange]:
@@ -81,19 +97,8 @@ def _causes(changes: Sequence[LoggedChange], symptom: ObservedSymptom) -> list[L
     names = {*symptom.names, *quoted} - {""}
     candidates = []
     for change in changes:
-        if change.during_corotui or change.at < symptom.worked_at:
-            continue
-        if change.kind is LoggedChangeKind.UNIT and not (symptom.is_running and change.detail == "stopped"):
-            continue
-        if change.kind is LoggedChangeKind.FILE and not symptom.depends_on_files:
-            continue
-        if change.at >= symptom.at - symptom.period:
-            is_named = _is_named(change, names, symptom.nodes)
-        else:
-            is_named = (
-                change.kind is LoggedChangeKind.FILE and change.subject in quoted and change.node in symptom.nodes
-            )
-        if is_named:
+        is_possible = not change.during_corotui and change.at >= symptom.worked_at
+        if is_possible and _may_be_cause(change, symptom, names, quoted):
             candidates.append(change)
     if not candidates:
         return []
@@ -106,6 +111,21 @@ def _causes(changes: Sequence[LoggedChange], symptom: ObservedSymptom) -> list[L
     if local and not specific and not _alters_node(latest) and latest.kind is not LoggedChangeKind.UNIT:
         causes = [*_with_its_parts(local[-1], candidates)[:1], *causes]
     return causes
+
+
+def _may_be_cause(
+    change: LoggedChange, symptom: ObservedSymptom, names: Collection[str], quoted: Collection[str]
+) -> bool:
+    is_file = change.kind is LoggedChangeKind.FILE
+    if is_file and change.subject in quoted:
+        return change.node in symptom.nodes
+    if change.at < symptom.at - symptom.period:
+        return False
+    if symptom.uses_network and _is_named(change, _NETWORK_TOOLS, symptom.nodes) and not is_file:
+        return change.kind is not LoggedChangeKind.CONFIGURATION
+    if change.kind is LoggedChangeKind.UNIT and not (symptom.is_running and change.detail == "stopped"):
+        return False
+    return (symptom.depends_on_files or not is_file) and _is_named(change, names, symptom.nodes)
 
 
 def _alters_node(change: LoggedChange) -> bool:
@@ -143,6 +163,10 @@ def _is_named(change: LoggedChange, names: Collection[str], nodes: Collection[st
     words = _WORD.findall(f"{change.subject} {change.detail}")
     if _is_elsewhere(change, nodes):
         names = [name for name in names if _ADDRESS.fullmatch(name)]  # another node can take an address
+    if change.kind is LoggedChangeKind.COMMAND:
+        words.append(change.detail.partition(" ")[0].rpartition("/")[2])
+    elif change.subject.endswith("/"):  # the time of a directory changes with any of its entries
+        names = [name for name in names if not name.startswith(change.subject)]
     is_package = change.kind is LoggedChangeKind.PACKAGE
     return any(refers_to(word, name, is_package=is_package) for name in names for word in words)
 

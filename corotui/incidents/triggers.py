@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from corotui.incidents import commands
 from corotui.incidents.coverage import Topic
-from corotui.incidents.episodes import SELF_RESET_KINDS, Signal
+from corotui.incidents.episodes import QUIET, SELF_RESET_KINDS, Signal
 from corotui.incidents.fencing import WATCHDOG_METHODS
 from corotui.incidents.inferred_trigger import infer_trigger
 from corotui.incidents.loss import AFTERMATH, LOOKBACK, Loss
@@ -126,7 +126,7 @@ def _node_failure(loss: Loss) -> Trigger:
             found = [trigger for node in others if (trigger := check(loss, node))]
         if found:
             return min(found, key=lambda trigger: trigger.at)
-    return _quorum_device(loss) or infer_trigger(loss, suspects[0] if suspects else "")
+    return _votes(loss) or infer_trigger(loss, suspects[0] if suspects else "")
 
 
 def _suspects(loss: Loss) -> list[str]:
@@ -262,13 +262,16 @@ def _interface(loss: Loss, node: str) -> Trigger | None:
     return _trigger(TriggerKind.NIC_DOWN, down[0], Confidence.LIKELY) if down else None
 
 
-def _quorum_device(loss: Loss) -> Trigger | None:
+def _votes(loss: Loss) -> Trigger | None:
     """Return the trigger if a node lost quorum although no member left."""
     losses = loss.episode.of(Signal.LOSS)
     if not losses or losses[0].kind is not LogKind.QUORUM_LOST or loss.left(losses[:3]):
         return None
-    lost = loss.find(losses[0].node, LogKind.QDEVICE_LOST)
-    return _trigger(TriggerKind.QDEVICE_LOST, lost[0], Confidence.LIKELY) if lost else None
+    lost = loss.find(losses[0].node, LogKind.QDEVICE_LOST, after=QUIET)
+    if lost:
+        return _trigger(TriggerKind.QDEVICE_LOST, lost[0], Confidence.LIKELY)
+    reloads = loss.find(losses[0].node, LogKind.CONFIG_RELOAD, before=2, after=0)
+    return _trigger(TriggerKind.VOTES_CHANGED, reloads[-1], Confidence.LIKELY) if reloads else None
 
 
 def _trigger(kind: TriggerKind, event: LogEvent, confidence: Confidence) -> Trigger:

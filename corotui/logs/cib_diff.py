@@ -7,11 +7,14 @@ The CIB manager logs one line per element: "++" for a new one, "+" for new value
 from __future__ import annotations
 
 import re
+from datetime import datetime
 from typing import Final, NamedTuple
 
 from corotui.cluster.password_syntax import is_secret_name
 
-DIFF_LINE: Final = r"(?P<action>\+\+|\+|--) +(?P<detail>(?:/cib/configuration|<nvpair |<primitive ).*)"
+DIFF_LINE: Final = (
+    r"(?P<action>\+\+|\+|--) +(?P<detail>(?:/cib/configuration|<nvpair |<primitive |<date_expression ).*)"
+)
 """Matches a line of a diff. The children of a new element have no path."""
 _STEP = re.compile(r"/([\w-]+)(?:\[@id='([^']*)'\])?")
 _ELEMENT = re.compile(r"<([\w-]+)")
@@ -39,6 +42,8 @@ class DiffLine(NamedTuple):
     """The node whose attribute changes."""
     is_child: bool = False
     """True if the element is inside that of the previous line."""
+    ends_at: float | None = None
+    """When a rule expires, if its date has a time zone."""
 
 
 def shown_value(name: str, value: str) -> str:
@@ -67,9 +72,20 @@ def read_diff_line(sign: str, content: str) -> DiffLine | None:
         name = attributes.get("name") or element_id.removeprefix(f"{steps[-2][1]}-" if steps[1:] else "")
         value = shown_value(name, attributes.get("value", ""))
         return DiffLine(resource, f"removed {name}" if sign == "--" else f"set {name}={value}", node_id, not path)
+    if tag == "date_expression" and sign == "++":
+        end = attributes.get("end", "")[:40]
+        return DiffLine(resource, f"until {end}", node_id, not path, _seconds(end)) if end else None
     if sign == "++" and _SETS.fullmatch(tag):
         return DiffLine(resource, "", node_id)
     verb = {"++": "added", "+": "changed", "--": "removed"}[sign]
     shown = " ".join(f"{name}={value}" for name, value in attributes.items() if _SHOWN_ATTRIBUTES.fullmatch(name))
     text = f"{verb} {'constraint' if tag.startswith('rsc_') and element_id else tag} {element_id}".rstrip()
     return DiffLine(resource, f"{text} ({shown})" if shown else text, node_id)
+
+
+def _seconds(date: str) -> float | None:
+    try:
+        moment = datetime.fromisoformat(re.sub(r" (?=[-+Z])", "", date))
+    except ValueError:
+        return None
+    return moment.timestamp() if moment.tzinfo else None

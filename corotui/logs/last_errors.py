@@ -36,9 +36,10 @@ _LEVELS = {
 _NAMES = "|".join(_LEVELS)
 # "ERROR: ", "[emerg] " and "[core:error] ", after at most a time, a process ID and a subsystem
 _LEVEL = re.compile(rf"(?i).{{0,100}}?(?:(?<![\w./-])({_NAMES}):|\[(?:\w*:)?({_NAMES})\])")
+_BARE_LEVEL = re.compile(rf"(?:{_NAMES.upper()})(?= )")
 _TIME = re.compile(r"[\[(]?(?:\d+:[A-Z] )?(?:[A-Za-z]{3} |[\d/.-]+[ T_]+){0,4}\d?\d:\d\d:\d\d[\d.,:+Z-]*(?: \d{4})?")
 _DECORATION = re.compile(
-    rf"(?i)(?:[\s\]):#-]+|[A-Z]{{3,4}} (?=\[)|\[(?:(?:\w*:)?(?:{_NAMES})|\d+|pid [^\]]*)\]|\d+#\d+:|\d+ (?=\[)"
+    rf"(?i)(?:[\s\]):#*-]+|[A-Z]{{3,4}} (?=\[)|\[(?:(?:\w*:)?(?:{_NAMES})|\d+|pid [^\]]*)\]|\d+#\d+:|\d+ (?=\[)"
     rf"|(?:{_NAMES}):)+"
 )
 # strerror(3) and gai_strerror(3)
@@ -53,9 +54,10 @@ _SYSTEM_ERROR = re.compile(
 _PROBLEM = re.compile(
     r"(?i)error|fail|fatal|panic|cannot|can't|can not|could ?n[o']t|denied|no such|invalid|unable|refus|reject|in use"
     r"|\bnot (?:\w+ )?(?:found|exist|permitted|allowed|supported|installed|configured|valid|set|active|available)"
-    r"|n't exist|missing|unknown|unrecognized|unexpected|busy|timed? ?out|corrupt|exception|expired|mismatch|illegal"
+    r"|n't exist|missing|unknown|unrecognized|unexpected|busy|timed? ?out\b|corrupt|exception|expired|mismatch|illegal"
     r"|malformed|incompatible|insufficient|exceed|\bmust\b|\bbad\b|\bwrong\b|\babort|unmet condition|is masked"
 )
+_FINAL = re.compile(r"(?i)\b(?:fatal|panic|unrecoverable|aborting|corrupt)")
 _AFTERMATH = re.compile(
     r"(?i)failed with result|^failed to start |process exited|repeated too quickly|scheduled restart job"
     r"|exiting with (?:status|code)|exited with |^traceback|^see .* for details|(?:examine|check|see) the .*log"
@@ -73,7 +75,9 @@ def gravity(message: str) -> Gravity:
     """Return how likely a message is to state the cause of a failure."""
     message = message[:_MAX_LENGTH]
     level = _LEVEL.match(message)
-    stated = _LEVELS[(level[1] or level[2]).lower()] if level else None
+    bare = _BARE_LEVEL.match(without_decoration(message))
+    name = (level[1] or level[2]) if level else bare and bare[0]
+    stated = _LEVELS[name.lower()] if name else None
     if stated is Gravity.NONE:
         return stated
     if _SYSTEM_ERROR.search(message):
@@ -82,6 +86,8 @@ def gravity(message: str) -> Gravity:
         return Gravity.AFTERMATH
     if stated is not None:
         return stated
+    if _FINAL.search(message):
+        return Gravity.FATAL
     return Gravity.ERROR if _PROBLEM.search(message) else Gravity.NONE
 
 

@@ -377,7 +377,10 @@ _PACEMAKER = (
 # The CIB manager logs these lines at the level "info", so they are in pacemaker.log and not in the journal. An update
 # of the configuration resets the last number of the CIB's version.
 _CIB_MANAGER = (
-    *(_Row(Kind.CIB_CHANGED, phrase, DIFF_LINE) for phrase in ("/cib/configuration", "<nvpair ", "<primitive ")),
+    *(
+        _Row(Kind.CIB_CHANGED, phrase, DIFF_LINE)
+        for phrase in ("/cib/configuration", "<nvpair ", "<primitive ", "<date_expression ")
+    ),
     _Row(Kind.CIB_UPDATED, ".0)", r"Completed cib_.*origin=(?P<origin>[^/]+)/(?P<client>[^/]+)/.*version=[\d.]+\.0\)"),
 )
 
@@ -495,7 +498,8 @@ _UNIT_DETAILS = (
     _Row(
         Kind.UNIT_OBSTACLE,
         "",
-        r"OOM killer|Dependency failed|skipped|Failed to (?!start)|Failed at step|PID file|masked|timed out",
+        r"OOM killer|Dependency failed|skipped|Failed to (?!start)|Failed at step|PID file|masked|timed out"
+        r"|Sent signal .* on client request",
     ),
     _Row(Kind.UNIT_EXITED, "process exited, code=exited"),
     _Row(Kind.UNIT_KILLED, "process exited"),

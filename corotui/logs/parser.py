@@ -132,7 +132,7 @@ def _without_secrets(event: LogEvent) -> LogEvent | None:
         diff = read_diff_line(event.action, event.detail)
         if diff is None:
             return None
-        event = replace(event, resource=diff.resource, detail=diff.text, node_id=diff.node_id)
+        event = replace(event, resource=diff.resource, detail=diff.text, node_id=diff.node_id, seconds=diff.ends_at)
         event = replace(event, action="child") if diff.is_child else event
         text = " ".join(filter(None, (diff.resource, diff.text or "new settings")))
     else:

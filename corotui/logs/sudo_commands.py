@@ -16,6 +16,7 @@ _PLAIN_PROGRAM = re.compile(
     r"systemctl|service|ch(?:mod|own|grp|attr)|rm|rmdir|mkdir|mv|cp|ln|touch|truncate|fallocate|umount|ifup|ethtool|tc"
     r"|ip6?tables|nft|ufw|firewall-cmd|sysctl|modprobe|rmmod|setenforce|swapoff|(?:user|group)del|hostnamectl|dpkg"
     r"|apt(?:-get)?|rpm|dnf|yum|zypper|vim?|nano|sudoedit|corosync-\w+|pg_ctl\w*|[lv]g?v?change|drbdadm|timedatectl"
+    r"|networkctl|netplan|logrotate|a2(?:en|dis)\w+|apache2?ctl"
 )
 """The programs whose arguments hold no secret."""
 _SHELL_WORD = re.compile(r"[^\s'\";|&<>]+")

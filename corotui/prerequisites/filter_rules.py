@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
-from ipaddress import ip_network
+from ipaddress import ip_address, ip_network, summarize_address_range
 from typing import NamedTuple
 
 from corotui.facts.model import IpAddress, IpNetwork
@@ -59,7 +59,7 @@ class Condition(NamedTuple):
 
     def holds(self, packet: Packet) -> bool | None:
         """Return whether the packet matches the condition, or None if the result is unknown or depends on the peer."""
-        with suppress(ValueError):  # a name in place of a number, or a range of addresses
+        with suppress(ValueError):  # a name in place of a number
             holds = self._has_value(packet)
             return holds if holds is None else holds is not self.is_inverted
         return None
@@ -82,7 +82,7 @@ class Condition(NamedTuple):
             case "dport":
                 return any(packet.port in _ports(value) for value in values)
             case "saddr" | "daddr":
-                networks = [_network(value) for value in values]
+                networks = [network for value in values for network in _networks(value)]
                 addresses = packet.sources if self.what == "saddr" else packet.destinations
                 return _common(any(ip in network for network in networks) for ip in addresses)
             case "iif" | "iifname" | "oif" | "oifname" if self.what.startswith("o") is packet.outgoing:
@@ -99,12 +99,17 @@ def _common(results: Iterable[bool]) -> bool | None:
 
 
 @lru_cache(maxsize=4096)
-def _network(text: str) -> IpNetwork:
-    """Parse a network address in a firewall rule.
+def _networks(text: str) -> tuple[IpNetwork, ...]:
+    """Parse a network or a range of addresses in a firewall rule.
 
     The result is cached because each rule is evaluated for several packets.
     """
-    return ip_network(text, strict=False)
+    first, _, last = text.partition("-")
+    if not last:
+        return (ip_network(text, strict=False),)
+    if ip_address(first).version != ip_address(last).version:
+        raise ValueError(text)
+    return tuple(summarize_address_range(ip_address(first), ip_address(last)))
 
 
 _SERVICES = {"netsupport": "5405", "hpoms-dps-lstn": "5404"}

@@ -7,6 +7,7 @@ from datetime import UTC
 
 import pytest
 
+from corotui.doctor.incident_findings import with_incidents
 from corotui.incidents.analysis import analyse
 from corotui.incidents.change_records import file_events, login_events, package_events
 from corotui.incidents.json_form import report_document
@@ -33,6 +34,12 @@ STOPPED = """
 0 b systemd Stopping corosync.service - Corosync Cluster Engine...
 0.1 b corosync [MAIN  ] Node was shut down by a signal
 0.2 ac corosync [TOTEM ] A new membership (1.40) was formed. Members left: 2
+"""
+CUT_OFF = """
+0 abc corosync [TOTEM ] A processor failed, forming new configuration.
+4 ac corosync [TOTEM ] A new membership (1.40) was formed. Members left: 2
+4 b corosync [TOTEM ] A new membership (2.40) was formed. Members left: 1 3
+4 b corosync [QUORUM] This node is within the non-primary component and will NOT provide any services.
 """
 NVPAIR = "/cib/configuration/resources/primitive[@id='wiki']/instance_attributes[@id='wiki-p']/nvpair[@id='wiki-p-{}']"
 
@@ -203,3 +210,49 @@ def test_element_that_only_moved_in_a_replaced_configuration_is_no_event() -> No
 )
 def test_word_refers_to_a_name(word: str, name: str, expected: bool) -> None:
     assert refers_to(word, name) is expected
+
+
+def test_changed_file_does_not_explain_the_end_of_a_running_service() -> None:
+    files = file_events("b", f"{START - 8} f /etc/logrotate.d/wiki")
+    assert causes(with_records(RUNNING, MONITOR_FAILS, records=list(files))) == []
+
+
+def test_directory_above_a_named_file_is_neither_the_cause_nor_listed() -> None:
+    failure = "0 b controld Result of start operation for wiki on b: error\n0 b controld wiki_start_0@b output [ {} ]"
+    files = file_events("b", f"{START - 8} d /etc/site")
+    assert with_records(failure.format("cannot read /etc/site/keys"), records=list(files)).changes == ()
+
+
+def test_firewall_that_started_before_a_network_failure_is_its_cause() -> None:
+    incident = only_incident(sudo(-5, "b", "/usr/bin/systemctl start nftables"), CUT_OFF)
+    assert (incident.trigger.kind, causes(incident)) == (TriggerKind.NETWORK, [(LoggedChangeKind.COMMAND, "b")])
+
+
+def test_move_after_the_end_of_a_lifetime_is_explained_by_that_rule() -> None:
+    constraint = '++ /cib/configuration/constraints:  <rsc_location id="cli-prefer-wiki" rsc="wiki" role="Started"/>'
+    rule = '-7200 abc pacemaker-based info: ++    <date_expression id="e" operation="lt" end="2026-09-21 14:13:19 Z"/>'
+    added = f"-7200.01 abc pacemaker-based info: {constraint}\n{rule}"
+    moved = RESTARTED.replace("Restart wiki ( b ) due to resource definition change", "Move wiki ( b -> a )")
+    [change] = only_incident(RUNNING, added, moved).changes
+    assert (change.is_cause, change.expires_at) == (True, START - 1)
+
+
+def test_loss_of_the_quorum_device_during_a_planned_stop_is_its_own_incident() -> None:
+    lost = """
+    0.3 ac corosync [QUORUM] Members[2]: 1 3
+    9 ac corosync [QUORUM] This node is within the non-primary component and will NOT provide any services.
+    11 ac corosync-qdevice Can't connect to qnetd host. (-5986): Network address not available (in use?)
+    """
+    incidents = analyse(log_set(sudo(-0.1, "b", "/usr/bin/systemctl stop corosync"), STOPPED, lost)).incidents
+    assert [incident.trigger.kind for incident in incidents] == [TriggerKind.ADMINISTRATOR, TriggerKind.QDEVICE_LOST]
+
+
+def test_loss_of_quorum_after_a_reload_is_no_failure_of_a_node() -> None:
+    added = """
+    0 a corosync [CFG   ] Config reload requested by node 1
+    0.1 a corosync [QUORUM] This node is within the non-primary component and will NOT provide any services.
+    9 a corosync [QUORUM] This node is within the primary component and will provide service.
+    """
+    incident = only_incident(added, nodes="a")
+    assert incident.trigger.kind is TriggerKind.VOTES_CHANGED
+    assert with_incidents([], [incident], START) == ()

@@ -29,6 +29,9 @@ def journal(*rows: str) -> list[str]:
         ("shop.service: Failed with result 'exit-code'.", Gravity.AFTERMATH),
         ("INFO: no failed requests", Gravity.NONE),
         ("STATEMENT:  alter role x password 'unknown'", Gravity.NONE),
+        ("1:M 07 Mar 2026 09:08:07.123 * Set TimeoutStartSec in your unit.", Gravity.NONE),
+        ("1:M 07 Mar 2026 09:08:07.123 # WARNING A save may fail under low memory.", Gravity.WARNING),
+        ("1:M 07 Mar 2026 09:08:07.123 # Short read. Unrecoverable error.", Gravity.FATAL),
         ("ready to accept connections", Gravity.NONE),
     ],
 )

@@ -156,6 +156,7 @@ def _failed_device(view: PacemakerView, device: Resource) -> Finding:
         Severity.ERROR if exposed else Severity.WARNING,
         "fence-device-down",
         f"The fence device {device.name} is not working because {reasons}.",
+        place=device.name,
         why=why,
         evidence=evidence,
         remedies=(cleanup_remedy(view.state, device, may_fail_again=True),),

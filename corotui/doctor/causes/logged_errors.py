@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
@@ -86,6 +87,8 @@ def _unreported(context: DiagnosisContext) -> list[LoggedProblem]:
     quoted = [item.text for finding in context.found for item in finding.evidence]
     problems = [problem for node in context.nodes for problem in logged_problems(node)]
     reported = {problem.pattern for problem in problems if any(problem.text in text for text in quoted)}
+    failed = [finding.place for finding in context.found if finding.code.startswith("resource-") and finding.place]
+    reported |= {problem.pattern for problem in problems if any(_names(problem.text, name) for name in failed)}
     controller = min(
         (node for node in context.nodes if any(SCHEDULER in line for line in node.stack_log)),
         key=lambda node: -max(_scheduler_times(node)),
@@ -98,6 +101,11 @@ def _unreported(context: DiagnosisContext) -> list[LoggedProblem]:
         and not (problem.message and problem.message.is_incident)
         and (problem.program != SCHEDULER or (controller is not None and problem.node == controller.name))
     ]
+
+
+def _names(text: str, resource: str) -> bool:
+    """True if a message is about a resource or one of its operations, such as db_start_0."""
+    return re.search(rf"(?<![\w.-]){re.escape(resource)}(?![A-Za-z0-9.-])", text) is not None
 
 
 def _scheduler_times(node: NodeEvidence) -> Iterator[float]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.commands import command
@@ -74,6 +75,7 @@ _ADVICE = {
     "when the action ends or times out.",
     ObstacleKind.UNKNOWN: "Run `crm_simulate --live-check --show-scores` on a node.",
 }
+_LONG_NUMBER = re.compile(r"\d{3,}")
 _UNMANAGING = {"maintenance": "maintenance=true", "is-managed": "is-managed=false"}
 
 
@@ -81,7 +83,9 @@ def clauses(obstacles: Sequence[Obstacle]) -> list[str]:
     """Return one clause for each distinct obstacle, with all nodes that it applies to."""
     groups: dict[tuple[object, ...], list[Obstacle]] = {}
     for obstacle in obstacles:
-        groups.setdefault((obstacle.kind, obstacle.subject, obstacle.detail), []).append(obstacle)
+        # The same error has another process ID or port on each node.
+        detail = _LONG_NUMBER.sub("", obstacle.detail) if obstacle.failure else obstacle.detail
+        groups.setdefault((obstacle.kind, obstacle.subject, detail), []).append(obstacle)
     return [_clause(group) for group in groups.values()]
 
 
