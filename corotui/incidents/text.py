@@ -67,7 +67,7 @@ _TRIGGERS = {
     TriggerKind.NEVER_JOINED: "{node} had not joined when Pacemaker started, so its state was unknown",
     TriggerKind.SBD_DISK_LOST: "SBD on {node} lost access to {disk}",
     TriggerKind.QDEVICE_LOST: "{node} lost contact with the quorum device, and {probably}lost quorum for that reason",
-    TriggerKind.VOTES_CHANGED: "A reload of corosync.conf {probably}raised the votes that {node} needs, as a new node does",
+    TriggerKind.VOTES_CHANGED: "A reload of corosync.conf {probably}raised the number of votes that {node} needs",
     TriggerKind.PACKAGE: "The scripts of a package {probably}stopped {subject} on {node}",
     TriggerKind.SCHEDULED: "Pacemaker decided to {action} {subject}, which was running on {node}",
     TriggerKind.UNKNOWN: "The logs do not show what began this incident",

@@ -112,6 +112,8 @@ def test_conditional_drop_is_reported_as_possibly_blocking(rules: tuple[str, ...
     [
         ("", "ip saddr @s drop", []),
         ("192.0.2.1", "ip saddr @s drop", []),
+        ("192.0.2.1-192.0.2.9", "ip saddr @s drop", []),
+        ("10.77.0.1-10.77.0.3", "ip saddr @s drop", [True]),
         (
             "10.77.0.2 timeout 1h expires 59m1s,\n\t\t\t     10.77.0.3 counter packets 1 bytes 9",
             "ip saddr @s drop",
