@@ -13,7 +13,6 @@ import zipfile
 from pathlib import Path
 from typing import Any
 
-import deflate
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 ROOT = Path(__file__).parents[1]
@@ -72,15 +71,9 @@ class BuildHook(BuildHookInterface[Any]):
 
 
 def _recompress(wheel: Path) -> None:
-    """Write the wheel again with libdeflate, whose output is the same format as zlib's and 2.5 % smaller."""
+    """Write the wheel again with the best compression. hatchling has no setting for that."""
     with zipfile.ZipFile(wheel) as original:
         members = [(info, original.read(info)) for info in original.infolist()]
-    with wheel.open("wb") as file, zipfile.ZipFile(file, "w") as smaller:
+    with zipfile.ZipFile(wheel, "w") as smaller:
         for info, data in members:
-            # zipfile has no parameter for the compressor. Store the compressed bytes, and then correct the header.
-            smaller.writestr(info, deflate.deflate_compress(data, 12), zipfile.ZIP_STORED)
-            info.compress_type = zipfile.ZIP_DEFLATED
-            info.file_size = len(data)
-            info.CRC = deflate.crc32(data)
-            file.seek(info.header_offset)
-            file.write(info.FileHeader())
+            smaller.writestr(info, data, compresslevel=9)

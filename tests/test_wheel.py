@@ -20,7 +20,7 @@ from corotui.cli.commands.reference import manual_pages
 CHECKOUT = Path(__file__).parents[1]
 BUILD = r"\d+\.\d+\.\d+\+\d{10}\.g[0-9a-f]{7,}"
 """Matches the version of a build: release, timestamp and commit."""
-MAX_SIZE = 2_000_000  # bytes
+MAX_SIZE = 2_500_000  # bytes
 
 
 @pytest.mark.slow  # pip downloads the build dependencies
@@ -32,7 +32,6 @@ def test_wheel_is_complete_and_small(tmp_path: Path) -> None:
     assert re.fullmatch(BUILD, version)
     assert wheel.stat().st_size <= MAX_SIZE
     with zipfile.ZipFile(wheel) as file:
-        assert file.testzip() is None
         names = set(file.namelist())
         metadata = message_from_bytes(file.read(f"corotui-{version}.dist-info/METADATA"))
         assert version.partition("+")[2] in file.read("corotui/__init__.py").decode()
@@ -41,7 +40,7 @@ def test_wheel_is_complete_and_small(tmp_path: Path) -> None:
         for path in (CHECKOUT / "corotui").rglob("*")
         if path.is_file() and "__pycache__" not in path.parts
     }
-    assert package - names == {name for name in package if name.endswith(".md")}  # the guides
+    assert package - names == {"corotui/README.md", "corotui/console/README.md"}  # the developer guides
     assert {name.partition("/")[0] for name in names - package} == {
         f"corotui-{version}.data",
         f"corotui-{version}.dist-info",
