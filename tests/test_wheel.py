@@ -32,6 +32,7 @@ def test_wheel_is_complete_and_small(tmp_path: Path) -> None:
     assert re.fullmatch(BUILD, version)
     assert wheel.stat().st_size <= MAX_SIZE
     with zipfile.ZipFile(wheel) as file:
+        assert file.testzip() is None
         names = set(file.namelist())
         metadata = message_from_bytes(file.read(f"corotui-{version}.dist-info/METADATA"))
         assert version.partition("+")[2] in file.read("corotui/__init__.py").decode()
