@@ -413,7 +413,7 @@ def running_conf_differs(context: DiagnosisContext, node: NodeEvidence) -> Itera
     splitting = _splitting_values(context, node) if node.name not in context.explained else []
     why = (
         "The settings were changed at runtime, or the file was edited and not reloaded. "
-        "corosync will use the settings in the file after its next restart."
+        "corosync will use the settings in the file after its next restart, unless its options name another file."
     )
     yield Finding(
         Severity.ERROR if splitting else Severity.WARNING,
