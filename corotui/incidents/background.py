@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
+from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from math import inf
 
 from corotui.incidents.advice import with_known_cause
-from corotui.incidents.index import EventIndex
+from corotui.incidents.index import TIME, EventIndex
 from corotui.incidents.model import (
     Incident,
     IncidentKind,
@@ -178,9 +179,14 @@ def _with_expired_rule(
     listed: Sequence[LoggedChange], changes: Sequence[LoggedChange], trigger: Trigger
 ) -> tuple[LoggedChange, ...]:
     """Return the list with the rule of the resource that had just expired as the cause, or () if there is none."""
-    for change in reversed(changes):
-        has_expired = change.expires_at is not None and -1 <= trigger.at - change.expires_at <= _RECHECK
-        if has_expired and (change.subject == trigger.subject or trigger.at - (change.expires_at or 0) <= _DECISION):
+    later: set[str] = set()
+    for change in reversed(changes[: bisect_right(changes, trigger.at, key=TIME)]):
+        constraints = {event.unit for event in change.evidence if event.kind is LogKind.CIB_CHANGED} - {""}
+        is_replaced = not later.isdisjoint(constraints)
+        later |= constraints
+        if change.expires_at is None or is_replaced:
+            continue
+        if -1 <= trigger.at - change.expires_at <= (_RECHECK if change.subject == trigger.subject else _DECISION):
             return (replace(change, is_cause=True), *(other for other in listed if other is not change))
     return ()
 

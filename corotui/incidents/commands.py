@@ -44,8 +44,12 @@ def fence_command(index: EventIndex, at: float) -> LogEvent | None:
 
 
 def resource_command(index: EventIndex, at: float) -> LogEvent | None:
-    """Return a command that moved or stopped a resource immediately before the scheduler's decision."""
-    return _latest(index, _RESOURCE, at, 10)
+    """Return a command, or a change by corotui, that moved or stopped a resource just before the scheduler did."""
+    command = _latest(index, _RESOURCE, at, 10)
+    updates = index.find((LogKind.CIB_CHANGED,), at - 3, at + 1)
+    if command is None and updates:
+        return corotui_change(index, updates[0].node, updates[0].at)
+    return command
 
 
 def reboot_command(index: EventIndex, node: str, last_line: float) -> LogEvent | None:

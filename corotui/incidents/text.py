@@ -193,7 +193,9 @@ def trigger_text(trigger: Trigger) -> str:
         is_command = trigger.kind in _AFTER_COMMAND and trigger.user
         is_quoted = quote and not is_command
         sentence += f': "{quote}".' if is_quoted else "."
-    if trigger.user and trigger.kind in _AFTER_COMMAND:
+    if _is_by_corotui(trigger) and trigger.kind is TriggerKind.SCHEDULED:
+        sentence += f" corotui requested that in a change that {trigger.user} had started."
+    elif trigger.user and trigger.kind in _AFTER_COMMAND:
         sentence += f" Shortly before, {trigger.user} ran `{quote}`."
     elif trigger.user and trigger.kind is TriggerKind.DAEMON_DIED:
         sentence += f" Immediately before, {trigger.user} ran `{excerpt(trigger.evidence[0].detail, _MAX_QUOTE)}`."

@@ -44,6 +44,8 @@ class DiffLine(NamedTuple):
     """True if the element is inside that of the previous line."""
     ends_at: float | None = None
     """When a rule expires, if its date has a time zone."""
+    constraint: str = ""
+    """The ID of the location constraint that the line adds, changes or removes."""
 
 
 def shown_value(name: str, value: str) -> str:
@@ -80,7 +82,8 @@ def read_diff_line(sign: str, content: str) -> DiffLine | None:
     verb = {"++": "added", "+": "changed", "--": "removed"}[sign]
     shown = " ".join(f"{name}={value}" for name, value in attributes.items() if _SHOWN_ATTRIBUTES.fullmatch(name))
     text = f"{verb} {'constraint' if tag.startswith('rsc_') and element_id else tag} {element_id}".rstrip()
-    return DiffLine(resource, f"{text} ({shown})" if shown else text, node_id)
+    constraint = element_id if tag == "rsc_location" else ""
+    return DiffLine(resource, f"{text} ({shown})" if shown else text, node_id, constraint=constraint)
 
 
 def _seconds(date: str) -> float | None:

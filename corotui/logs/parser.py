@@ -132,8 +132,15 @@ def _without_secrets(event: LogEvent) -> LogEvent | None:
         diff = read_diff_line(event.action, event.detail)
         if diff is None:
             return None
-        event = replace(event, resource=diff.resource, detail=diff.text, node_id=diff.node_id, seconds=diff.ends_at)
-        event = replace(event, action="child") if diff.is_child else event
+        event = replace(
+            event,
+            action="child" if diff.is_child else event.action,
+            resource=diff.resource,
+            unit=diff.constraint,
+            node_id=diff.node_id,
+            seconds=diff.ends_at,
+            detail=diff.text,
+        )
         text = " ".join(filter(None, (diff.resource, diff.text or "new settings")))
     else:
         return event

@@ -123,13 +123,15 @@ def test_attribute_of_the_node_that_a_resource_left_is_the_cause() -> None:
     assert causes(only_incident(RUNNING, attribute, moved)) == [(LoggedChangeKind.ATTRIBUTE, "b")]
 
 
-def test_change_during_a_rollout_is_never_the_cause() -> None:
+def test_change_during_a_rollout_is_corotuis_and_not_the_operators() -> None:
     begin = "-3 abc corotui corotui change: begin, user ann"
-    incident = only_incident(RUNNING, begin, update(-0.1, f"+  {NVPAIR.format('nic')}:  @value=eth1"), RESTARTED)
-    assert [(change.kind, change.during_corotui, change.is_cause) for change in incident.changes] == [
-        (LoggedChangeKind.COROTUI, False, False),
-        (LoggedChangeKind.CONFIGURATION, True, False),
+    report = analyse(log_set(RUNNING, begin, update(-0.1, f"+  {NVPAIR.format('nic')}:  @value=eth1"), RESTARTED))
+    assert [(change.kind, change.during_corotui) for change in report.changes] == [
+        (LoggedChangeKind.COROTUI, False),
+        (LoggedChangeKind.CONFIGURATION, True),
     ]
+    [incident] = report.incidents
+    assert (incident.planned, incident.trigger.evidence[0].kind) == (True, LogKind.COROTUI_CHANGE)
 
 
 @pytest.mark.parametrize(
@@ -235,6 +237,8 @@ def test_move_after_the_end_of_a_lifetime_is_explained_by_that_rule() -> None:
     moved = RESTARTED.replace("Restart wiki ( b ) due to resource definition change", "Move wiki ( b -> a )")
     [change] = only_incident(RUNNING, added, moved).changes
     assert (change.is_cause, change.expires_at) == (True, START - 1)
+    removal = update(-3000, "-- /cib/configuration/constraints/rsc_location[@id='cli-prefer-wiki']")
+    assert only_incident(RUNNING, added, removal, moved).changes == ()
 
 
 def test_loss_of_the_quorum_device_during_a_planned_stop_is_its_own_incident() -> None:
