@@ -75,9 +75,8 @@ class LogKind(StrEnum):
     RESOURCE_ACTION = "resource-action"  # action, resource, instance, role, target (from), actor (to), detail
     AGENT_ERROR = "agent-error"  # resource, detail
     AGENT_OUTPUT = "agent-output"  # action, resource, detail
-    CIB_CHANGED = (
-        "cib-changed"  # action (the sign in the diff, or "child"), resource, node_id, detail, seconds (expiry)
-    )
+    # action (the sign in the diff, or "child"), resource, node_id, unit (the constraint), detail, seconds (expiry)
+    CIB_CHANGED = "cib-changed"
     CIB_UPDATED = "cib-updated"  # origin, client; it follows the lines of a diff
     NODE_ATTRIBUTE = "node-attribute"  # target, unit (the name), detail
     MAINTENANCE = "maintenance"  # detail ("true" or "false")
