@@ -17,7 +17,7 @@ from corotui.doctor.pacemaker.view import pacemaker_view
 from corotui.doctor.symptoms import STOPPED_DAEMONS, FindingSubject, subject_of
 from corotui.incidents.change_text import dated_change_text, group_text, simultaneous
 from corotui.incidents.model import LoggedChange
-from corotui.incidents.suspects import ObservedSymptom, changes_before
+from corotui.incidents.suspects import ObservedSymptom, changes_before, references
 from corotui.logs.last_errors import Gravity
 from corotui.pacemaker.agents import traits_of
 
@@ -137,7 +137,7 @@ def with_changes(
     explained = []
     lists_all = True
     for finding, subject in zip(findings, subjects(context, findings), strict=True):
-        listed = () if subject is None else changes_before(changes, _symptom(subject, now))
+        listed = () if subject is None else changes_before(changes, _symptom(finding, subject, now))
         causes = [change for change in listed if change.is_cause]
         others = [change for change in listed if not change.is_cause and lists_all][-_MAX_LINES:]
         if finding.severity is not Severity.ERROR:
@@ -148,10 +148,12 @@ def with_changes(
     return explained
 
 
-def _symptom(subject: FindingSubject, now: float) -> ObservedSymptom:
+def _symptom(finding: Finding, subject: FindingSubject, now: float) -> ObservedSymptom:
     errors = [error.text for error in subject.errors[:_MAX_LINES]]
     symptom = ObservedSymptom(now + 1, subject.nodes, subject.names, errors, is_running=subject.was_running)
     symptom = replace(symptom, depends_on_files=subject.depends_on_files)
+    if subject.daemon and not errors and (paths := _logged_paths(finding)):
+        symptom = replace(symptom, errors=paths, depends_on_files=False)  # its other files are not in question
     if subject.at is None:
         return replace(symptom, period=_UNKNOWN_ONSET)
     symptom = replace(symptom, at=subject.at + 1)
@@ -161,6 +163,12 @@ def _symptom(subject: FindingSubject, now: float) -> ObservedSymptom:
     return (
         symptom if subject.daemon or subject.config.agent else replace(symptom, period=_LINK_TIMEOUT, uses_network=True)
     )
+
+
+def _logged_paths(finding: Finding) -> list[str]:
+    """Return the files and directories in the log lines that a finding quotes."""
+    quoted = references(item.text for item in finding.evidence if item.source == "journal")
+    return sorted(name for name in quoted if name.startswith("/"))
 
 
 def _reasons(finding: Finding, causes: Sequence[LoggedChange], now: float) -> Iterator[str]:

@@ -11,16 +11,26 @@ import pytest
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.directory import Directory
 from corotui.doctor.evidence import NodeEvidence
-from corotui.doctor.explanations import COMPARED
+from corotui.doctor.examine import examine
+from corotui.doctor.explanations import COMPARED, with_changes
 from corotui.doctor.survey import with_survey
 from corotui.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent, LogLine
 from corotui.ring.model import NodeView
+from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection
 from corotui.workflow.failed_fixes import read_failed_fixes, record_failed_fix, without_failed_fixes
-from tests.support.pacemaker_replay import about, diagnose
-from tests.support.recorded_evidence import RecordedNode, findings, recorded_nodes, remove_from_ring
+from tests.support.pacemaker_replay import about, diagnose, load, replay
+from tests.support.recorded_evidence import (
+    CLUSTER,
+    RecordedNode,
+    conf_of,
+    findings,
+    no_sleep,
+    recorded_nodes,
+    remove_from_ring,
+)
 
 FAILED_START = """\
 2026-03-07T09:08:07+00:00 node3 systemd[1]: Starting corosync.service - Corosync Cluster Engine...
@@ -111,6 +121,21 @@ async def test_resource_outside_its_schedule_is_a_note_but_an_expired_period_is_
     assert about(await diagnose("time-window"), "batch").severity is Severity.INFO
     expired = await diagnose("time-window", ('hours="2-3"', 'years="2020"'))
     assert about(expired, "batch").severity is Severity.ERROR
+
+
+@pytest.mark.parametrize(
+    ("path", "is_related"), [("/etc/pacemaker/authkey", False), ("/var/lib/pacemaker/cib/cib.xml", True)]
+)
+async def test_only_the_file_that_a_running_daemon_complains_about_is_related(path: str, is_related: bool) -> None:
+    nodes = recorded_nodes()
+    for node in nodes.values():
+        replay(node, load("opt-in"))
+    found = await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), sleep=no_sleep)
+    event = LogEvent(LogKind.FILE_CHANGED, LogLine(0.0, "node2", "", ""))
+    change = LoggedChange(LoggedChangeKind.FILE, "node2", found.nodes[0].now - 1200, subject=path, evidence=(event,))
+    first = with_changes(found.context, found.findings, [change])[0]
+    assert first.code == "pacemaker-not-joined"
+    assert (path in first.why) == is_related
 
 
 START = Remedy("start corosync on a", "a", starts_corosync=True)
