@@ -60,23 +60,24 @@ class CibCopy:
         return ET.Element("cib") if root is None else root
 
     @cached_property
-    def _root(self) -> ET.Element:
+    def root(self) -> ET.Element:
+        """The element tree, which must not be edited."""
         return self.new_tree()
 
     @property
     def is_valid(self) -> bool:
         """True if the XML is a CIB with a configuration section."""
-        return self._root.tag == "cib" and self._root.find("configuration") is not None
+        return self.root.tag == "cib" and self.root.find("configuration") is not None
 
     @cached_property
     def history(self) -> CibHistory:
         """The transient attributes and operations."""
-        return read_history(self._root)
+        return read_history(self.root)
 
     @cached_property
     def config(self) -> Cib:
         """The configuration, and the parts of the status that decide where resources run."""
-        return _read_cib(self._root, self.history, time.time())
+        return _read_cib(self.root, self.history, time.time())
 
     @property
     def decisive_attributes(self) -> tuple[NodeAttribute, ...]:

@@ -1,13 +1,17 @@
-"""The commands that fix Pacemaker findings, for the management tool that the cluster uses. No I/O."""
+"""The commands that change Pacemaker's settings, for the doctor's fixes and for the everyday actions. No I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from xml.etree import ElementTree as ET
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import PacemakerChange, Remedy
+from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.resource import Resource
-from corotui.pacemaker.status import MAINTENANCE_OFF, Pacemaker
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.status import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker
+from corotui.pacemaker.switches import MAINTENANCE, STANDBY, transient_value
 
 _COMMANDS: Mapping[PacemakerChange, Mapping[str, str]] = {
     PacemakerChange.END_MAINTENANCE: {
@@ -54,3 +58,61 @@ def cleanup_remedy(state: Pacemaker, resource: Resource, *, may_fail_again: bool
     elif resource.nodes and not resource.failed and not resource.is_fence_device:
         manual += " Otherwise Pacemaker may stop the running service to try a node that is still broken."
     return Remedy(f"fix {resource.name}", manual=manual)
+
+
+def maintenance_command(*, is_on: bool) -> str:
+    """Return the command that switches the cluster's maintenance mode.
+
+    It also logs the new mode for `corotui why`, because Pacemaker does not write it to the journal.
+    """
+    switch = MAINTENANCE_ON if is_on else MAINTENANCE_OFF
+    note = command("logger", "-t", "corotui", f"corotui set maintenance-mode={str(is_on).lower()}")
+    return f"{switch} && {{ {note} || true; }}"
+
+
+def scenario_commands(scenario: Scenario, cib: CibCopy, now: float) -> Iterator[str]:
+    """Yield the commands that make the changes of an everyday action. `now` is the node's time in Unix seconds.
+
+    They use Pacemaker's own tools, which every node has.
+    """
+    if scenario.sets_maintenance or scenario.ends_maintenance:
+        yield maintenance_command(is_on=scenario.sets_maintenance)
+    for node in scenario.sets_node_maintenance:
+        yield from _switch_commands(cib, node, MAINTENANCE, "--update=on")
+    for node in scenario.ends_node_maintenance:
+        yield from _switch_commands(cib, node, MAINTENANCE, "--delete")
+    for node in scenario.sets_standby:
+        yield from _switch_commands(cib, node, STANDBY, "--update=on")
+    for node in scenario.ends_standby:
+        yield from _switch_commands(cib, node, STANDBY, "--delete")
+    yield from _cleanup_commands(scenario)
+    for name in scenario.removes_constraints:
+        yield _constraint_command("--delete", ET.Element("rsc_location", id=name))
+    if scenario.adds_constraints:
+        section = ET.Element("constraints")
+        schema = cib.root.get("validate-with", "")
+        section.extend(constraint.to_xml(schema, now) for constraint in scenario.adds_constraints)
+        yield _constraint_command("--create", section)
+
+
+def _switch_commands(cib: CibCopy, node: str, switch: str, change: str) -> Iterator[str]:
+    attribute = ("crm_attribute", f"--node={node}", f"--name={switch}")
+    yield command(*attribute, "--lifetime=forever", change)
+    if transient_value(cib, node, switch):  # it would override the permanent value
+        yield command(*attribute, "--lifetime=reboot", "--delete")
+
+
+def _cleanup_commands(scenario: Scenario) -> Iterator[str]:
+    cleanup = ["crm_resource", "--cleanup"]
+    if scenario.cleanup_node:
+        cleanup.append(f"--node={scenario.cleanup_node}")
+    if scenario.cleans_up_all:
+        yield command(*cleanup)
+        return
+    for resource in scenario.cleans_up:
+        # Without --force, the command also clears the other members of the resource's group.
+        yield command(*cleanup, f"--resource={resource}", "--force")
+
+
+def _constraint_command(operation: str, element: ET.Element) -> str:
+    return command("cibadmin", operation, "--scope=constraints", "--xml-text", ET.tostring(element, encoding="unicode"))

@@ -34,6 +34,11 @@ def with_redundancy(state: Pacemaker, cib: Cib | None) -> Pacemaker:
     return replace(state, resources=tuple(resources))
 
 
+def can_promote(state: Pacemaker, cib: Cib, resource: Resource, node: str) -> bool:
+    """True if the constraints and the agent allow the promotion of the resource's instance on this node."""
+    return _Placement(state, cib).can_promote(resource, node)
+
+
 class _Placement:
     """The constraints of one cluster, indexed by resource."""
 
@@ -66,7 +71,7 @@ class _Placement:
         standbys = [node for node in resource.working if node not in resource.promoted]
         if not standbys:
             return len(resource.promoted) == 1 and len(resource.nodes) + resource.stopped_instances > 1
-        return not any(self._can_promote(resource, node) for node in standbys)
+        return not any(self.can_promote(resource, node) for node in standbys)
 
     def _is_in_container(self, resource: Resource) -> bool:
         return not self._containers.isdisjoint(resource.nodes)
@@ -102,7 +107,8 @@ class _Placement:
         fail_count = self._cib.fail_counts.get(resource.name, {}).get(node.name, 0)
         return fail_count < self._cib.config(resource.name).migration_threshold
 
-    def _can_promote(self, resource: Resource, node: str) -> bool:
+    def can_promote(self, resource: Resource, node: str) -> bool:
+        """True if the instance on this node could be promoted."""
         if any(ban.node == node for ban in self._bans_of(resource)):
             return False
         traits = traits_of(resource.agent)

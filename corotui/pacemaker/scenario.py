@@ -17,7 +17,9 @@ from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_history import NodeAttribute, failed_resource
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.graph import Action, ActionKind
+from corotui.pacemaker.moves import MoveConstraint
 from corotui.pacemaker.resource_config import COMMAND_CONSTRAINTS
+from corotui.pacemaker.switches import MAINTENANCE, STANDBY
 from corotui.pacemaker.values import PROMOTION_SCORE, resource_id, version_numbers
 
 _ONLINE = {"in_ccm": "true", "crmd": "online", "join": "member", "expected": "member"}
@@ -48,6 +50,12 @@ class Scenario:
     """The resource and node of each demotion that has already succeeded."""
     quorum: bool | None = None
     """Whether the remaining nodes have quorum, or None if that does not change."""
+    sets_maintenance: bool = False
+    """Whether the whole cluster enters maintenance mode."""
+    sets_node_maintenance: tuple[str, ...] = ()
+    """Nodes that enter maintenance mode."""
+    sets_standby: tuple[str, ...] = ()
+    """Nodes that enter standby."""
     ends_maintenance: bool = False
     """Whether cluster-wide maintenance mode ends."""
     ends_node_maintenance: tuple[str, ...] = ()
@@ -56,6 +64,13 @@ class Scenario:
     """Nodes that leave standby."""
     cleans_up: tuple[str, ...] = ()
     """Resources whose failures are cleared."""
+    cleanup_node: str = ""
+    """The only node on which those failures are cleared, or "" for all nodes."""
+    cleans_up_all: bool = False
+    """Whether `cleans_up` lists all resources that have failures, so that one command can clear them."""
+    removes_constraints: tuple[str, ...] = ()
+    """The IDs of location constraints that are removed."""
+    adds_constraints: tuple[MoveConstraint, ...] = ()
     clears_bans: tuple[str, ...] = ()
     """Resources whose constraints from move and ban commands are removed."""
     enables_resources: bool = False
@@ -90,20 +105,7 @@ def with_scenario(cib: CibCopy, scenario: Scenario, now: float) -> CibCopy:
         status.remove(_node_state(root, name))
     if scenario.quorum is not None:
         root.set("have-quorum", "1" if scenario.quorum else "0")
-    if scenario.ends_maintenance:
-        for properties in root.iterfind("configuration/crm_config"):
-            _remove_pairs(properties, "maintenance-mode")
-    if scenario.enables_resources:
-        for properties in root.iterfind("configuration/crm_config"):
-            _remove_pairs(properties, "stop-all-resources")
-    for name in scenario.ends_node_maintenance:
-        _remove_node_attribute(root, name, "maintenance")
-    for name in scenario.ends_standby:
-        _remove_node_attribute(root, name, "standby")
-    for resource in scenario.cleans_up:
-        _clean_up(root, resource)
-    for resource in scenario.clears_bans:
-        _clear_bans(root, resource)
+    _change_settings(root, scenario)
     if scenario.loses_tickets:
         _remove(status, lambda element: element.tag == "tickets")
     for lost in scenario.loses_attributes:
@@ -114,6 +116,34 @@ def with_scenario(cib: CibCopy, scenario: Scenario, now: float) -> CibCopy:
     if ids and root.get("dc-uuid") not in ids:
         root.set("dc-uuid", ids[0])  # a stored CIB may have no DC, and crm_mon's output is then treated as unknown
     return CibCopy(ET.tostring(root))
+
+
+def _change_settings(root: ET.Element, scenario: Scenario) -> None:
+    """Apply the parts of a scenario that an operator's commands cause."""
+    configuration = _child(root, "configuration")
+    if scenario.ends_maintenance or scenario.sets_maintenance:
+        _remove_pairs(_child(configuration, "crm_config"), "maintenance-mode")
+    if scenario.sets_maintenance:
+        properties = ET.SubElement(_child(configuration, "crm_config"), "cluster_property_set", id="corotui-options")
+        ET.SubElement(properties, "nvpair", id="corotui-options-maintenance", name="maintenance-mode", value="true")
+    if scenario.enables_resources:
+        _remove_pairs(_child(configuration, "crm_config"), "stop-all-resources")
+    for name in scenario.ends_node_maintenance:
+        _remove_node_attribute(root, name, MAINTENANCE)
+    for name in scenario.ends_standby:
+        _remove_node_attribute(root, name, STANDBY)
+    for name in scenario.sets_node_maintenance:
+        _switch_on(root, name, MAINTENANCE)
+    for name in scenario.sets_standby:
+        _switch_on(root, name, STANDBY)
+    for resource in scenario.cleans_up:
+        _clean_up(root, resource, scenario.cleanup_node)
+    for resource in scenario.clears_bans:
+        _clear_bans(root, resource)
+    for constraints in configuration.iterfind("constraints"):
+        constraints[:] = [item for item in constraints if item.get("id") not in scenario.removes_constraints]
+    for constraint in scenario.adds_constraints:
+        _child(configuration, "constraints").append(constraint.to_xml(root.get("validate-with", "")))
 
 
 def with_version(cib: CibCopy, version: str) -> CibCopy:
@@ -196,7 +226,7 @@ def without_fenced_guests(cib: CibCopy, actions: Sequence[Action]) -> CibCopy:
 
 def _with_agent_reactions(scenario: Scenario, cib: CibCopy) -> Scenario:
     """Add the promotion scores that known agents set or withdraw after the scenario has taken their primary away."""
-    leaving = {*scenario.stopping, *scenario.failing}
+    leaving = {*scenario.stopping, *scenario.failing, *scenario.sets_standby}
     if not leaving:
         return scenario
     lost: list[NodeAttribute] = []
@@ -352,6 +382,18 @@ def _remove_node_attribute(root: ET.Element, node: str, attribute: str) -> None:
             _remove_pairs(element, attribute)
 
 
+def _switch_on(root: ET.Element, name: str, switch: str) -> None:
+    """Set a permanent node attribute. A remote node gets its entry in the configuration with its first attribute."""
+    _remove_node_attribute(root, name, switch)
+    nodes = _child(_child(root, "configuration"), "nodes")
+    node = next((node for node in nodes if node.get("uname") == name), None)
+    if node is None:
+        node = ET.SubElement(nodes, "node", id=name, uname=name, type="remote")
+    set_id = f"corotui-{switch}-{list(nodes).index(node)}"
+    pairs = ET.SubElement(node, "instance_attributes", id=set_id)
+    ET.SubElement(pairs, "nvpair", id=f"{set_id}-value", name=switch, value="on")
+
+
 def _clear_bans(root: ET.Element, resource: str) -> None:
     def is_from_command(constraint: ET.Element) -> bool:
         return constraint.get("rsc") == resource and constraint.get("id", "").startswith(COMMAND_CONSTRAINTS)
@@ -360,17 +402,19 @@ def _clear_bans(root: ET.Element, resource: str) -> None:
         _remove(constraints, is_from_command)
 
 
-def _clean_up(root: ET.Element, resource: str) -> None:
-    """Clear the failures of a resource, or of all members of a group or clone."""
+def _clean_up(root: ET.Element, resource: str, node: str) -> None:
+    """Clear the failures of a resource, or of all members of a group or clone, on one node or on all nodes."""
     configured = [element for element in root.iterfind("configuration/resources//*") if element.get("id") == resource]
     names = {resource} | {member.get("id", "") for element in configured for member in element.iter("primitive")}
 
     def is_fail_count(element: ET.Element) -> bool:
         return element.tag == "nvpair" and failed_resource(element.get("name", "")) in names
 
-    status = _child(root, "status")
-    _remove(status, is_fail_count)
-    for history in status.iter("lrm_resource"):
+    states = [state for state in root.iterfind("status/node_state") if node in ("", state.get("uname"))]
+    histories = [history for state in states for history in state.iter("lrm_resource")]
+    for state in states:
+        _remove(state, is_fail_count)
+    for history in histories:
         if resource_id(history.get("id", "")) not in names:
             continue
         _remove(history, lambda operation: operation.get("id", "").endswith("_last_failure_0"))

@@ -93,6 +93,8 @@ class DifferenceKind(StrEnum):
     """The resource is where it should be, but Pacemaker restarted or demoted it meanwhile."""
     FAILED = "failed"
     """An action on the resource failed during the change."""
+    NO_EFFECT = "no-effect"
+    """A command has succeeded, but Pacemaker does not use the new setting."""
     UNVERIFIED = "unverified"
     """Pacemaker did not respond, or did not finish its actions in time."""
 
@@ -123,6 +125,8 @@ class Difference:
                 return f"{self.resource} was interrupted on {actual}."
             case DifferenceKind.FAILED:
                 return f"{self.resource} failed on {actual}."
+            case DifferenceKind.NO_EFFECT:
+                return "The new setting is not in effect. A rule, a second value or another operator has overridden it."
             case DifferenceKind.UNVERIFIED:
                 return "The resources could not be verified, because Pacemaker is still busy or is not responding."
 

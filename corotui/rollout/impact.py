@@ -168,6 +168,8 @@ class Rollback(StrEnum):
     """If a step fails, all nodes are restored to their previous state."""
     FAILED_NODE = "failed-node"
     """The previous packages are reinstalled on the failed node. Nodes that were already upgraded stay upgraded."""
+    CONSTRAINT = "constraint"
+    """The temporary constraint of a move is removed. Pacemaker then decides where the service runs."""
     NONE = "none"
 
 

@@ -158,8 +158,9 @@ def synced_conf(directory: Directory) -> bytes | None:
     with Journal(directory) as journal, suppress(CorotuiError):
         store = GenerationStore(directory, journal)
         for generation in store.all()[-1:]:
-            incomplete = [run for run in journal.runs(1) if run.state not in (RunState.DONE, RunState.UNDONE)]
-            if not any(run.plan.get("generation") == generation.number for run in incomplete):
+            run = journal.last_rollout()
+            complete = (RunState.DONE, RunState.UNDONE)
+            if run is None or run.state in complete or run.plan["generation"] != generation.number:
                 return store.read_conf(generation.number)
     return None
 

@@ -134,7 +134,7 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
             SHUTDOWN_BLOCKED,
             describe_blocked(blocked),
             node=blocked.node,
-            next_step="If a stop has failed, fix its cause and run `crm_resource --cleanup`. Otherwise check for an "
+            next_step="If a stop has failed, fix its cause and run `corotui cleanup`. Otherwise check for an "
             "order constraint that makes the stop wait for a blocked resource or for a demotion.",
         )
     for risk in impact.risks:
@@ -172,9 +172,7 @@ def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
         elif resources.effect is not ResourceEffect.UNMANAGED:
             affected.append(resources)
     proceed = "Use --allow-pacemaker to proceed."
-    move_first = (
-        "Move the resources first (`pcs node standby` or `crm node standby`), or use --allow-pacemaker to proceed."
-    )
+    move_first = "Move the resources first with `corotui standby`, or use --allow-pacemaker to proceed."
     if outages := [outage.service for outage in impact.lasting_outages]:
         proceed = f"Use --allow-pacemaker to accept the outage of {format_list(outages, most=6)}."
         move_first = proceed  # no other node can take over

@@ -14,13 +14,11 @@ from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import simulate
 from corotui.rollout.impact import Impact
-from corotui.rollout.plan.forecast import quorum_during_stops
 from corotui.rollout.plan.prediction import Predictor, failed_simulation
-from corotui.rollout.plan.resets import ChangeContext, with_resets
 from corotui.rollout.plan.service_impacts import simulated_impacts
+from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.stages import Stage
-from corotui.rollout.plan.votes import is_quorate_with
 from corotui.ssh.fanout import Shells
 
 
@@ -36,8 +34,7 @@ async def predict_remedies(
 
     If a change of Pacemaker's settings cannot be simulated, the impact is unknown.
     """
-    names = {view.node_id: view.name for view in situation.current.nodes if view.node_id is not None}
-    predictor = Predictor(remedy_impact(remedies, situation), _context(remedies, situation), names)
+    predictor = remedy_predictor(remedies, situation)
     prediction = await predictor.predict(shells)
     scenario = scenario_of(remedies)
     if scenario == Scenario() or predictor.source is None:
@@ -70,25 +67,7 @@ def scenario_of(remedies: Sequence[Remedy]) -> Scenario:
     )
 
 
-def remedy_impact(remedies: Sequence[Remedy], situation: Situation) -> Impact:
-    """Return the impact of remedies that stop no daemon. Pure."""
-    context = _context(remedies, situation)
-    quorum = quorum_during_stops(situation.current, (), is_quorate_after=bool(context.is_quorate_after))
-    return with_resets(Impact(quorum), context)
-
-
-def _context(remedies: Sequence[Remedy], situation: Situation) -> ChangeContext:
-    inputs = situation.inputs
-    is_quorate_after = situation.current.quorate
-    if not is_quorate_after and any(remedy.reloads for remedy in remedies):
-        # A reload can join partitions, for example by loading the same authkey on all nodes.
-        is_quorate_after = is_quorate_with(inputs, inputs.in_ring, forms_again=True)
-    return ChangeContext(
-        inputs.snapshots,
-        inputs.in_ring,
-        inputs.target_release,
-        is_quorate_after=is_quorate_after,
-        nodes=inputs.cluster.nodes,
-        ring=situation.current,
-        changes_settings=any(map(changes_settings, remedies)),
-    )
+def remedy_predictor(remedies: Sequence[Remedy], situation: Situation) -> Predictor:
+    """Return the predictor of remedies that stop no daemon. Pure."""
+    reloads = any(remedy.reloads for remedy in remedies)
+    return settings_predictor(situation, reloads=reloads, changes_settings=any(map(changes_settings, remedies)))

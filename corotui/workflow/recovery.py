@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from functools import partial
 
 from corotui.directory import Directory
 from corotui.errors import RefusedError
+from corotui.rollout.actions.recovery import interrupted_action
 from corotui.rollout.approval import Approved
 from corotui.rollout.execute import forget, recovery
 from corotui.rollout.execute.forget import ForgetPlan
@@ -17,6 +19,7 @@ from corotui.rollout.qdevice.execute import interrupted_change
 from corotui.rollout.qdevice.plan import Algorithm, DeviceRequest
 from corotui.ssh.fanout import Shells
 from corotui.workflow import earlier_files
+from corotui.workflow.actions import Actions
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
@@ -25,21 +28,27 @@ from corotui.workflow.rollout import Rollout
 
 @dataclass
 class Recovery(Operations):
-    """Recovers an interrupted rollout. An interrupted change of the quorum device is resumed by a separate plan."""
+    """Recovers an interrupted rollout or action. A change of the quorum device is resumed by a separate plan."""
 
     directory: Directory
     shells: NodeShells
     local: LocalState
     rollout: Rollout
+    actions: Actions
 
     async def plan(self, *, undo: bool = False) -> RecoveryPlan:
         """Return how the interrupted rollout would be recovered. `undo` forces a rollback."""
         async with self.store.busy("planning the recovery"):
+            action = interrupted_action(self.directory)
+            if action is not None:
+                return await self.actions.plan_recovery(action, undo=undo)
             return await recovery.plan_recovery(await self._open_shells(), self.directory, undo=undo)
 
     async def execute(self, approved: Approved[RecoveryPlan]) -> Outcome:
         """Run an approved recovery. Raises PlanChangedError if the plan is out of date."""
         async with self.store.busy("recovering the interrupted change"):
+            if approved.plan.everyday_action is not None:
+                return await self.actions.recover(approved, partial(self.plan, undo=approved.plan.undo))
             outcome = await self.rollout.track("Recovery", self._recover(approved, await self._open_shells()))
             await self.rollout.refresh_after(outcome)
             return outcome

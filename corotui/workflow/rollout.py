@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -290,18 +290,19 @@ class Rollout(Operations):
                     self.saved.push_conf(replaced[0])
             self.local.refresh_if_changed()
 
-    async def track(self, title: str, work: Awaitable[Outcome], plan: Plan | None = None) -> Outcome:
+    async def track(
+        self, title: str, work: Awaitable[Outcome], plan: Plan | None = None, *, steps: Sequence[str] | None = None
+    ) -> Outcome:
         """Await an operation on the nodes, and show its progress and outcome.
 
-        `plan` is None if the plan exists only in the journal.
+        `plan` is None if the plan exists only in the journal. `steps` replaces the steps of a rollout.
         """
         store = self.store
         error = ""
         leaving = () if plan is None else plan.members.leaving_names
         nodes = (*self.state.node_names, *leaving)
-        store.update(
-            progress=Progress(ProgressKind.ROLLOUT, title, tuple(steps_of(plan)), nodes, running=True), outcome=None
-        )
+        shown = steps_of(plan) if steps is None else tuple(steps)
+        store.update(progress=Progress(ProgressKind.ROLLOUT, title, shown, nodes, running=True), outcome=None)
         try:
             outcome = await work
             error = _failure_text(outcome)

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from corotui.directory import Directory
     from corotui.ssh.fanout import Shells
     from corotui.ssh.prompts import Prompter
+    from corotui.workflow.actions import Actions
     from corotui.workflow.builds import Builds
     from corotui.workflow.doctor import Doctor
     from corotui.workflow.edit import Edit
@@ -142,6 +143,13 @@ class Workflow(StateStore):
         return Fixes(self, self.directory, self.shells, self.local, self.nodes, self.edit, self.builds, self.rollout)
 
     @cached_property
+    def actions(self) -> Actions:
+        """Plans and runs the everyday actions: standby, maintenance, move and cleanup."""
+        from corotui.workflow.actions import Actions
+
+        return Actions(self, self.directory, self.shells, self.rollout)
+
+    @cached_property
     def qdevice(self) -> Qdevice:
         """Adds and removes the quorum device."""
         from corotui.workflow.qdevice import Qdevice
@@ -153,7 +161,7 @@ class Workflow(StateStore):
         """Recovers an interrupted change."""
         from corotui.workflow.recovery import Recovery
 
-        return Recovery(self, self.directory, self.shells, self.local, self.rollout)
+        return Recovery(self, self.directory, self.shells, self.local, self.rollout, self.actions)
 
     async def _examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:
         """Diagnose a failed rollout. This wrapper delays importing the doctor module until a rollout fails."""

@@ -16,7 +16,7 @@ from corotui.rollout.plan.situation import Situation
 from corotui.stack.dlm import Dlm
 from corotui.stack.model import StackQuery
 from corotui.stack.sbd import Sbd
-from corotui.workflow.fix_impact import remedy_impact
+from corotui.workflow.fix_impact import remedy_predictor
 from tests.support.rollout.plan_builder import (
     CONF,
     NAMES,
@@ -111,7 +111,7 @@ def test_quorum_device_in_a_file_that_was_edited_by_hand_is_caught_before_the_re
     nodes = with_stack(everywhere(edited, running=CONF), **DISKLESS)
     assert planned(edited, nodes).impact.resets_all
     situation = Situation(inputs_of(edited, nodes), ring_of(nodes))
-    assert remedy_impact([Remedy("reload", "node1", reloads=True)], situation).resets_all
+    assert remedy_predictor([Remedy("reload", "node1", reloads=True)], situation).impact.resets_all
 
 
 @pytest.mark.parametrize(

@@ -86,6 +86,13 @@ def add_confirmation_options(parser: Parser, yes_help: str = "do not prompt for 
     add_flag(parser, "--dry-run", help="show the plan without changing anything")
 
 
+def add_service_options(parser: Parser) -> None:
+    """Add -C and the confirmation and connection options."""
+    parser.add_argument("-C", "--directory", default=".", metavar="DIR", help="cluster directory; same as DIR")
+    add_confirmation_options(parser)
+    add_connection_options(parser)
+
+
 def add_key_options(parser: Parser) -> None:
     """Add the options that select the cluster's authkey."""
     parser.add_argument(
@@ -129,6 +136,11 @@ def add_impact_overrides(parser: Parser) -> None:
         "quorum",
         "proceed even if the cluster would lose quorum, or would gain it only because nodes are removed",
     )
+    add_pacemaker_overrides(parser)
+
+
+def add_pacemaker_overrides(parser: Parser) -> None:
+    """Add the flags that allow a plan to affect Pacemaker resources or to reset nodes."""
     _add_override(parser, "--allow-pacemaker", "pacemaker", "proceed even if Pacemaker resources would move or stop")
     _add_override(parser, "--allow-reset", "reset", "proceed even if a node would be reset or fenced")
     _add_allow_finding(parser)

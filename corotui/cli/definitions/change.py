@@ -11,7 +11,6 @@ from corotui.cli.definitions.arguments import (
     add_change_options,
     add_cluster_arguments,
     add_confirmation_options,
-    add_connection_options,
     add_directory,
     add_flag,
     add_impact_overrides,
@@ -19,6 +18,7 @@ from corotui.cli.definitions.arguments import (
     add_key_options,
     add_login_options,
     add_rollout_overrides,
+    add_service_options,
     add_stop_options,
 )
 from corotui.cli.definitions.command import Group
@@ -354,25 +354,18 @@ certificates and applies the edit.
         add_allow_slow(subcommand)
 
 
-def _add_service_options(parser: Parser) -> None:
-    """Add -C and the confirmation and connection options."""
-    parser.add_argument("-C", "--directory", default=".", metavar="DIR", help="cluster directory; same as DIR")
-    add_confirmation_options(parser)
-    add_connection_options(parser)
-
-
 def _add_selected_nodes_arguments(parser: Parser) -> None:
     """Add the arguments of a command that acts on the given nodes."""
     parser.add_argument(
         "nodes", nargs="*", metavar="DIR|NODE", help="cluster directory, then node names (default: all nodes)"
     )
-    _add_service_options(parser)
+    add_service_options(parser)
 
 
 def _add_all_nodes_arguments(parser: Parser) -> None:
     """Add the arguments of a command that restarts all nodes."""
     parser.add_argument("place", nargs="?", metavar="DIR", help="cluster directory (default: current directory)")
-    _add_service_options(parser)
+    add_service_options(parser)
     add_stop_options(parser)
 
 
@@ -509,6 +502,7 @@ changed nothing, so only its staged files are removed. A rollout that was interr
 by someone else are not overwritten.
 
 An interrupted `qdevice add` is finished, or reverted with --undo. An interrupted `qdevice remove` is always finished.
+An interrupted standby, maintenance or move is finished, or reverted with --undo. A move's constraint is removed.
 
 On a terminal, the command shows its plan and prompts for confirmation. Without a terminal it runs without --yes. The
 --allow-* flags of the interrupted change still apply. Any further loss of quorum, or any further move or stop of

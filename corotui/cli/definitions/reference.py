@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from corotui.cli.definitions.actions import GROUP as ACTIONS
 from corotui.cli.definitions.change import GROUP as CHANGE
 from corotui.cli.definitions.command import Group
 from corotui.cli.definitions.conf import GROUP as CONF
@@ -14,7 +15,7 @@ from corotui.cli.definitions.troubleshoot import GROUP as TROUBLESHOOT
 from corotui.cli.parser import Parser
 
 GROUP = Group("Help")
-GROUPS: tuple[Group, ...] = (SETUP, CHANGE, MONITOR, TROUBLESHOOT, CONF, PRACTICE, GROUP)
+GROUPS: tuple[Group, ...] = (SETUP, CHANGE, ACTIONS, MONITOR, TROUBLESHOOT, CONF, PRACTICE, GROUP)
 """All command groups, in the order in which the help lists them.
 
 `corotui man` and `corotui schema` accept the name of any command in these groups.

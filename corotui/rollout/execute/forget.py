@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.directory import Directory
 from corotui.errors import RefusedError
+from corotui.pacemaker.moves import MOVE_LIFETIME, MOVE_PREFIX
+from corotui.rollout.actions.record import read_record
 from corotui.rollout.approval import Approved, Fingerprint, raise_if_changed
 from corotui.rollout.execute.recovery import describe_files
 from corotui.rollout.history.journal import (
@@ -55,6 +57,12 @@ class ForgetPlan:
 _UNKNOWN = "the state is unknown, because another corotui version ran the rollout"
 
 
+_CONSTRAINT_LEFT = (
+    f"a constraint named {MOVE_PREFIX}… may be left, which loses its effect {MOVE_LIFETIME // 60} minutes after the "
+    "move began; the next move of the service removes it"
+)
+
+
 _LEAVING = (
     "the node was being removed, so corosync may be stopped and disabled, and its files may have the suffix "
     f"{REMOVED_SUFFIX}-…"
@@ -72,6 +80,10 @@ async def plan_forget(shells: Shells, directory: Directory) -> ForgetPlan:
 
 
 async def _preview(shells: Shells, record: RunRecord, journal: Journal) -> ForgetPlan:
+    action = read_record(record.plan)
+    if action is not None:
+        state = _CONSTRAINT_LEFT if action.moved_resource else "the action may or may not be in effect"
+        return ForgetPlan(record.title, (("Pacemaker", state),), record.id)
     try:
         plan = plan_from_json(record.plan, b"")
     except RefusedError:
@@ -117,5 +129,7 @@ async def forget(
         RolloutStatus.FORGOTTEN,
         f"{record.title} was closed without being finished or rolled back. The nodes were left as they are.",
         problems=dict(found.left),
-        next_step=SEE_DIFFERENCES,
+        next_step=SEE_DIFFERENCES
+        if read_record(record.plan) is None
+        else "Run `corotui status` to check the resources.",
     )

@@ -17,10 +17,11 @@ from corotui.cluster.events import ProgressState, Purpose
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
+from corotui.pacemaker.commands import maintenance_command
 from corotui.pacemaker.graph import Action
 from corotui.pacemaker.query import fetch_pacemaker
 from corotui.pacemaker.scenario import Scenario
-from corotui.pacemaker.status import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker, PacemakerStatus
+from corotui.pacemaker.status import MAINTENANCE_OFF, Pacemaker, PacemakerStatus
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import DeviationKind, unrelated_actions
 from corotui.rollout.execute import settling
@@ -77,7 +78,7 @@ async def set_maintenance(run: RolloutRun) -> NodeResults[str]:
     shell = run.shells.shell(state.asked)
     run.report_step(RESOURCES, ProgressState.RUNNING, detail="unmanaged (maintenance mode)")
     await supervisor.expect_maintenance(None)
-    (await shell.run(_logged(MAINTENANCE_ON, "true"), privileged=True, timeout=60)).expect()
+    (await shell.run(maintenance_command(is_on=True), privileged=True, timeout=60)).expect()
     state = await _poll_until(run, "maintenance mode to take effect", _is_unmanaged)
     if state is None or not _is_unmanaged(state):
         what = f"Maintenance mode did not take effect within {_SETTLE_LIMIT:g} s, so resources could move or stop"
@@ -85,12 +86,6 @@ async def set_maintenance(run: RolloutRun) -> NodeResults[str]:
         return NodeResults({shell.node: WorkError(what, changed="No daemon was restarted.", next_step=next_step)})
     await supervisor.expect_maintenance(True)
     return NodeResults()
-
-
-def _logged(switch: str, value: str) -> str:
-    """Return a command that also logs the new mode for `corotui why`. Pacemaker does not write it to the journal."""
-    note = command("logger", "-t", "corotui", f"corotui set maintenance-mode={value}")
-    return f"{switch} && {{ {note} || true; }}"
 
 
 def _is_unmanaged(state: Pacemaker) -> bool:
@@ -157,7 +152,8 @@ async def _switch_off(run: RolloutRun) -> Hold | None:
     avoided = run.supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
     for name in sorted(pacemaker_nodes(run), key=lambda name: name in avoided):
         with suppress(CorotuiError):
-            (await run.shells.shell(name).run(_logged(MAINTENANCE_OFF, "false"), privileged=True, timeout=60)).expect()
+            shell = run.shells.shell(name)
+            (await shell.run(maintenance_command(is_on=False), privileged=True, timeout=60)).expect()
             return None
     return Hold(f"`{MAINTENANCE_OFF}` failed on all nodes", "Run `corotui recover` to try again.")
 

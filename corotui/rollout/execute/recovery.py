@@ -27,7 +27,7 @@ from corotui.rollout.execute.run import (
     rollout_nodes,
 )
 from corotui.rollout.execute.supervised_run import run_supervised
-from corotui.rollout.execute.supervision import Supervisor
+from corotui.rollout.execute.supervision import Supervised, Supervisor
 from corotui.rollout.execute.transaction import (
     RUN_DOCTOR,
     RUN_STATUS,
@@ -191,7 +191,7 @@ async def recover(
             plan = replace(plan, current_conf=_previous_conf(plan, generations))  # for the quorum device
             if recovery.impact.quorum.is_lost:
                 plan = replace(plan, keeps_quorum=False, may_lose_quorum=True)
-            supervisor = Supervisor(plan, shells, report, stop)
+            supervisor = Supervisor(Supervised.of(plan), shells, report, stop)
             run = RolloutRun(
                 shells=supervisor.shells,
                 supervisor=supervisor,

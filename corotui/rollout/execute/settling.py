@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 
 from corotui.errors import CorotuiError, RefusedError
 from corotui.pacemaker.cib_history import NodeAttribute
@@ -14,12 +15,12 @@ from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.execute.waits import HaltedError
+from corotui.rollout.execute.waits import HaltedError, Waits
 from corotui.rollout.expectation import Expectation, unannounced_interruptions
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
-from corotui.ssh.fanout import attempts
+from corotui.ssh.fanout import Shells, attempts
 
 IDLE_LIMIT = 90.0
 """How long to wait for Pacemaker while no resource agent is running, in seconds. An agent may need several monitor
@@ -53,25 +54,39 @@ def pacemaker_nodes(run: RolloutRun) -> list[str]:
 
 
 async def observe(run: RolloutRun, scenario: Scenario) -> Observation | None:
+    """Simulate a scenario on the live state of a rollout's nodes. Return None if no node responds."""
+    observation = await observe_first(run.shells, pacemaker_nodes(run), scenario)
+    if observation is None or run.plan.expectation is None:
+        return observation
+    return replace(observation, missing=run.plan.expectation.missing_attributes(observation.cib))
+
+
+async def observe_first(shells: Shells, names: Sequence[str], scenario: Scenario) -> Observation | None:
     """Simulate a scenario on the live state of the first node that responds. Return None if no node does."""
-    expectation = run.plan.expectation or Expectation()
-    for name in pacemaker_nodes(run):
+    for name in names:
         with suppress(CorotuiError):
-            shell = run.shells.shell(name)
+            shell = shells.shell(name)
             cib = await fetch_cib(shell, live_only=True)
-            return Observation(cib, await simulate(shell, cib, scenario), expectation.missing_attributes(cib))
+            return Observation(cib, await simulate(shell, cib, scenario), ())
     return None
 
 
-async def observations(run: RolloutRun, scenario: Scenario) -> AsyncIterator[Observation | None]:
-    """Yield observations until Pacemaker has been idle for IDLE_LIMIT seconds."""
+def observations(run: RolloutRun, scenario: Scenario) -> AsyncIterator[Observation | None]:
+    """Yield the observations of a rollout until Pacemaker has been idle for IDLE_LIMIT seconds."""
+    return observations_until_idle(partial(observe, run, scenario), run.supervisor.waits, PAUSE)
+
+
+async def observations_until_idle(
+    query: Callable[[], Awaitable[Observation | None]], waits: Waits, pause: float
+) -> AsyncIterator[Observation | None]:
+    """Yield the results of `query` until no resource agent has run for IDLE_LIMIT seconds."""
     deadline = time.monotonic() + IDLE_LIMIT
-    async for _ in attempts(service.STOP_LIMIT, PAUSE):
-        observation = await observe(run, scenario)
+    async for _ in attempts(service.STOP_LIMIT, pause):
+        observation = await query()
         yield observation
         if observation is not None and observation.cib.history.has_pending_operations:
             deadline = time.monotonic() + IDLE_LIMIT
-            run.supervisor.waits.extend(IDLE_LIMIT)
+            waits.extend(IDLE_LIMIT)
         if time.monotonic() >= deadline:
             return
 

@@ -9,12 +9,14 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
+from dataclasses import dataclass
 
 from corotui.cluster.events import EventSink, Note, Purpose
 from corotui.errors import CorotuiError
 from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
+from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import (
     Deviation,
@@ -42,6 +44,26 @@ _DEAD_AFTER = 3.0
 """Seconds after which a node that has left the membership and does not respond over SSH is given up."""
 
 
+@dataclass(frozen=True, slots=True)
+class Supervised:
+    """The parts of a plan that the supervision needs."""
+
+    assumed: Assumptions
+    expected_ring: ExpectedRing
+    down_services: tuple[str, ...]
+    """The services that the plan leaves down."""
+    pacemaker_nodes: tuple[str, ...] = ()
+    """The nodes on which the plan stops or starts Pacemaker."""
+    reaction: str = "corotui takes no further node down."
+    """The sentence that follows the report of the first deviation."""
+
+    @classmethod
+    def of(cls, plan: Plan) -> Supervised:
+        """Return the parts of a rollout's plan."""
+        nodes = tuple(node.name for node in plan.nodes if node.pacemaker)
+        return cls(plan.assumed, plan.expected_ring, plan.impact.down_services, nodes)
+
+
 class Supervisor:
     """Compares the cluster with the assumptions of one run.
 
@@ -49,7 +71,7 @@ class Supervisor:
     with each other. It stays recorded for the rest of the run.
     """
 
-    def __init__(self, plan: Plan, shells: Shells, report: EventSink, stop: StopRequest) -> None:
+    def __init__(self, plan: Supervised, shells: Shells, report: EventSink, stop: StopRequest) -> None:
         assumed = plan.assumed
         self.assumed = assumed
         self._expected_ring = plan.expected_ring
@@ -60,15 +82,15 @@ class Supervisor:
         self.deviations: list[Deviation] = []
         self.away: set[str] = set()
         """The nodes that the change has taken down, and that have not rejoined."""
-        self.downtime = DowntimeTracker(assumed, plan.impact.down_services, time.time())
+        self.downtime = DowntimeTracker(assumed, plan.down_services, time.time())
         self.last: Sample | None = None
         """The last state of the resources that a member reported."""
         self.is_blind = False
         """True if the cluster runs Pacemaker, but the last query of its state had no result."""
         self.shutdown_blocked = asyncio.Event()
         self._report = report
-        pacemaker_nodes = [node.name for node in plan.nodes if node.pacemaker]
-        self._pacemaker_nodes = tuple(dict.fromkeys((*assumed.pacemaker_names, *pacemaker_nodes)))
+        self._reaction = plan.reaction
+        self._pacemaker_nodes = tuple(dict.fromkeys((*assumed.pacemaker_names, *plan.pacemaker_nodes)))
         self._witnesses = Witnesses(self.shells)
         self._checks = InstanceChecks(self.shells, assumed, lambda name: name not in self.away)
         self._maintenance = None if assumed.pacemaker is None else assumed.pacemaker.maintenance
@@ -247,8 +269,8 @@ class Supervisor:
         self._reported.update(self.downtime.ongoing)
         if is_first or any(deviation.kind is not DeviationKind.RESOURCE_STOPPED for deviation in new):
             sentences += describe_deviations(new)
-        if is_first:
-            sentences.append("corotui takes no further node down.")
+        if is_first and self._reaction:
+            sentences.append(self._reaction)
         if sentences:
             self._report(Note(text=" ".join(sentences), is_warning=True))
         for deviation in new:

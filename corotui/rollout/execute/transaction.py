@@ -65,7 +65,7 @@ from corotui.rollout.execute.run import (
     RolloutRun,
 )
 from corotui.rollout.execute.supervised_run import run_supervised
-from corotui.rollout.execute.supervision import Supervisor
+from corotui.rollout.execute.supervision import Supervised, Supervisor
 from corotui.rollout.execute.verification import wait_for_planned_placement
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.generations import GenerationNote, GenerationStore
@@ -413,7 +413,7 @@ async def apply(
                     number, is_new = generations.add(part.conf, note)
                 # Ignore stop requests until the removed links have been added again.
                 part_stop = StopRequest() if part.links_back else stop
-                supervisor = Supervisor(part, shells, report, part_stop)
+                supervisor = Supervisor(Supervised.of(part), shells, report, part_stop)
                 run = RolloutRun(
                     shells=supervisor.shells,
                     supervisor=supervisor,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -21,6 +22,8 @@ from corotui.rollout.execute import settling
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.settling import AttributeWait, observations, pacemaker_nodes
 from corotui.rollout.expectation import Difference, DifferenceKind, Expectation, interruptions, placement_differences
+from corotui.rollout.impact import Impact
+from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import RemoteScript
 
 _STATUS = RemoteScript(
@@ -54,12 +57,17 @@ def newly_fenced(before: History, after: History) -> set[str]:
 
 
 async def read_history(run: RolloutRun) -> History:
-    """Return Pacemaker's history from the first node that responds. Queries nothing if the plan expects nothing."""
+    """Return Pacemaker's history during a rollout. Queries nothing if the plan expects nothing."""
     if run.plan.expectation is None:
         return History()
-    for name in pacemaker_nodes(run):
+    return await read_first_history(run.shells, pacemaker_nodes(run))
+
+
+async def read_first_history(shells: Shells, names: Sequence[str]) -> History:
+    """Return Pacemaker's history from the first node that responds."""
+    for name in names:
         with suppress(CorotuiError):
-            shell = run.shells.shell(name)
+            shell = shells.shell(name)
             cib = await fetch_cib(shell, live_only=True)
             status = await _STATUS.run(shell, purpose=Purpose.POLL)
             clock, _, xml = status.stdout.decode(errors="replace").partition("\n")
@@ -101,11 +109,17 @@ async def _poll_placement(run: RolloutRun, expectation: Expectation) -> list[Dif
 async def find_differences(run: RolloutRun, before: History) -> tuple[Difference, ...]:
     """Wait for Pacemaker, and return how its placement, operations and fencings differ from the plan."""
     expectation = run.plan.expectation
-    impact = run.plan.impact
     if expectation is None or not _can_verify(run):
         return ()
     differences = await wait_for_planned_placement(run)
-    after = await read_history(run)
+    return history_differences(expectation, run.plan.impact, before, await read_history(run), differences)
+
+
+def history_differences(
+    expectation: Expectation, impact: Impact, before: History, after: History, known: Sequence[Difference]
+) -> tuple[Difference, ...]:
+    """Return the `known` differences, and the interruptions, failures and fencings between two histories. Pure."""
+    differences = list(known)
     if after == History() and not differences:
         return (Difference(DifferenceKind.UNVERIFIED),)
     if before.operations:

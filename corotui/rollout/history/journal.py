@@ -25,7 +25,7 @@ class RunSubject(StrEnum):
     """The kind of change that a run makes. Each rollout within a quorum device change is a separate run."""
 
     ROLLOUT = "rollout"
-    """The run changes files or daemons on the nodes."""
+    """The run changes files or daemons on the nodes, or is an everyday action. Only one can be unfinished."""
     QUORUM_DEVICE = "quorum device"
 
 
@@ -185,6 +185,11 @@ class Journal:
     def last_run(self) -> RunRecord | None:
         """Return the newest run, or None if there is none."""
         return next(iter(self.runs(1)), None)
+
+    def last_rollout(self) -> RunRecord | None:
+        """Return the newest run that has a generation, which an everyday action has not. None if there is none."""
+        rows = self.database.execute(f"{_SELECT_RUN} WHERE subject = ? ORDER BY id DESC", (self._subject,))
+        return next((run for run in map(_run_from_row, rows) if "generation" in run.plan), None)
 
     def runs(self, most: int) -> tuple[RunRecord, ...]:
         """Return the newest runs, newest first."""

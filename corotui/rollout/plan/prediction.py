@@ -106,7 +106,7 @@ class Predictor:
         return max(configured, key=rank, default=None)
 
     @cached_property
-    def _pacemaker_names(self) -> dict[str, str]:
+    def pacemaker_names(self) -> dict[str, str]:
         """Pacemaker's name for each node that it knows. The names differ if the nodelist has only addresses."""
         stack = stack_of(self.context.snapshots)
         cib = stack.of(self.source or "").cib
@@ -115,7 +115,7 @@ class Predictor:
         return names | {name: own for name in self._running if (own := stack.of(name).pacemaker_name)}
 
     def _named(self, nodes: Sequence[str]) -> tuple[str, ...]:
-        return tuple(self._pacemaker_names.get(name, name) for name in nodes)
+        return tuple(self.pacemaker_names.get(name, name) for name in nodes)
 
     async def predict(self, shells: Shells) -> Prediction:
         """Return the prediction. If the simulation fails, the prediction has only the risk of an unknown impact."""
@@ -260,7 +260,7 @@ class Predictor:
     def impact_with(self, prediction: Prediction) -> Impact:
         """Return the impact with Pacemaker's actions. Fenced nodes are added to its resets."""
         actions = tuple(action for action in prediction.actions if not self._cannot_fence(action))
-        own_names = {pacemaker: own for own, pacemaker in self._pacemaker_names.items()}
+        own_names = {pacemaker: own for own, pacemaker in self.pacemaker_names.items()}
         known = {reset.node for reset in self.impact.resets}
         fenced = (own_names.get(action.node, action.node) for action in actions if action.kind is ActionKind.FENCE)
         added = [Reset(name, ResetReason.SCHEDULED) for name in dict.fromkeys(fenced) if name not in known]

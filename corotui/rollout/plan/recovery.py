@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.ring.model import Ring
+from corotui.rollout.actions.model import ActionPlan
 from corotui.rollout.approval import Fingerprint, gate_json
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.expectation import Expectation
@@ -67,6 +68,8 @@ class RecoveryPlan:
     """True if the change's maintenance mode has ended, and is set again for the remaining restarts."""
     assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
     """The state that the cluster is compared with during the recovery."""
+    everyday_action: ActionPlan | None = None
+    """The steps that finish or revert an everyday action, or None if the change is a rollout."""
 
     @property
     def fingerprint(self) -> Fingerprint:
@@ -78,6 +81,8 @@ class RecoveryPlan:
         """Sentences that describe the recovery plan to the operator."""
         if self.action is RecoveryAction.NONE:
             return ()
+        if self.everyday_action is not None:
+            return (f"{self.title} was interrupted.", *self.everyday_action.summary, *self.everyday_action.warnings)
         sentence = f"{self.title} was interrupted. {_SUMMARY[self.action]}"
         if self.sets_maintenance:
             return (sentence, _SET_MAINTENANCE, _END_MAINTENANCE)

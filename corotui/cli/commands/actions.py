@@ -1,0 +1,89 @@
+"""`corotui standby`, `unstandby`, `maintenance`, `move` and `cleanup`: the everyday actions on Pacemaker."""
+
+from __future__ import annotations
+
+import argparse
+from dataclasses import replace
+from functools import partial
+
+from corotui.cli.gate import PROCEED, Change, run_command
+from corotui.cli.output import Output
+from corotui.cli.plan_output import outage_lines
+from corotui.cli.session import take_directory
+from corotui.cluster.model import Cluster
+from corotui.errors import UsageError
+from corotui.rollout.actions.model import (
+    ActionPlan,
+    ActionRequest,
+    CleanupRequest,
+    MaintenanceRequest,
+    MoveRequest,
+    StandbyRequest,
+)
+from corotui.workflow.workflow import Workflow
+
+
+async def standby(args: argparse.Namespace, out: Output) -> int:
+    return await _run(args, out, StandbyRequest(_nodes(args, "standby")))
+
+
+async def unstandby(args: argparse.Namespace, out: Output) -> int:
+    return await _run(args, out, StandbyRequest(_nodes(args, "unstandby"), is_on=False))
+
+
+async def maintenance(args: argparse.Namespace, out: Output) -> int:
+    return await _run(args, out, MaintenanceRequest(take_directory(args, args.words), is_on=args.action == "on"))
+
+
+async def move(args: argparse.Namespace, out: Output) -> int:
+    words = take_directory(args, args.words)
+    if len(words) not in (1, 2) or not all(words):
+        raise _usage_error("move", "a service, and at most one node")
+    return await _run(args, out, MoveRequest(*words))
+
+
+async def cleanup(args: argparse.Namespace, out: Output) -> int:
+    words = take_directory(args, args.words)
+    if len(words) > 1 or not all(words) or args.node == "":  # an empty shell variable must not select everything
+        raise _usage_error("cleanup", "at most one service, and a node only with --node")
+    service = words[0] if words else ""
+    return await _run(args, out, CleanupRequest(service, args.node or ""))
+
+
+def _nodes(args: argparse.Namespace, command: str) -> tuple[str, ...]:
+    nodes = take_directory(args, args.words)
+    if not nodes:
+        raise _usage_error(command, "at least one node")
+    return nodes
+
+
+def _usage_error(command: str, expected: str) -> UsageError:
+    next_step = f"Run `corotui {command} --help` for usage."
+    return UsageError(f"`corotui {command}` takes {expected}.", changed="", next_step=next_step)
+
+
+async def _run(args: argparse.Namespace, out: Output, request: ActionRequest) -> int:
+    return await run_command(args, out, lambda gate: gate.run(partial(_prepare, gate.workflow, out, request)))
+
+
+async def _prepare(workflow: Workflow, out: Output, request: ActionRequest) -> Change[ActionPlan]:
+    """Plan an action, and print the plan."""
+    workflow.require_nodes()
+    await workflow.nodes.connect()
+    plan = await workflow.actions.plan(_with_node_names(request, workflow.state.cluster))
+    out.document({"event": "plan", **plan.to_json()})
+    warnings = [f"{out.mark('warning')} {warning}" for warning in plan.warnings]
+    summary = ("Nothing to do.",) if plan.is_empty else plan.summary
+    out.lines(outage_lines(out, plan.impact), [*summary, *warnings], plan.conclusion)
+    return Change(plan, workflow.actions.execute, "" if plan.is_empty else PROCEED)
+
+
+def _with_node_names(request: ActionRequest, cluster: Cluster) -> ActionRequest:
+    """Return the request with node names in place of addresses."""
+    match request:
+        case StandbyRequest() | MaintenanceRequest():
+            return replace(request, nodes=tuple(map(cluster.name_of, request.nodes)))
+        case MoveRequest():
+            return replace(request, target=cluster.name_of(request.target))
+        case CleanupRequest():
+            return replace(request, node=cluster.name_of(request.node))

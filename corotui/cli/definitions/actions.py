@@ -1,0 +1,104 @@
+"""Commands for the everyday actions on Pacemaker's nodes and services."""
+
+from __future__ import annotations
+
+from corotui.cli.definitions.arguments import add_pacemaker_overrides, add_service_options
+from corotui.cli.definitions.command import Group
+from corotui.cli.parser import Parser
+
+GROUP = Group("Pacemaker")
+
+_APPROVAL = """corotui simulates Pacemaker's reaction, shows the plan and prompts for confirmation. Use --yes to run
+without a prompt; a plan that moves or stops resources then also requires --allow-pacemaker. The command waits until
+Pacemaker is idle, and fails if the result differs from the plan. If the action is already in effect, nothing is
+changed."""
+
+
+def _add_arguments(parser: Parser, metavar: str, text: str) -> None:
+    parser.add_argument("words", nargs="*", metavar=metavar, help=text)
+    add_service_options(parser)
+    add_pacemaker_overrides(parser)
+
+
+@GROUP.command(
+    module="actions",
+    summary="Move all services off nodes",
+    description=f"""Puts the given nodes in standby. Pacemaker moves their services to other nodes, and stops those that
+cannot move. The nodes keep their votes. Standby lasts until `corotui unstandby`, also across a reboot.
+
+{_APPROVAL}""",
+    examples={
+        "corotui standby db db1": "Empty db1",
+        "corotui standby db db1 --dry-run": "Show where the services of db1 would go",
+    },
+)
+def standby(parser: Parser) -> None:
+    _add_arguments(parser, "DIR|NODE", "cluster directory, then node names")
+
+
+@GROUP.command(
+    module="actions",
+    summary="Let nodes in standby run services again",
+    description=f"""Ends the standby of the given nodes. The plan shows what Pacemaker will start there, and which
+services will move back.
+
+{_APPROVAL}""",
+    examples={"corotui unstandby db db1": "Let db1 run services again"},
+)
+def unstandby(parser: Parser) -> None:
+    _add_arguments(parser, "DIR|NODE", "cluster directory, then node names")
+
+
+@GROUP.command(
+    module="actions",
+    summary="Set or end maintenance mode for nodes or the cluster",
+    description=f"""In maintenance mode, resources keep running, but Pacemaker does not monitor, start or stop them.
+Without a node, the command switches the mode of the whole cluster, which is separate from that of each node.
+
+If an interrupted corotui change has set the mode, only `corotui recover` ends it.
+
+{_APPROVAL}""",
+    examples={
+        "corotui maintenance on db": "Stop managing all resources",
+        "corotui maintenance off db db2": "Manage the resources on db2 again",
+    },
+)
+def maintenance(parser: Parser) -> None:
+    parser.add_argument("action", choices=("on", "off"), help="set or end maintenance mode")
+    _add_arguments(parser, "DIR|NODE", "cluster directory, then node names (default: the whole cluster)")
+
+
+@GROUP.command(
+    module="actions",
+    summary="Move a service, or switch over its primary",
+    description=f"""Moves a service to the given node, or to the node that Pacemaker chooses. For a promotable service,
+such as a replicated database, this is a switchover. A standby that is not fit for promotion is refused.
+
+The move uses a temporary constraint, and removes it afterwards, also after a failure. If the service would then move
+back, the plan says so and requires --allow-finding moves-back.
+
+{_APPROVAL}""",
+    examples={
+        "corotui move db pgsqld db2": "Make db2 the primary",
+        "corotui move db web --yes --allow-pacemaker": "Move web to another node without a prompt",
+    },
+)
+def move(parser: Parser) -> None:
+    _add_arguments(parser, "DIR|SERVICE|NODE", "cluster directory, then the service, then optionally the target node")
+
+
+@GROUP.command(
+    module="actions",
+    summary="Clear failures, so that Pacemaker tries again",
+    description=f"""Clears the failed actions and fail counts of a service, a resource or a fence device, or of all
+resources. Fix the cause first: Pacemaker may then start the resource, or move it back to the node where it failed.
+
+{_APPROVAL}""",
+    examples={
+        "corotui cleanup db pgsqld": "Clear the failures of one service",
+        "corotui cleanup db --node db2": "Clear all failures on db2",
+    },
+)
+def cleanup(parser: Parser) -> None:
+    _add_arguments(parser, "DIR|SERVICE", "cluster directory, then a service or resource (default: all)")
+    parser.add_argument("--node", metavar="NODE", help="clear only the failures on this node")

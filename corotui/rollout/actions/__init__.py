@@ -1,0 +1,1 @@
+"""Everyday actions on Pacemaker: standby, maintenance, move and cleanup."""

@@ -1,0 +1,187 @@
+"""The requests and the plan of an everyday action."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from corotui.cluster.dataclass_json import encode
+from corotui.cluster.phrasing import format_list
+from corotui.pacemaker.scenario import Scenario
+from corotui.ring.expected import ExpectedRing
+from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
+from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.rollout.expectation import Expectation
+from corotui.rollout.impact import NO_IMPACT, Impact
+from corotui.rollout.impact_text import impact_lines
+from corotui.rollout.overrides import Refusal
+
+CHANGE = "change"
+"""The name of the step that changes Pacemaker's settings, and waits until Pacemaker has reacted."""
+RELEASE = "release"
+"""The name of the step that removes the constraints of a move. It runs even if the move has failed."""
+APPLIED = "applied"
+"""The detail of the journal entry which records that the commands of a step have run."""
+
+
+@dataclass(frozen=True, slots=True)
+class StandbyRequest:
+    """A request to put nodes in standby, or to end their standby."""
+
+    nodes: tuple[str, ...]
+    """The nodes, by their names in cluster.toml or in Pacemaker."""
+    is_on: bool = True
+
+    @property
+    def command(self) -> str:
+        """The name of the command."""
+        return "standby" if self.is_on else "unstandby"
+
+    @property
+    def title(self) -> str:
+        """The title for display and for the journal."""
+        start = "Standby" if self.is_on else "End of standby"
+        return f"{start} of {format_list(self.nodes)}"
+
+
+@dataclass(frozen=True, slots=True)
+class MaintenanceRequest:
+    """A request to set or end maintenance mode."""
+
+    nodes: tuple[str, ...] = ()
+    """The nodes, by their names in cluster.toml or in Pacemaker. Empty selects the mode of the whole cluster."""
+    is_on: bool = True
+
+    @property
+    def command(self) -> str:
+        """The name of the command."""
+        return "maintenance"
+
+    @property
+    def title(self) -> str:
+        """The title for display and for the journal."""
+        start = "Maintenance" if self.is_on else "End of maintenance"
+        return f"{start} of {format_list(self.nodes) or 'the cluster'}"
+
+
+@dataclass(frozen=True, slots=True)
+class MoveRequest:
+    """A request to move a service. A promotable service is switched over."""
+
+    service: str
+    """The name of the service, or the ID of one of its resources, groups, clones or bundles."""
+    target: str = ""
+    """The node to move to, or "" to let Pacemaker choose."""
+
+    @property
+    def command(self) -> str:
+        """The name of the command."""
+        return "move"
+
+    @property
+    def title(self) -> str:
+        """The title for display and for the journal."""
+        return f"Move of {self.service} to {self.target}" if self.target else f"Move of {self.service}"
+
+
+@dataclass(frozen=True, slots=True)
+class CleanupRequest:
+    """A request to clear the failures of resources, so that Pacemaker tries them again."""
+
+    service: str = ""
+    """A service, or the ID of a resource, group, clone, bundle or fence device. "" selects all resources."""
+    node: str = ""
+    """The node whose failures are cleared, or "" for all nodes."""
+
+    @property
+    def command(self) -> str:
+        """The name of the command."""
+        return "cleanup"
+
+    @property
+    def title(self) -> str:
+        """The title for display and for the journal."""
+        place = f" on {self.node}" if self.node else ""
+        return f"Cleanup of {self.service or 'all resources'}{place}"
+
+
+ActionRequest = StandbyRequest | MaintenanceRequest | MoveRequest | CleanupRequest
+
+
+@dataclass(frozen=True, slots=True)
+class ActionStep:
+    """One change of Pacemaker's settings. The simulation and the commands are both derived from its scenario."""
+
+    name: str
+    what: str
+    """A sentence in the imperative mood."""
+    scenario: Scenario
+    expectation: Expectation | None = None
+    """The predicted state after the step, or None if it could not be simulated."""
+
+
+@dataclass(frozen=True, slots=True)
+class ActionPlan:
+    """The plan of an everyday action. It has no steps if the action is refused or already in effect."""
+
+    request: ActionRequest
+    steps: tuple[ActionStep, ...] = ()
+    result: str = ""
+    """A sentence that reports the completed action or, without steps, why there is nothing to do."""
+    warnings: tuple[str, ...] = ()
+    failed_checks: tuple[Refusal, ...] = ()
+    """The plan's refusals that are not derived from its impact, such as that of a target that is offline."""
+    impact: Impact = NO_IMPACT
+    inverse: ActionRequest | None = None
+    """The request that reverts the action, or None if it cannot be reverted."""
+    moved_resource: str = ""
+    """The primitive, group, clone or bundle that the constraints of a move refer to."""
+    commands: tuple[tuple[str, str], ...] = ()
+    """The node and the command line of each change. The lifetime of a constraint begins when its command runs."""
+    assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
+    """The state that the cluster is compared with while the plan runs."""
+    expected_ring: ExpectedRing | None = field(default=None, compare=False, repr=False)
+
+    @property
+    def title(self) -> str:
+        """The title for display and for the journal, such as "Standby of node1"."""
+        return self.request.title
+
+    @property
+    def summary(self) -> tuple[str, ...]:
+        """One sentence per step, or the reason why there is nothing to do. Empty if the plan has only refusals."""
+        if self.is_empty:
+            return (self.result,)
+        return tuple(step.what for step in self.steps)
+
+    @property
+    def conclusion(self) -> tuple[str, ...]:
+        """The last lines of a printed plan, which give the impact."""
+        return impact_lines(self.impact) if self.steps else ()
+
+    @property
+    def refusals(self) -> tuple[Refusal, ...]:
+        """All reasons not to run the plan."""
+        return refusals_of(self)
+
+    @property
+    def is_empty(self) -> bool:
+        """True if the action is already in effect."""
+        return not self.steps and not self.refusals
+
+    @property
+    def fingerprint(self) -> Fingerprint:
+        """A summary of the plan's inputs and actions. Comparing two summaries shows whether the plan is out of date."""
+        return {"the state of Pacemaker": self.steps, "the impact": self.impact}
+
+    def to_json(self) -> dict[str, object]:
+        """Return the plan as a JSON object."""
+        return {
+            "action": self.request.command,
+            "title": self.title,
+            "request": encode(self.request),
+            "empty": self.is_empty,
+            "words": list(self.summary),
+            "warnings": list(self.warnings),
+            "commands": [{"node": node, "command": command} for node, command in self.commands],
+            **gate_json(self),
+        }

@@ -1,0 +1,240 @@
+"""Plans an everyday action: reads Pacemaker's state, chooses the steps, and simulates them. Changes nothing."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+
+from corotui.errors import WorkError
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.commands import scenario_commands
+from corotui.pacemaker.query import fetch_state_and_cib
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.simulation import Simulation, simulate
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.ring.expected import expected_ring
+from corotui.rollout.actions.model import (
+    ActionPlan,
+    ActionRequest,
+    CleanupRequest,
+    MaintenanceRequest,
+    MoveRequest,
+    StandbyRequest,
+)
+from corotui.rollout.actions.move import Move, refuse_service, refuse_target, refuse_unreached, return_risk
+from corotui.rollout.actions.settings import plan_cleanup, plan_maintenance, plan_standby
+from corotui.rollout.actions.subjects import Subjects
+from corotui.rollout.expectation import Expectation, placements_of
+from corotui.rollout.impact import Impact, Rollback
+from corotui.rollout.overrides import Refusal
+from corotui.rollout.plan.assumed import assumptions_of
+from corotui.rollout.plan.prediction import Prediction, Predictor, failed_simulation
+from corotui.rollout.plan.service_impacts import simulated_impacts
+from corotui.rollout.plan.settings import settings_predictor
+from corotui.rollout.plan.situation import Situation
+from corotui.rollout.plan.stages import Stage
+from corotui.rollout.plan.takeovers import agent_warnings, has_election, registration_risks
+from corotui.ssh.fanout import Shells
+from corotui.stack.risks import StackRisk
+
+Simulate = Callable[[CibCopy, Scenario], Awaitable[Simulation]]
+"""A function that runs Pacemaker's scheduler on a copy of the CIB."""
+
+
+@dataclass(frozen=True, slots=True)
+class Forecast:
+    """A plan that still lacks its impact, with one simulation for each step."""
+
+    plan: ActionPlan
+    simulations: tuple[Simulation, ...] = ()
+    risks: tuple[StackRisk, ...] = ()
+
+
+Forecaster = Callable[[Subjects, Simulate], Awaitable[Forecast]]
+
+
+async def plan_action(request: ActionRequest, situation: Situation, shells: Shells) -> ActionPlan:
+    """Return the plan of an action. Raises UsageError for an unknown node or service, and the errors of `Shell.run`."""
+    return await plan_with(partial(forecast_action, request), request, situation, shells)
+
+
+async def plan_with(forecaster: Forecaster, request: ActionRequest, situation: Situation, shells: Shells) -> ActionPlan:
+    """Return the plan whose steps `forecaster` chooses, or a refusal if Pacemaker's state cannot be read."""
+    predictor = settings_predictor(situation)
+    source = _source(predictor)
+    if source is None:
+        return ActionPlan(request, failed_checks=(_refuse_absent(situation),))
+    shell = shells.shell(source)
+    state, cib = await fetch_state_and_cib(shell)
+    if state is None or state.standing is not PacemakerStatus.KNOWN or cib is None:
+        return ActionPlan(request, failed_checks=(_refuse_unread(source, state),))
+    subjects = Subjects(state, cib, predictor.pacemaker_names)
+    forecast = await forecaster(subjects, partial(simulate, shell))
+    if not forecast.plan.steps:
+        return forecast.plan
+    plan = with_impact(forecast, subjects, predictor)
+    inputs = situation.inputs
+    return replace(plan, expected_ring=expected_ring(inputs.cluster.nodes, inputs.conf, inputs.target_release))
+
+
+def _source(predictor: Predictor) -> str | None:
+    """Return the member whose Pacemaker is queried, or None if none runs it. Pacemaker may have no resources yet."""
+    snapshots = predictor.context.snapshots
+    running = [name for name in predictor.context.members if snapshots[name].stack.runs_pacemaker]
+    return predictor.source or next(iter(running), None)
+
+
+def _refuse_absent(situation: Situation) -> Refusal:
+    inputs = situation.inputs
+    if any(facts.pmxcfs is not None for facts in inputs.facts.values()):
+        what = "Proxmox VE does not use Pacemaker, which this command needs."
+        return Refusal(
+            "no-pacemaker", what, next_step="Use `ha-manager` to move guests or to put a node in maintenance."
+        )
+    stacks = [snapshot.stack for snapshot in inputs.snapshots.values()]
+    if any(stack.cib is not None or stack.runs_pacemaker for stack in stacks):
+        return Refusal("pacemaker-stopped", "Pacemaker is not running on any member.", next_step="Run `corotui start`.")
+    what = "This cluster does not use Pacemaker, which this command needs."
+    return Refusal("no-pacemaker", what, next_step="To take a node out of the cluster, use `corotui stop`.")
+
+
+def _refuse_unread(node: str, state: Pacemaker | None) -> Refusal:
+    if state is not None and state.standing is PacemakerStatus.STARTING:
+        what = "Pacemaker has not elected a DC yet, so the effect of the change is unknown."
+        return Refusal("pacemaker-unknown", what, next_step="Run the command again in a minute.")
+    what = f"Pacemaker's state could not be read on {node}, so the effect of the change is unknown."
+    return Refusal("pacemaker-unknown", what, next_step="Run `corotui doctor` to find the reason.")
+
+
+async def forecast_action(request: ActionRequest, subjects: Subjects, run_scheduler: Simulate) -> Forecast:
+    """Choose the steps of an action, and simulate them."""
+    match request:
+        case StandbyRequest():
+            plan = plan_standby(request, subjects)
+        case MaintenanceRequest():
+            plan = plan_maintenance(request, subjects)
+        case CleanupRequest():
+            plan = plan_cleanup(request, subjects)
+        case MoveRequest():
+            return await _forecast_move(Move.of(request, subjects), run_scheduler)
+    return await forecast_steps(plan, subjects, run_scheduler)
+
+
+async def forecast_steps(plan: ActionPlan, subjects: Subjects, run_scheduler: Simulate) -> Forecast:
+    """Simulate each step on the result of the previous one. If that fails, the impact is unknown."""
+    simulations: list[Simulation] = []
+    cib = subjects.cib
+    try:
+        for step in plan.steps:
+            simulations.append(await run_scheduler(cib, step.scenario))
+            cib = simulations[-1].cib
+    except WorkError as error:
+        return Forecast(plan, risks=(failed_simulation(subjects.state.asked, error),))
+    return Forecast(plan, tuple(simulations))
+
+
+async def _forecast_move(move: Move, run_scheduler: Simulate) -> Forecast:
+    if move.target in move.sources:
+        return await forecast_steps(move.plan_without_move(), move.subjects, run_scheduler)
+    refusal = refuse_service(move)
+    if refusal is not None:
+        return _refused(move, refusal)
+    try:
+        return await _simulate_move(move, run_scheduler)
+    except WorkError as error:
+        # No flag can override this, because only the simulation shows which constraints the move needs.
+        risk = failed_simulation(move.subjects.state.asked, error)
+        return _refused(move, Refusal(risk.code, risk.message, next_step=risk.advice))
+
+
+async def _simulate_move(move: Move, run_scheduler: Simulate) -> Forecast:
+    cib = move.subjects.cib
+    if not move.target:
+        banned = await run_scheduler(cib, move.ban())
+        chosen = [host for host in move.hosts_in(banned.after) if host not in move.sources]
+        if not chosen:
+            return _refused(move, refuse_unreached(move))
+        move = replace(move, target=chosen[0])
+    refusal = refuse_target(move)
+    if refusal is not None:
+        return _refused(move, refusal)
+    for change in move.candidates():
+        moved = await run_scheduler(cib, change)
+        if move.hosts_in(moved.after) != (move.target,):
+            continue
+        released = await run_scheduler(moved.cib, move.release(change))
+        final = move.hosts_in(released.after)
+        if final == (move.target,):
+            return Forecast(move.plan(change), (moved, released))
+        result = f"{move.service.name} did not stay on {move.target}, as the plan announced."
+        plan = replace(move.plan(change), result=result, inverse=None)
+        return Forecast(plan, (moved, released), (return_risk(move, final),))
+    return _refused(move, refuse_unreached(move))
+
+
+def _refused(move: Move, refusal: Refusal) -> Forecast:
+    return Forecast(ActionPlan(move.request, failed_checks=(refusal,)))
+
+
+def with_impact(forecast: Forecast, subjects: Subjects, predictor: Predictor) -> ActionPlan:
+    """Return the plan with its impact, commands and assumptions. Pure, except for the lifetime of constraints."""
+    plan = forecast.plan
+    simulations = forecast.simulations
+    state = subjects.state
+    steps = plan.steps
+    warnings = [*plan.warnings, *_cluster_warnings(state)]
+    if simulations:
+        is_exact = not has_election(simulations) and not any(simulation.probed for simulation in simulations)
+        expectations = [Expectation(placements_of(item.after), is_exact, item.outages) for item in simulations]
+        steps = tuple(replace(step, expectation=item) for step, item in zip(steps, expectations, strict=True))
+        warnings += agent_warnings(simulations)
+        prediction = Prediction(
+            tuple(action for simulation in simulations for action in simulation.actions),
+            expectations[-1],
+            risks=(*forecast.risks, *registration_risks(subjects.cib.config, simulations)),
+            services=simulated_impacts([Stage()] * len(simulations), simulations),
+        )
+        impact = predictor.impact_with(prediction)
+    else:
+        impact = predictor.impact_with(Prediction(risks=forecast.risks))
+    if plan.moved_resource:
+        impact = replace(impact, rollback=Rollback.CONSTRAINT)
+    commands = [line for step in steps for line in scenario_commands(step.scenario, subjects.cib, time.time())]
+    assumed = assumptions_of(impact, predictor.context)
+    return replace(
+        plan,
+        steps=steps,
+        warnings=(*warnings, *_retry_warnings(plan, impact)),
+        impact=impact,
+        commands=tuple((state.asked, line) for line in commands),
+        assumed=replace(assumed, pacemaker=_with_withdrawn_nodes(state, [step.scenario for step in steps])),
+    )
+
+
+def _cluster_warnings(state: Pacemaker) -> list[str]:
+    warnings = []
+    if not state.quorate:
+        warnings.append("The cluster has no quorum. The change can be lost when this partition joins another one.")
+    if state.in_transition:
+        warnings.append("Pacemaker is still running other actions. The prediction includes them.")
+    return warnings
+
+
+def _retry_warnings(plan: ActionPlan, impact: Impact) -> list[str]:
+    if isinstance(plan.request, CleanupRequest) and any(action.interrupts for action in impact.actions):
+        return ["The prediction assumes that the cause is fixed. If it is not, the service is interrupted in vain."]
+    return []
+
+
+def _with_withdrawn_nodes(state: Pacemaker, scenarios: Sequence[Scenario]) -> Pacemaker:
+    """Return the state with the planned standby and maintenance, so that the supervision does not report them."""
+    standby = {name for scenario in scenarios for name in scenario.sets_standby}
+    maintenance = {name for scenario in scenarios for name in scenario.sets_node_maintenance}
+    nodes = []
+    for node in state.nodes:
+        is_standby = node.standby or node.name in standby
+        is_in_maintenance = node.maintenance or node.name in maintenance
+        nodes.append(replace(node, standby=is_standby, maintenance=is_in_maintenance))
+    return replace(state, nodes=tuple(nodes))

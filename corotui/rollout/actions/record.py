@@ -1,0 +1,72 @@
+"""What the journal stores about an everyday action, so that another process can recover it. Pure.
+
+The record has none of the keys of a rollout. Earlier releases therefore refuse to recover it, and can only close it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from corotui.cluster.dataclass_json import decode, encode
+from corotui.rollout.actions.model import (
+    ActionPlan,
+    ActionRequest,
+    CleanupRequest,
+    MaintenanceRequest,
+    MoveRequest,
+    StandbyRequest,
+)
+from corotui.rollout.approval import all_overrides
+from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
+
+_KEY = "everyday_action"
+_KINDS: Mapping[str, type[ActionRequest]] = {
+    "standby": StandbyRequest,
+    "unstandby": StandbyRequest,
+    "maintenance": MaintenanceRequest,
+    "move": MoveRequest,
+    "cleanup": CleanupRequest,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class ActionRecord:
+    """An action in the journal."""
+
+    request: ActionRequest
+    inverse: ActionRequest | None = None
+    moved_resource: str = ""
+    inherited: Overrides = NO_OVERRIDES
+    """The overrides that also apply to the recovery. A recovery may reset other nodes than the action would have."""
+
+
+def record_to_json(plan: ActionPlan, operator: str) -> dict[str, object]:
+    """Return the journal's record of a plan."""
+    action = {
+        "request": _request_to_json(plan.request),
+        "inverse": plan.inverse and _request_to_json(plan.inverse),
+        "moved_resource": plan.moved_resource,
+    }
+    return {_KEY: action, "overrides": sorted(all_overrides(plan).checks), "operator": operator}
+
+
+def read_record(saved: Mapping[str, Any]) -> ActionRecord | None:  # Any: JSON
+    """Return the action of a run, or None if the run is not an action that this release can read."""
+    try:
+        action = saved[_KEY]
+        request = _request_from_json(action["request"])
+        inverse = action["inverse"] and _request_from_json(action["inverse"])
+        checks = {Override.PACEMAKER} if Override.PACEMAKER in saved["overrides"] else set()
+        return ActionRecord(request, inverse, action["moved_resource"], Overrides(frozenset(checks)))
+    except (KeyError, TypeError, ValueError):
+        return None
+
+
+def _request_to_json(request: ActionRequest) -> dict[str, object]:
+    return {"command": request.command, **encode(request)}
+
+
+def _request_from_json(saved: Mapping[str, Any]) -> ActionRequest:  # Any: JSON
+    return decode(_KINDS[saved["command"]], saved)

@@ -1,0 +1,131 @@
+"""Finishes or reverts an everyday action that was interrupted.
+
+The recovery is planned from the cluster's present state, like any other action. It never repeats a command that is
+known to have run, because another operator may have changed the setting since.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, replace
+from functools import partial
+
+from corotui.cluster.events import EventSink
+from corotui.directory import Directory
+from corotui.pacemaker.moves import move_constraints
+from corotui.pacemaker.scenario import Scenario
+from corotui.rollout.actions.execute import run_to_end
+from corotui.rollout.actions.model import APPLIED, CHANGE, ActionPlan, ActionStep
+from corotui.rollout.actions.move import release_step
+from corotui.rollout.actions.planner import Forecast, Simulate, forecast_action, forecast_steps, plan_with
+from corotui.rollout.actions.record import ActionRecord, read_record
+from corotui.rollout.actions.subjects import Subjects
+from corotui.rollout.approval import Approved, raise_if_changed, verify
+from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.history.journal import Journal, RunState
+from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.overrides import Refusal
+from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.plan.situation import Situation
+from corotui.ssh.fanout import Shells, StopRequest
+from corotui.ssh.lock import lock_nodes
+
+
+@dataclass(frozen=True, slots=True)
+class InterruptedAction:
+    """An action that the journal shows as unfinished."""
+
+    run_id: int
+    title: str
+    record: ActionRecord
+    is_applied: bool
+    """True if its commands are known to have run."""
+
+
+def interrupted_action(directory: Directory) -> InterruptedAction | None:
+    """Return the unfinished change if it is an everyday action."""
+    with Journal(directory) as journal:
+        run = journal.unfinished_run()
+        record = None if run is None else read_record(run.plan)
+        if run is None or record is None:
+            return None
+        is_applied = any(entry.detail == APPLIED for entry in journal.entries(run.id))
+    return InterruptedAction(run.id, run.title, record, is_applied)
+
+
+async def plan_action_recovery(
+    action: InterruptedAction, situation: Situation, shells: Shells, *, undo: bool
+) -> RecoveryPlan:
+    """Return the plan that finishes the action or, with `undo`, reverts it. Changes nothing."""
+    forecaster = partial(forecast_recovery, action, undo)
+    plan = await plan_with(forecaster, action.record.request, situation, shells)
+    close = "To close the interrupted action without changing anything, run `corotui recover --forget`."
+    return RecoveryPlan(
+        RecoveryAction.ROLL_BACK if undo else RecoveryAction.FINISH,
+        action.run_id,
+        action.title,
+        undo,
+        plan.impact,
+        action.record.inherited,
+        plan.fingerprint,
+        tuple(replace(check, next_step=f"{check.next_step} {close}".lstrip()) for check in plan.failed_checks),
+        everyday_action=plan,
+    )
+
+
+async def forecast_recovery(
+    action: InterruptedAction, undo: bool, subjects: Subjects, run_scheduler: Simulate
+) -> Forecast:
+    """Choose the steps that are left, and simulate them."""
+    record = action.record
+    if undo and record.inverse is None:
+        what = f"{action.title} cannot be rolled back."
+        refusal = Refusal("no-rollback", what, next_step="Run `corotui recover` to finish it.")
+        return Forecast(ActionPlan(record.request, failed_checks=(refusal,)))
+    if undo and record.inverse is not None:
+        return await forecast_action(record.inverse, subjects, run_scheduler)
+    if not record.moved_resource and not action.is_applied:
+        return await forecast_action(record.request, subjects, run_scheduler)
+    steps = [ActionStep(CHANGE, "Wait until Pacemaker has finished its actions.", Scenario())]
+    result = "Pacemaker has finished its actions."
+    if record.moved_resource:
+        if constraints := move_constraints(subjects.cib.config, record.moved_resource):
+            steps.append(release_step(constraints))
+        result = "No constraint is left."
+    plan = ActionPlan(record.request, tuple(steps), result, moved_resource=record.moved_resource)
+    return await forecast_steps(plan, subjects, run_scheduler)
+
+
+async def recover_action(
+    approved: Approved[RecoveryPlan],
+    shells: Shells,
+    directory: Directory,
+    report: EventSink,
+    *,
+    plan_again: Callable[[], Awaitable[RecoveryPlan]],
+    stop: StopRequest,
+) -> Outcome:
+    """Run an approved recovery. Raises PlanChangedError if the plan is out of date."""
+    recovery = approved.plan
+    plan = recovery.everyday_action
+    assert plan is not None
+    success = RunState.UNDONE if recovery.undo else RunState.DONE
+    with directory.lock("recovery", report) as held, Journal(directory) as journal:
+        run = journal.unfinished_run()
+        raise_if_changed({"the journal": recovery.run_id}, {"the journal": run and run.id})
+        async with lock_nodes(shells.for_nodes(shells.ok), held.holder, held.show_step):
+            await verify(approved, plan_again)
+            journal.resume(recovery.run_id)
+            if plan.steps:
+                steps = JournaledRun(shells, journal, recovery.run_id, report)
+                outcome = await run_to_end(plan, steps, stop, success, is_recovery=True)
+            else:
+                journal.end(recovery.run_id, success)
+                outcome = Outcome(RolloutStatus.DONE, plan.result)
+    if outcome.status is not RolloutStatus.DONE:
+        return outcome
+    if recovery.undo:
+        return replace(
+            outcome, status=RolloutStatus.UNDONE, what=f"{recovery.title} was rolled back. {outcome.what}", revert=""
+        )
+    return replace(outcome, what=f"{recovery.title} is no longer pending. {outcome.what}")

@@ -1,0 +1,182 @@
+"""Compares the result of an everyday action with its plan, and describes it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from corotui.cluster.commands import command
+from corotui.cluster.phrasing import format_list
+from corotui.errors import NOTHING_CHANGED, CorotuiError
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.moves import MOVE_LIFETIME
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.status import Pacemaker
+from corotui.pacemaker.switches import MAINTENANCE, STANDBY, is_switched_on
+from corotui.rollout.actions.model import ActionPlan, ActionRequest, MaintenanceRequest, MoveRequest, StandbyRequest
+from corotui.rollout.actions.subjects import hosts_of
+from corotui.rollout.deviation_text import describe_deviations, describe_downtime
+from corotui.rollout.deviations import Deviation, DeviationKind
+from corotui.rollout.downtime import ServiceDowntime
+from corotui.rollout.expectation import Difference, DifferenceKind
+from corotui.rollout.impact import ServiceEffect
+from corotui.rollout.model import Outcome, RolloutStatus
+
+_MAX_SENTENCES = 6
+_NOT_INSTALLED = 5
+_RUN_DOCTOR = "Run `corotui doctor` to check the resources."
+_RUN_STATUS = "Run `corotui status` to check the resources."
+
+
+@dataclass(slots=True)
+class ActionResult:
+    """What has happened during an action."""
+
+    has_changed: bool = False
+    needs_recovery: bool = False
+    errors: tuple[CorotuiError, ...] = ()
+    """The failures of the action's own commands."""
+    differences: tuple[Difference, ...] = ()
+    deviations: tuple[Deviation, ...] = ()
+    outages: tuple[ServiceDowntime, ...] = ()
+    state: Pacemaker | None = None
+    """The final state, or None if it is unknown."""
+    abandoned: str = ""
+    """What the action was waiting for when the operator ended the wait."""
+
+    @property
+    def is_as_planned(self) -> bool:
+        """True if no command has failed, and no step has had another result than planned."""
+        return not self.errors and not self.differences
+
+    @property
+    def is_disturbed(self) -> bool:
+        """True after a deviation in the cluster itself. A lost SSH connection does not affect the cluster."""
+        return any(deviation.kind is not DeviationKind.NODE_UNREACHABLE for deviation in self.deviations)
+
+
+def is_in_effect(scenario: Scenario, state: Pacemaker, cib: CibCopy) -> bool:
+    """True if Pacemaker uses the settings of the scenario. A rule or a second value can override them."""
+    if (scenario.sets_maintenance and not state.maintenance) or (scenario.ends_maintenance and state.maintenance):
+        return False
+    switches = (
+        (STANDBY, scenario.sets_standby, True),
+        (STANDBY, scenario.ends_standby, False),
+        (MAINTENANCE, scenario.sets_node_maintenance, True),
+        (MAINTENANCE, scenario.ends_node_maintenance, False),
+    )
+    for switch, nodes, is_on in switches:
+        if any(is_switched_on(cib, node, switch) != is_on for node in nodes):
+            return False
+    return not any(location.name in scenario.removes_constraints for location in cib.config.locations) or bool(
+        scenario.adds_constraints
+    )
+
+
+def repeated_failures(scenario: Scenario, cib: CibCopy) -> tuple[Difference, ...]:
+    """Return the failures that a cleanup should have cleared. A probe may find that a node lacks the software."""
+    differences = []
+    for failure in cib.history.failures:
+        is_selected = failure.resource in scenario.cleans_up and scenario.cleanup_node in ("", failure.node)
+        is_harmless = failure.task == "probe" and failure.exit_code == _NOT_INSTALLED
+        if is_selected and not is_harmless and failure.node in cib.history.online:
+            differences.append(Difference(DifferenceKind.FAILED, failure.resource, (failure.node,)))
+    return tuple(differences)
+
+
+def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:
+    """Return the outcome of an action. It says where the services are, and whether the action is in effect."""
+    sentences = [*describe_downtime(result.outages, result.state), *describe_deviations(result.deviations)]
+    revert = ""
+    next_step = _RUN_DOCTOR
+    if not result.has_changed:
+        status = RolloutStatus.FAILED if result.deviations or result.errors else RolloutStatus.INTERRUPTED
+        sentences += [*map(_error_sentence, result.errors), f"The action did not begin. {NOTHING_CHANGED}"]
+        next_step = "Run the command again to see a new plan."
+    elif result.abandoned and not result.errors:
+        status = RolloutStatus.INTERRUPTED
+        sentences += [f"corotui stopped waiting for {result.abandoned}.", _describe_setting(plan, result)]
+        next_step = f"Pacemaker continues by itself. {_RUN_STATUS}"
+    elif result.is_as_planned and not result.is_disturbed:
+        status = RolloutStatus.DONE
+        sentences.append(plan.result)
+        if not isinstance(plan.request, MoveRequest) or plan.inverse is None:
+            sentences += _describe_places(plan, result)
+        next_step = ""
+        revert = describe_revert(plan.inverse)
+    else:
+        status = RolloutStatus.FAILED
+        sentences += map(_error_sentence, result.errors)
+        sentences += _describe_differences(result)
+        sentences += _describe_places(plan, result)
+        sentences.append(_describe_setting(plan, result))
+    if result.needs_recovery:
+        next_step = "Run `corotui recover` to finish the action."
+    return Outcome(
+        status,
+        " ".join(filter(None, sentences)),
+        next_step=next_step,
+        revert=revert,
+        differences=result.differences,
+        deviations=result.deviations,
+        down_services=tuple(outage for outage in result.outages if outage.until is None),
+    )
+
+
+def _error_sentence(error: CorotuiError) -> str:
+    place = f"{error.node}: " if error.node else ""
+    return f"{place}{error.what.rstrip('.')}."
+
+
+def _describe_differences(result: ActionResult) -> list[str]:
+    if not result.differences:
+        return []
+    sentences = [difference.sentence for difference in result.differences[:_MAX_SENTENCES]]
+    return ["The result differs from the plan.", *sentences]
+
+
+def _describe_places(plan: ActionPlan, result: ActionResult) -> Iterator[str]:
+    """Yield where each service is that the plan or a failure has affected, unless another sentence reports that."""
+    state = result.state
+    if state is None:
+        yield "The current state of the services is unknown."
+        return
+    unaffected = (ServiceEffect.KEEPS_RUNNING, ServiceEffect.ALREADY_DOWN)
+    names = {impact.service for impact in plan.impact.services if impact.effect not in unaffected}
+    if isinstance(plan.request, MoveRequest):
+        names.add(plan.request.service)
+    names -= {outage.name for outage in result.outages}
+    services = [service for service in state.services if service.name in names and service.is_working]
+    for service in services[:_MAX_SENTENCES]:
+        verb = "promoted" if service.main.needs_promotion else "running"
+        yield f"{service.name} is {verb} on {format_list(hosts_of(service, state), most=_MAX_SENTENCES)}."
+    if len(services) > _MAX_SENTENCES:
+        yield f"{len(services) - _MAX_SENTENCES} more services are running."
+
+
+def _describe_setting(plan: ActionPlan, result: ActionResult) -> str:
+    """Return what is left of an action that has not ended as planned."""
+    if plan.moved_resource and result.needs_recovery:
+        minutes = MOVE_LIFETIME // 60
+        return f"The temporary constraint may still exist. It loses its effect {minutes} minutes after the move began."
+    if plan.moved_resource:
+        return "No constraint is left."
+    if result.errors:
+        return "The change may be in effect, or in effect in part."
+    if any(difference.kind is DifferenceKind.NO_EFFECT for difference in result.differences):
+        return ""
+    return f"{plan.result} {describe_revert(plan.inverse)}".rstrip()
+
+
+def describe_revert(inverse: ActionRequest | None) -> str:
+    """Return a sentence with the command that reverts an action, or "" if there is none."""
+    match inverse:
+        case StandbyRequest():
+            words = inverse.nodes
+        case MaintenanceRequest():
+            words = ("on" if inverse.is_on else "off", *inverse.nodes)
+        case MoveRequest():
+            words = (inverse.service, inverse.target)
+        case _:
+            return ""
+    return f"To revert this change, use `{command('corotui', inverse.command, *words)}`."

@@ -1,0 +1,210 @@
+"""Runs the steps of an everyday action under supervision."""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+
+from corotui.cluster.events import ProgressState
+from corotui.errors import CommandError, CorotuiError, WorkError
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.commands import scenario_commands
+from corotui.pacemaker.scenario import Scenario
+from corotui.rollout.actions.model import APPLIED, RELEASE, ActionPlan, ActionStep, MaintenanceRequest
+from corotui.rollout.actions.result import ActionResult, describe_result, is_in_effect, repeated_failures
+from corotui.rollout.deviations import Deviation, DeviationKind
+from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.execute.settling import IDLE_LIMIT, Observation, observations_until_idle, observe_first
+from corotui.rollout.execute.supervision import Supervised, Supervisor
+from corotui.rollout.execute.verification import History, history_differences, newly_fenced, read_first_history
+from corotui.rollout.execute.waits import HaltedError
+from corotui.rollout.expectation import Difference, DifferenceKind, placement_differences
+from corotui.rollout.model import Outcome
+from corotui.ssh.fanout import StopRequest, attempts
+
+AGENT_LIMIT = 30.0
+"""How long an idle Pacemaker may differ from the plan, in seconds. Agents update their scores in their next monitor."""
+_PAUSE = 1.0
+_COMMAND_LIMIT = 120.0
+_QUERY_LIMIT = 45.0
+
+
+class ActionRun:
+    """One action in progress.
+
+    The caller holds the locks and ends the run in the journal, so an action can be one part of a longer change.
+    """
+
+    def __init__(self, plan: ActionPlan, steps: JournaledRun, stop: StopRequest) -> None:
+        assert plan.expected_ring is not None
+        self._plan = plan
+        self._steps = steps
+        self._stop = stop
+        watched = Supervised(plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="")
+        self._supervisor = Supervisor(watched, steps.shells, steps.report, stop)
+        self._result = ActionResult()
+        self._before = History()
+
+    @property
+    def has_changed(self) -> bool:
+        """True if a command may have changed Pacemaker's settings."""
+        return self._result.has_changed
+
+    @property
+    def needs_recovery(self) -> bool:
+        """True if a constraint may be left, or if it is unknown whether a command has run."""
+        return self._result.needs_recovery
+
+    async def run(self) -> Outcome:
+        """Run the steps, and compare the result with the plan. The constraints of a move are removed in any case."""
+        supervisor = self._supervisor
+        if isinstance(self._plan.request, MaintenanceRequest):
+            await supervisor.expect_maintenance(None)
+        async with supervisor.watching():
+            cib = await self._check_cluster()
+            if cib is not None:
+                for step in self._plan.steps:
+                    await self._run_step(step, cib)
+            with suppress(HaltedError):
+                await supervisor.waits.wait("the state of the services", _QUERY_LIMIT, self._verify())
+        result = replace(
+            self._result,
+            deviations=tuple(supervisor.deviations),
+            outages=supervisor.downtime.latest if supervisor.is_disturbed else supervisor.downtime.ongoing,
+            state=None if supervisor.is_blind or supervisor.last is None else supervisor.last.state,
+            abandoned=supervisor.waits.abandoned,
+        )
+        return describe_result(self._plan, result)
+
+    @property
+    def _nodes(self) -> list[str]:
+        """The nodes that can run a command or a query, those without a known problem first."""
+        supervisor = self._supervisor
+        avoided = supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
+        planned = {node for node, _ in self._plan.commands}
+        return sorted(supervisor.assumed.pacemaker_names, key=lambda name: (name in avoided, name not in planned))
+
+    async def _check_cluster(self) -> CibCopy | None:
+        """Return the current CIB, or None if the action must not begin."""
+        supervisor = self._supervisor
+        try:
+            await supervisor.waits.wait("the state of the resources", _QUERY_LIMIT, self._read_start())
+        except HaltedError:
+            return None
+        if supervisor.last is None:
+            supervisor.record([Deviation(DeviationKind.UNKNOWN)])
+            return None
+        return None if supervisor.is_disturbed or self._stop.requested else supervisor.last.cib
+
+    async def _read_start(self) -> None:
+        self._before = await read_first_history(self._supervisor.shells, self._nodes)
+        await self._supervisor.check_services()
+
+    async def _run_step(self, step: ActionStep, cib: CibCopy) -> None:
+        steps = self._steps
+        steps.report_step(step.name, ProgressState.RUNNING)
+        if step.name == RELEASE and self._result.is_as_planned and not self._stop.requested:
+            with suppress(HaltedError):
+                await self._supervisor.waits.wait("the promotion scores", AGENT_LIMIT, self._wait_until_stable(step))
+        try:
+            await self._run_commands(step, cib)
+        except CorotuiError as error:
+            is_unknown = not isinstance(error, CommandError)
+            self._result.errors += (error,)
+            self._result.needs_recovery = is_unknown or step.name == RELEASE
+            steps.report_step(step.name, ProgressState.FAILED, detail=error.what)
+            return
+        self._result.needs_recovery = bool(step.scenario.adds_constraints)
+        steps.journal.add_entries(steps.run_id, step.name, ProgressState.RUNNING, ("",), APPLIED)
+        try:
+            waiting = self._wait_until_idle(step)
+            differences = await self._supervisor.waits.wait("Pacemaker to finish its actions", IDLE_LIMIT, waiting)
+        except HaltedError:
+            steps.report_step(step.name, ProgressState.FAILED, detail="interrupted")
+            return
+        if not self._result.differences:  # a later step cannot reach its planned state after an earlier one has failed
+            self._result.differences = differences
+        if differences:
+            steps.report_step(step.name, ProgressState.FAILED, detail="the result differs from the plan")
+        else:
+            steps.report_step(step.name, ProgressState.DONE, detail="Pacemaker is idle")
+
+    async def _run_commands(self, step: ActionStep, cib: CibCopy) -> None:
+        """Run the commands of a step. Only the removal of constraints is repeated on other nodes after an error."""
+        lines = scenario_commands(step.scenario, cib, self._before.node_time or time.time())
+        nodes = self._nodes if step.name == RELEASE else self._nodes[:1]
+        failure: CorotuiError = WorkError("No node with Pacemaker is reachable", changed="")
+        for name in nodes:
+            try:
+                shell = self._supervisor.shells.shell(name)
+                self._result.has_changed = True
+                for line in lines:
+                    (await shell.run(line, privileged=True, timeout=_COMMAND_LIMIT)).expect()
+            except CorotuiError as error:
+                failure = error
+            else:
+                return
+        raise failure
+
+    async def _observe(self, scenario: Scenario) -> Observation | None:
+        return await observe_first(self._supervisor.shells, self._nodes, scenario)
+
+    async def _wait_until_idle(self, step: ActionStep) -> tuple[Difference, ...]:
+        """Wait until two successive queries show an idle Pacemaker, and return how its state differs from the plan."""
+        supervisor = self._supervisor
+        differences: tuple[Difference, ...] = ()
+        idle_since = None
+        async for now in observations_until_idle(partial(self._observe, Scenario()), supervisor.waits, _PAUSE):
+            if now is None or now.is_busy or now.simulation.actions:
+                differences = (Difference(DifferenceKind.UNVERIFIED),)
+                idle_since = None
+                continue
+            failures = repeated_failures(step.scenario, now.cib)
+            differences = (*failures, *self._misplaced(step, now))
+            is_effective = is_in_effect(step.scenario, now.simulation.before, now.cib)
+            if not is_effective:
+                differences += (Difference(DifferenceKind.NO_EFFECT),)
+            if idle_since is None:
+                idle_since = time.monotonic()
+                continue
+            has_failed = bool(failures) or supervisor.is_disturbed or not self._result.is_as_planned
+            may_recover = bool(supervisor.downtime.unplanned) and not failures
+            if not differences or (has_failed and not may_recover) or time.monotonic() - idle_since >= AGENT_LIMIT:
+                break
+        return differences
+
+    def _misplaced(self, step: ActionStep, now: Observation) -> tuple[Difference, ...]:
+        if step.expectation is None:
+            return ()
+        return tuple(placement_differences(step.expectation, now.simulation.before))
+
+    async def _wait_until_stable(self, step: ActionStep) -> None:
+        """Wait until the removal of the constraints would do no more than planned, or for AGENT_LIMIT seconds."""
+        removal = Scenario(removes_constraints=step.scenario.removes_constraints)
+        planned = () if step.expectation is None else step.expectation.placements
+        async for _ in attempts(AGENT_LIMIT, _PAUSE):
+            now = await self._observe(removal)
+            if now is None or self._supervisor.is_disturbed or not planned:
+                return
+            assert step.expectation is not None
+            if not any(placement_differences(step.expectation, now.simulation.after)):
+                return
+
+    async def _verify(self) -> None:
+        """Query the final state, and add the failures, interruptions and fencings that the polls have missed."""
+        supervisor = self._supervisor
+        await supervisor.check_services()
+        expectation = self._plan.steps[-1].expectation
+        if not self._result.has_changed or supervisor.waits.abandoned or not self._before.node_time:
+            return
+        after = await read_first_history(supervisor.shells, self._nodes)
+        if supervisor.is_disturbed:
+            fenced = set(map(supervisor.assumed.own_name, newly_fenced(self._before, after)))
+            unplanned = sorted(fenced - supervisor.assumed.resets)
+            supervisor.record(Deviation(DeviationKind.FENCING, nodes=(name,)) for name in unplanned)
+        elif expectation is not None:
+            known = self._result.differences
+            found = history_differences(expectation, self._plan.impact, self._before, after, known)
+            self._result.differences = tuple(dict.fromkeys(found))

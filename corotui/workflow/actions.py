@@ -1,0 +1,111 @@
+"""Plans and runs the everyday actions: standby, maintenance, move and cleanup."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from functools import partial
+
+from corotui.directory import Directory
+from corotui.rollout.actions.execute import execute_action
+from corotui.rollout.actions.model import (
+    ActionPlan,
+    ActionRequest,
+    CleanupRequest,
+    MaintenanceRequest,
+    MoveRequest,
+    StandbyRequest,
+)
+from corotui.rollout.actions.planner import plan_action
+from corotui.rollout.actions.recovery import InterruptedAction, plan_action_recovery, recover_action
+from corotui.rollout.approval import Approved
+from corotui.rollout.model import Outcome
+from corotui.rollout.overrides import Refusal
+from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.plan.situation import Situation, take_situation
+from corotui.ssh.fanout import Shells
+from corotui.workflow.node_shells import NodeShells
+from corotui.workflow.operations import Operations
+from corotui.workflow.rollout import Rollout
+from corotui.workflow.unfinished import find_unfinished
+
+__all__ = [
+    "ActionPlan",
+    "ActionRequest",
+    "Actions",
+    "CleanupRequest",
+    "MaintenanceRequest",
+    "MoveRequest",
+    "StandbyRequest",
+]
+
+
+@dataclass
+class Actions(Operations):
+    """Makes the plans of everyday actions, and runs approved plans."""
+
+    directory: Directory
+    shells: NodeShells
+    rollout: Rollout
+
+    async def plan(self, request: ActionRequest) -> ActionPlan:
+        """Return the plan for a request. Changes nothing.
+
+        Raises UsageError for an unknown node or service, and the error of a member that is unreachable.
+        """
+        async with self.store.busy("planning the action"):
+            refusal = self._refuse_unfinished()
+            if refusal is not None:
+                return ActionPlan(request, failed_checks=(refusal,))
+            return await plan_action(request, *await self._take_situation())
+
+    async def execute(self, approved: Approved[ActionPlan]) -> Outcome:
+        """Run an approved plan. Raises PlanChangedError if the plan is out of date."""
+        plan = approved.plan
+        async with self.store.busy("running the action"):
+            work = execute_action(
+                approved,
+                await self.shells.open(),
+                self.directory,
+                self.store.report,
+                plan_again=partial(self.plan, plan.request),
+                stop=self.store.stop_request,
+            )
+            return await self.rollout.track(plan.title, work, steps=[step.name for step in plan.steps])
+
+    async def plan_recovery(self, action: InterruptedAction, *, undo: bool) -> RecoveryPlan:
+        """Return the plan that finishes or reverts an interrupted action."""
+        return await plan_action_recovery(action, *await self._take_situation(), undo=undo)
+
+    async def recover(
+        self, approved: Approved[RecoveryPlan], plan_again: Callable[[], Awaitable[RecoveryPlan]]
+    ) -> Outcome:
+        """Run the approved recovery of an action."""
+        work = recover_action(
+            approved,
+            await self.shells.open(),
+            self.directory,
+            self.store.report,
+            plan_again=plan_again,
+            stop=self.store.stop_request,
+        )
+        return await self.rollout.track("Recovery", work, steps=())
+
+    async def _take_situation(self) -> tuple[Situation, Shells]:
+        """Query the reachable nodes. A node that is down does not prevent an action, but an unreachable member does."""
+        shells = await self.rollout.open_with_facts()
+        state = self.state
+        return await take_situation(shells, state.cluster, state.conf, state.facts, list(shells.ok)), shells
+
+    def _refuse_unfinished(self) -> Refusal | None:
+        """Refuse all actions during another change. Only `recover` may end the maintenance mode of such a change."""
+        change = find_unfinished(self.directory, None)
+        if change is None:
+            return None
+        finding = change.finding
+        if change.is_running:
+            return Refusal(finding.code, finding.what, next_step="Wait until it has finished.")
+        next_step = "Run `corotui recover` first."
+        if change.holds_maintenance:
+            next_step = "Run `corotui recover`, which ends the maintenance mode of that change when that is safe."
+        return Refusal(finding.code, finding.what, next_step=next_step)
