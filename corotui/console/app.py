@@ -14,6 +14,7 @@ from corotui.console.session import Session
 from corotui.console.style import terminal_style
 from corotui.console.terminal.app import ConsoleApp, print_line
 from corotui.directory import Directory
+from corotui.workflow.state import Step
 from corotui.workflow.workflow import Workflow
 
 if TYPE_CHECKING:  # the console opens sooner without the discovery
@@ -73,11 +74,26 @@ async def run_to_completion(app: ConsoleApp, *, mouse: bool) -> int:
 
 
 def load_workflow(directory: str) -> tuple[Workflow, ConsolePrompter]:
-    """Load a cluster directory. Return its workflow and the prompter that the workflow uses."""
+    """Load a cluster directory. Return its workflow and the prompter that the workflow uses.
+
+    A cluster that is being built continues at its last step. Any other opens on the overview.
+    """
     prompter = ConsolePrompter()
     workflow = Workflow(Directory.open(directory), prompter=prompter)
     workflow.load(evaluate=False)
+    if _is_built(workflow):
+        workflow.update(step=Step.RING)
     return workflow, prompter
+
+
+def _is_built(workflow: Workflow) -> bool:
+    """True if the cluster was rolled out or adopted, or if a node was last seen running the directory's file."""
+    state = workflow.state
+    if state.conf is None:
+        return False
+    text = state.conf.decode("latin-1")
+    is_running = any(facts.corosync.running and facts.corosync.conf == text for facts in state.facts.values())
+    return is_running or any(workflow.directory.generations_dir.glob("*"))
 
 
 def print_event(event: Event) -> None:

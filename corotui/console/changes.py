@@ -159,17 +159,18 @@ async def fix(
     *,
     check_again: Callable[[], Awaitable[Sequence[Finding]]],
     on_fixed: Callable[[Sequence[Finding]], Awaitable[None]],
+    is_outdated: bool = False,
 ) -> None:
     """Ask the operator to confirm the fixes for the given findings, and run the fixes.
 
     `on_fixed` is awaited if all of them ran.
 
-    If the plan becomes out of date, `check_again` is called to get the current findings for a new plan.
+    If the findings or the plan are out of date, `check_again` is called to get the current findings for a new plan.
     """
     workflow = console.workflow
     wanted = {(finding.code, finding.node) for finding in findings}
     # A reload loads whatever file each node has now, so it must not rely on a diagnosis that may be old.
-    is_up_to_date = not _reloads(findings)
+    is_up_to_date = not is_outdated and not _reloads(findings)
 
     async def execute(approved: Approved[FixPlan]) -> None:
         outcome = await workflow.fixes.execute(approved)

@@ -11,8 +11,10 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
 from corotui.console.changes import plan_request
 from corotui.console.gate import plan_and_confirm
+from corotui.console.navigation import OVERVIEW
 from corotui.console.panes.base import StepPane, why_not_interrupted
 from corotui.console.render.findings import identity
+from corotui.console.render.grid import GridItem
 from corotui.console.search import Entry, search
 from corotui.console.session import Session
 from corotui.console.style import PALETTES
@@ -31,8 +33,8 @@ class CommandScreen(Protocol):
     def console(self) -> Session:
         """The session of the cluster that is open in the console."""
 
-    def in_pane(self, step: Step, act: Callable[[StepPane], object]) -> None:
-        """Show the pane of a step, then call `act` with that pane."""
+    def in_pane(self, name: str, act: Callable[[StepPane], object]) -> None:
+        """Show a screen, then call `act` with its pane."""
 
     def show_help(self) -> None:
         """Open the help of the current pane."""
@@ -45,16 +47,16 @@ class CommandScreen(Protocol):
 
 
 def all_entries(screen: CommandScreen) -> list[Entry]:
-    """Return the palette entries in order: commands, nodes, findings, corosync.conf options and glossary terms."""
+    """Return the palette entries in order: commands, nodes, services, findings, options and glossary terms."""
     from corotui.conf import options
     from corotui.messages.glossary import load_glossary
 
     console = screen.console
     entries = [Entry(name, "command", run) for name, run in commands(screen).items()]
-    entries += [
-        Entry(node.name, "node", partial(_select, screen, Step.NODES, node.name))
-        for node in console.state.cluster.nodes
-    ]
+    show_node = console.show_details if console.state.is_formed else partial(_select, screen, Step.NODES)
+    entries += [Entry(name, "node", partial(show_node, name)) for name in console.state.node_names]
+    rows = console.overview.rows if console.overview else ()
+    entries += [Entry(row.name, "service", partial(_select, screen, OVERVIEW, GridItem(row.name))) for row in rows]
     for step, findings in console.state.findings_by_step.items():
         entries += [
             Entry(finding.what, "finding", partial(_select, screen, step, identity(finding)))
@@ -69,8 +71,8 @@ def all_entries(screen: CommandScreen) -> list[Entry]:
     return entries + [Entry(word, "term", partial(console.show_message, f"{word}: {means}")) for word, means in words]
 
 
-def _select(screen: CommandScreen, step: Step, about: object) -> None:
-    screen.in_pane(step, lambda pane: pane.row_list.select(about))
+def _select(screen: CommandScreen, name: str, about: object) -> None:
+    screen.in_pane(name, lambda pane: pane.row_list.select(about))
 
 
 def run_command(screen: CommandScreen, text: str) -> None:
@@ -110,7 +112,7 @@ def _show_past(screen: CommandScreen, time_text: str) -> None:
         if isinstance(pane, RingPane):
             pane.show_at(at)
 
-    screen.in_pane(Step.RING, show)
+    screen.in_pane("ring", show)
 
 
 def _stop_node(console: Session, name: str) -> None:
@@ -161,6 +163,9 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
     console = screen.console
     return {
         **{name: partial(console.go_to_step, step) for name, step in STEP_NAMES.items()},
+        "ring": console.show_ring,
+        "overview": partial(console.go_to_step, Step.RING),
+        "setup": partial(console.go_to_step, Step.NODES),
         "allow changes": partial(_allow_changes, console),
         "doctor": partial(console.show_extra_pane, "doctor"),
         "help": screen.show_help,

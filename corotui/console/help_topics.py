@@ -72,6 +72,22 @@ TOPICS = (
         node_commands=("corosync-keygen", "corosync -t", "systemctl enable --now corosync", "corosync-cfgtool -R"),
     ),
     HelpTopic(
+        "Overview",
+        about="Shows the worst problems, the nodes with their links, each service on each node, and the latest events. "
+        'The number after "primary" or "standby" is the promotion score, and "2×" is a fail count.',
+        why="A service can be up although no other node could take it over. The overview shows both.",
+        commands=("corotui status", "corotui watch"),
+        node_commands=("crm_mon -1Afr", "corosync-quorumtool", "ha-manager status"),
+    ),
+    HelpTopic(
+        "Details",
+        about="Shows the scores, node attributes, constraints and operations of a service, or the services, fence "
+        "devices, attributes and operations of a node.",
+        why="Reading the details changes nothing. Pacemaker calculates the scores on a copy of its state.",
+        commands=("corotui status", "corotui doctor"),
+        node_commands=("crm_simulate -sL", "crm_resource -a -r RESOURCE", "crm_mon -1o", "stonith_admin --list NODE"),
+    ),
+    HelpTopic(
         "Ring",
         about="Shows each node's own view of the membership and links, with the age of its report. Operations and "
         "events are listed below. Type :at 03:12 to see the state at that time.",

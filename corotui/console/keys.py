@@ -131,11 +131,13 @@ LETTERS = {
     "A": "replace the authkey",
     "B": "build on the selected node",
     "D": "compare with the nodes",
+    "E": "export a report",
     "F": "close an interrupted rollout",
     "K": "keep or roll back a failed change",
     "P": "choose whether to install Pacemaker too",
     "R": "restart corosync",
     "U": "upgrade corosync",
+    "V": "review the cluster",
     "W": "regenerate the text from the links",
     "X": "remove a node that is permanently down",
 }

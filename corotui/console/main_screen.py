@@ -1,4 +1,4 @@
-"""The main screen: header, step list, current pane, log and footer.
+"""The main screen: header, navigation, step list, current pane, log and footer.
 
 A key goes to the pane first, and then to the global bindings.
 """
@@ -24,13 +24,14 @@ from corotui.console.dialogs.help import HelpDialog
 from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.help_topics import help_topic
 from corotui.console.keys import KeyBinding, default_key, with_own_keys
+from corotui.console.navigation import OVERVIEW, SCREEN_ORDER, SETUP_STEPS, TABS, ExtraPane, render_tabs, screen_of
 from corotui.console.panes.base import StepPane
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import Row, StyledLine, mark
 from corotui.console.render.progress import describe_wait
-from corotui.console.session import UNSAVED_REASON, ExtraPane, Session
+from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
-from corotui.console.widgets import CommandInput, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine
+from corotui.console.widgets import CommandInput, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine, TabLine
 from corotui.workflow.state import Step, StepState, WorkflowState
 
 STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
@@ -38,9 +39,9 @@ LOG_MIN_HEIGHT = 14  # lines below which the log and the rules are hidden
 
 
 def render_step_list(state: WorkflowState) -> list[Row]:
-    """Return a row for each workflow step, for the step list of the main screen."""
+    """Return a row for each setup step, for the step list of the main screen."""
     rows = []
-    for status in state.steps:
+    for status in state.steps[: len(SETUP_STEPS)]:
         is_current = status.step is state.step
         is_calm = status.state in (StepState.TODO, StepState.DONE, StepState.STALE)
         first = mark("running" if is_current and is_calm else status.state)
@@ -77,22 +78,23 @@ class MainScreen(ConsolePart, Screen[None]):
         """The message area above the activity log."""
         self._keymap_notice = MessageBar()  # separate, so that messages from background work cannot replace it
         self._log_rule = HorizontalRule()
-        self.rules = (HorizontalRule(), HorizontalRule())
-        """The horizontal lines below the header and above the footer."""
+        self._tabs = TabLine()
+        self.footer_rule = HorizontalRule()
+        """The horizontal line above the footer."""
         self._key_hints = KeyHints()
         self._command_input = CommandInput(self._command_closed)
         back = "go back, clear a filter, leave the log, or stop at a safe point"
         built_in = (
             KeyBinding("escape", "back", self._go_back, back),
-            KeyBinding("left", "previous step", partial(console.move_step, -1)),
-            KeyBinding("right", "next step", partial(console.move_step, 1)),
-            KeyBinding("tab", "other pane", self.action_switch_focus, "switch between the step and the log"),
+            KeyBinding("left", "previous", partial(self._move, -1), "go to the previous screen"),
+            KeyBinding("right", "next", partial(self._move, 1), "go to the next screen"),
+            KeyBinding("tab", "other pane", self.action_switch_focus, "switch between the screen and the log"),
             KeyBinding("question_mark", "help", self.show_help, "show this help"),
             KeyBinding(
                 "colon",
                 "commands",
                 partial(self._open_command_input, ":"),
-                "type a step name or a command, such as: doctor, theme light, save log",
+                "type a screen name or a command, such as: doctor, theme light, save log",
             ),
             KeyBinding(
                 "slash",
@@ -101,12 +103,17 @@ class MainScreen(ConsolePart, Screen[None]):
                 "show only matching items; !text hides matches",
             ),
             KeyBinding("y", "copy", self._copy, "copy the selected item to the clipboard and to a file"),
-            KeyBinding("n", "next", partial(self._next_match, 1), "go to the next match of the filter; N goes back"),
+            KeyBinding(
+                "n", "next match", partial(self._next_match, 1), "go to the next match of the filter; N goes back"
+            ),
             KeyBinding("ctrl+p", "search", self._search, "search for a command, node, finding, option or term"),
+            KeyBinding("0", "overview", partial(console.go_to_step, Step.RING), "show the nodes and services"),
+            KeyBinding("6", "ring", console.show_ring, "show the links, history and logs"),
             KeyBinding("d", "doctor", partial(self.show_extra_pane, "doctor"), "diagnose the cluster"),
             KeyBinding("i", "incidents", partial(self.show_extra_pane, "incidents"), "explain fencings and reboots"),
+            KeyBinding("V", "review", partial(self.show_extra_pane, "review"), "predict the effect of each failure"),
             KeyBinding("u", "undo", console.undo, "undo the last change to the cluster directory"),
-            KeyBinding("1", "step", partial(console.go_to_step, Step.NODES), f"to {len(Step)}: go to that step"),
+            KeyBinding("1", "setup", partial(console.go_to_step, Step.NODES), "to 5: go to that setup step"),
             KeyBinding("l", "log", self.cycle_log_size, "change the size of the log"),
             KeyBinding("ctrl+l", "redraw", self._redraw, "redraw the screen"),
             KeyBinding("q", "quit", console.request_quit, "quit; prompts first if an operation is running"),
@@ -124,13 +131,13 @@ class MainScreen(ConsolePart, Screen[None]):
             "N": partial(self._next_match, -1),
             "ctrl+s": console.save_log,
             "ctrl+c": console.request_quit,
-            **{str(number): partial(console.go_to_step, step) for number, step in enumerate(Step, 1)},
+            **{str(number): partial(console.go_to_step, step) for number, step in enumerate(SETUP_STEPS, 1)},
         }
         """The actions of keys that the current pane does not handle."""
 
     def compose(self) -> ComposeResult:
         yield self._header
-        yield self.rules[0]
+        yield self._tabs
         with Horizontal(id="middle"):
             yield self._step_list
             with Vertical():
@@ -141,7 +148,7 @@ class MainScreen(ConsolePart, Screen[None]):
                 yield self._wait
                 yield self._log_rule
                 yield self.log_pane
-        yield self.rules[1]
+        yield self.footer_rule
         yield self._key_hints
         yield self._command_input
 
@@ -156,7 +163,8 @@ class MainScreen(ConsolePart, Screen[None]):
 
     @property
     def _wanted(self) -> str:
-        return self._extra_pane or self.console.state.step.value
+        step = self.console.state.step
+        return self._extra_pane or (OVERVIEW if step is Step.RING else step.value)
 
     def _find_pane(self, name: str) -> StepPane:
         if name not in self._panes:
@@ -186,14 +194,29 @@ class MainScreen(ConsolePart, Screen[None]):
         self._extra_pane = name
         self.app.call_later(self.show_current_pane)
 
-    def in_pane(self, step: Step, act: Callable[[StepPane], object]) -> None:
-        """Show the pane of a step, then call `act` with that pane."""
+    def show_screen(self, name: str) -> None:
+        """Show an entry of `SCREEN_ORDER`."""
+        if name in SETUP_STEPS:
+            self.console.go_to_step(Step(name))
+        else:
+            self.global_actions[next(tab.key for tab in TABS if tab.name == name)]()
+
+    def _move(self, offset: int) -> None:
+        """Go to the next or the previous screen. While a cluster is being built, the setup has no previous screen."""
+        if offset < 0 and self._wanted == Step.NODES and not self.console.state.is_formed:
+            self.console.show_message("This is the first step.")
+            return
+        position = SCREEN_ORDER.index(screen_of(self._wanted))
+        self.show_screen(SCREEN_ORDER[(position + offset) % len(SCREEN_ORDER)])
+
+    def in_pane(self, name: str, act: Callable[[StepPane], object]) -> None:
+        """Show an entry of `SCREEN_ORDER`, then call `act` with its pane."""
 
         def run() -> None:
-            if self.pane.step is step:
+            if self.pane is self._panes.get(name):
                 act(self.pane)
 
-        self.console.go_to_step(step)
+        self.show_screen(name)
         self.app.call_after_refresh(run)
 
     def show_message(self, text: str) -> None:
@@ -228,7 +251,7 @@ class MainScreen(ConsolePart, Screen[None]):
         """Hide the step list if the screen is narrow. Hide the log and the horizontal lines if the screen is short."""
         width, height = self.app.size
         self._step_list.display = width >= STEP_LIST_MIN_WIDTH and not self.pane.needs_full_width
-        for rule in self.rules:
+        for rule in (self._tabs, self.footer_rule):
             rule.display = height >= LOG_MIN_HEIGHT
         self._log_rule.display = height >= LOG_MIN_HEIGHT and not self.log_pane.is_line
         self.log_pane.display = height >= LOG_MIN_HEIGHT or self.log_pane.is_enlarged
@@ -247,9 +270,10 @@ class MainScreen(ConsolePart, Screen[None]):
         console = self.console
         state = self.console.state
         style_context = self.style_context
-        self._header.show(
-            render_header(state, style_context.render_context(self.app.size.width), readonly=console.readonly)
-        )
+        context = style_context.render_context(self.app.size.width)
+        self._header.show(render_header(state, context, console.overview, readonly=console.readonly))
+        tabs = render_tabs(self._wanted, self._chosen_global_keys, context.width - 1, ascii=style_context.ascii)
+        self._tabs.show_tabs(tabs)
         self._step_list.set_rows(render_step_list(state))
         self._render_change(state)
         self.pane.update_content()
@@ -327,9 +351,13 @@ class MainScreen(ConsolePart, Screen[None]):
         self.message_bar.message = ""
         self._press(key, key)
 
+    def action_click_tab(self, key: str) -> None:
+        """Go to the screen that was clicked in the navigation line."""
+        if not self.pane.is_typing:
+            self.global_actions[key]()
+
     def _press(self, pane_key: str, global_key: str) -> bool:
         """Run the pane's action for a key, or else its global action. Return False if the key is not bound."""
-        self.console.shows_first_fault = False
         self.console.ignored_key = False
         pane = self.pane
         in_log = self.log_pane.has_focus
@@ -354,7 +382,8 @@ class MainScreen(ConsolePart, Screen[None]):
     def _go_back(self) -> None:
         """Handle Esc: clear the filter, leave the log, or run the pane's own Esc action.
 
-        If none of these applies, stop the running operation or go to the previous step.
+        If none of these applies, stop the running operation, or go back: to the overview of a running cluster, or to
+        the previous step of a new one.
         """
         console = self.console
         focused = self._focused_list
@@ -365,10 +394,14 @@ class MainScreen(ConsolePart, Screen[None]):
         elif not self.pane.press("escape"):
             if console.stoppable:
                 console.stop()
+            elif self._wanted == OVERVIEW:
+                console.show_message("This is the overview. Press q to quit.")
+            elif console.state.step is Step.RING or console.state.is_formed:
+                self.show_screen(OVERVIEW)
             elif console.state.step is Step.NODES:
                 console.show_message("This is the first step. Press q to quit.")
             else:
-                console.move_step(-1)
+                self._move(-1)
 
     def action_switch_focus(self) -> None:
         """Move the focus between the pane and the log."""
@@ -416,5 +449,5 @@ class MainScreen(ConsolePart, Screen[None]):
     def on_click(self, event: events.Click) -> None:
         if event.widget is self._step_list:
             row = event.y + self._step_list.scroll_offset.y
-            if row < len(Step):
-                self.console.go_to_step(list(Step)[row])
+            if row < len(SETUP_STEPS):
+                self.console.go_to_step(SETUP_STEPS[row])

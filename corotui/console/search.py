@@ -15,7 +15,7 @@ class Entry:
     text: str
     """The text that is searched and shown."""
     kind: str
-    """The type of the search entry. One of "command", "node", "finding", "option", "term" and "cluster"."""
+    """One of "command", "node", "service", "finding", "option", "term" and "cluster"."""
     run: Callable[[], object]
     """The function to call when the operator chooses this search result."""
 

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, Literal, Protocol
+from typing import Any, Protocol
 
 from textual.screen import Screen
 
@@ -17,12 +17,14 @@ from corotui.console.dialogs.confirm import confirmation_dialog, quit_dialog
 from corotui.console.dialogs.forms import save_form
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.keys import do_nothing
-from corotui.console.render.ring import Latencies, add_latencies, shows_fault
+from corotui.console.navigation import ExtraPane
+from corotui.console.render.ring import Latencies, add_latencies
 from corotui.console.terminal.app import ConsoleApp
 from corotui.console.terminal.clipboard import Clipboard
 from corotui.directory.known_clusters import user_state_folder
 from corotui.errors import CorotuiError
-from corotui.ring.model import LoggedLine
+from corotui.ring.model import LoggedLine, Ring
+from corotui.ring.overview.model import Overview, OverviewBuilder, are_services_unread
 from corotui.rollout.impact import Impact
 from corotui.rollout.model import RolloutStatus
 from corotui.workflow.state import Step, WorkflowState
@@ -35,9 +37,6 @@ _KEY_IGNORED = "The last key was ignored, because corotui was still busy. Press 
 _FRAME_INTERVAL = 0.08  # minimum seconds between two frames
 _SLOW_FRAME_INTERVAL = 1.0  # the same with --slow
 _POLL_OTHERS_INTERVAL = 1.0  # seconds between checks for other processes that work on the cluster
-
-ExtraPane = Literal["doctor", "incidents", "review"]
-"""The panes that are not steps."""
 
 
 class SessionView(Protocol):
@@ -82,8 +81,13 @@ class Session:
         `save` creates the directory of a cluster that has none.
         """
         self._save = save
-        self.shows_first_fault = False
-        """True if the doctor opens when the first cluster state shows a fault. A key press turns this off."""
+        self._overviews = OverviewBuilder()
+        self.subject: object = None
+        """The node name or `GridItem` whose details were opened last."""
+        self.change_count = 0
+        """How often the overview has changed, not counting the first reports. A result is outdated after a change."""
+        self.changed_at = 0.0
+        """The Unix time of the last such change."""
         self.ignored_key = False
         """True if the last key was refused because corotui was querying the nodes."""
         self._app = app
@@ -99,7 +103,7 @@ class Session:
         self.latencies: Latencies = {}
         """Latencies of the links since the console was opened."""
         self.logged: Sequence[LoggedLine] = ()
-        """The corosync log lines of all nodes. Empty until the Ring step starts following the logs."""
+        """The corosync log lines of all nodes. Empty until the Ring screen starts following the logs."""
         state_dir = workflow.directory.state_dir if save is None else user_state_folder()
         self.background = BackgroundTasks(
             partial(self.show_message, kind="bad"), state_dir / "console.log", partial(workflow.busy, "loading")
@@ -109,6 +113,7 @@ class Session:
         self._frame_requested = False
         self._last_frame = 0.0
         self._last_state = self.state
+        self._last_overview = self.overview
         self._changes: list[tuple[str, Callable[[], object]]] = []  # the undo stack, newest last
         self.clipboard = Clipboard(app.write_to_terminal, state_dir if save is None else None)
         self._unsubscribe: Callable[[], None] | None = None
@@ -123,6 +128,12 @@ class Session:
     def state(self) -> WorkflowState:
         """The current state of the workflow."""
         return self.workflow.state
+
+    @property
+    def overview(self) -> Overview | None:
+        """The overview of the monitored cluster, or None until the nodes have reported."""
+        ring = self.state.ring
+        return None if ring is None else self._overviews.build(ring)
 
     @property
     def is_saved(self) -> bool:
@@ -146,7 +157,6 @@ class Session:
         """Subscribe to the workflow, and query the nodes after the first frame is drawn."""
         self._unsubscribe = self.workflow.subscribe(self._state_changed, self._event_received)
         self._prompter.attach(self.open_dialog)
-        self.shows_first_fault = not self.is_saved
         self._app.call_after_refresh(self._continue)
 
     def _continue(self) -> None:
@@ -179,7 +189,7 @@ class Session:
             self.discover()
 
     async def _show_first_state(self) -> None:
-        """Open the doctor if a cluster that was opened through a node has a fault. Otherwise gather the facts."""
+        """Monitor a cluster that was opened through a node, and gather the facts after the first response."""
         self.watch_ring()
         answered = asyncio.Event()
         unsubscribe = self.workflow.subscribe(lambda state: answered.set())
@@ -189,9 +199,7 @@ class Session:
                 answered.clear()
         finally:
             unsubscribe()
-        if self.shows_first_fault and shows_fault(self.state.ring):
-            self.show_extra_pane("doctor")
-        elif not self.state.busy:
+        if not self.state.busy:
             self.discover()
 
     def detach(self) -> None:
@@ -226,6 +234,7 @@ class Session:
         self._last_state = state
         if state.ring is not None and state.ring is not last.ring:
             add_latencies(self.latencies, state.ring)
+            self._count_change(last.ring)
         outcome = state.outcome if state.outcome is not last.outcome else None
         if outcome is not None and outcome.status is RolloutStatus.DONE:
             self._changes.clear()  # changes that have reached the nodes can be undone only by another rollout
@@ -235,6 +244,15 @@ class Session:
         if state.step is not last.step:
             self._app.call_later(self._view.show_current_pane)
         self.request_frame()
+
+    def _count_change(self, before: Ring | None) -> None:
+        """Count a new overview as a change, unless the previous one was incomplete because monitoring had just begun."""
+        overview = self.overview
+        is_first = before is None or (are_services_unread(before) and before.pacemaker is None and before.ha is None)
+        if overview is not self._last_overview and (self.change_count or not is_first):
+            self.change_count += 1
+            self.changed_at = self.style_context.now()
+        self._last_overview = overview
 
     def _event_received(self, event: Event) -> None:
         self.activity_log.add_event(event)
@@ -424,14 +442,15 @@ class Session:
         self.workflow.go_to(step)
         self._view.show_extra_pane(None)
 
-    def move_step(self, offset: int) -> None:
-        """Move forward by `offset` steps, or backward if it is negative."""
-        steps = list(Step)
-        target = steps.index(self.state.step) + offset
-        if 0 <= target < len(steps):
-            self.go_to_step(steps[target])
-        else:
-            self.show_message("This is the first step." if target < 0 else "This is the last step.")
+    def show_ring(self) -> None:
+        """Show the Ring screen."""
+        self.workflow.go_to(Step.RING)
+        self._view.show_extra_pane("ring")
+
+    def show_details(self, subject: object) -> None:
+        """Show the details of a node name or a `GridItem`."""
+        self.subject = subject
+        self._view.show_extra_pane("details")
 
     def show_extra_pane(self, name: ExtraPane | None) -> None:
         """Show a pane that is not a step, or with None the pane of the current step."""

@@ -46,6 +46,11 @@ _COLORS: Mapping[StyleName, tuple[str, str]] = {
     "context": ("#949494", "#626262"),
     "rule": ("#444444", "#c7c7c7"),
 }
+_BARS: Mapping[StyleName, Style] = {
+    "alarm": Style(color="#ffffff", bgcolor="#af0000", bold=True),
+    "caution": Style(color="#000000", bgcolor="#ffd75f", bold=True),
+    "working": Style(color="#ffffff", bgcolor="#005f87", bold=True),
+}
 _BACKGROUND = ("#1c1c1c", "#ffffff")
 _PANEL = ("#262626", "#f0f0f0")
 _CURSOR = ("#3a3a3a", "#d7d7ff")
@@ -69,7 +74,7 @@ def _make_palette(name: str, column: int) -> Palette:
     )
     return Palette(
         theme,
-        {**styles, "strong": styles[""] + bold, "key": styles["accent"] + bold},
+        {**styles, **_BARS, "strong": styles[""] + bold, "key": styles["accent"] + bold},
         cursor=Style(bgcolor=_CURSOR[column]),
         cursor_elsewhere=Style(bgcolor=panel),
     )
@@ -102,6 +107,9 @@ TERMINAL = Palette(
         "strong": Style(bold=True),
         "key": Style(color="cyan", bold=True),
         "rule": Style(dim=True),
+        "alarm": Style(color="red", bold=True, reverse=True),
+        "caution": Style(color="yellow", bold=True, reverse=True),
+        "working": Style(color="cyan", reverse=True),
     },
     cursor=Style(bold=True),
     cursor_elsewhere=Style(),

@@ -95,7 +95,7 @@ def instructions(tour: Tour, state: WorkflowState) -> Instructions:
     flag = name_flag(state.cluster.name)
     match tour.stage:
         case TourStage.SET_UP:
-            topic = help_topic(state.step.title())
+            topic = help_topic("Overview" if state.step is Step.RING else state.step.title())
             action = "Press Enter to run this step. It prompts before changing a node."
             return Instructions(topic.title, action, topic.why, "; ".join(topic.commands))
         case TourStage.BREAK:
@@ -125,7 +125,7 @@ def instructions(tour: Tour, state: WorkflowState) -> Instructions:
             why = "Each rollout is saved as a generation, so you can restore an earlier configuration on all nodes."
             return Instructions("Roll back", action, why, "corotui restore")
         case TourStage.RESOURCES:
-            action = "Press 6, then Enter on the Pacemaker line. Space continues the tour."
+            action = "Press 0, select a service, and press Enter. Space continues the tour."
             why = "Pacemaker runs your services on top of corosync. Each plan shows its impact on those resources."
             shell = f"crm_mon -1; corotui practice fault{flag} standby-left {tour.node}"
             return Instructions("Resources", action, why, shell)
@@ -140,7 +140,7 @@ def render_guide(tour: Tour, state: WorkflowState, context: RenderContext) -> li
     """Return the tour's instructions as screen lines. At most `HEIGHT` lines are returned."""
     title, now, why, shell = instructions(tour, state)
     steps = list(Step)
-    # SET_UP ends at the last step, Ring. BREAK has the number of that step, and each later stage the next one.
+    # SET_UP ends at the overview. BREAK has the number of that step, and each later stage the next one.
     number = steps.index(state.step) + 1
     if tour.stage is not TourStage.SET_UP:
         number = len(steps) + tour.stage.value - TourStage.BREAK.value
@@ -172,13 +172,12 @@ class TourScreen(MainScreen):
     def __init__(self, console: Session) -> None:
         super().__init__(console)
         self.tour = Tour(console.state.cluster.nodes[-1].name)
-        self.global_actions["space"] = self._continue
         self._is_breaking = False
         self._guide = RowList(focusable=False)
         self._guide.styles.height = HEIGHT
 
     def on_mount(self) -> None:
-        self.mount(self._guide, before=self.rules[-1])
+        self.mount(self._guide, before=self.footer_rule)
 
     def render_all(self) -> None:
         super().render_all()
@@ -186,6 +185,14 @@ class TourScreen(MainScreen):
             self.tour = self.tour.advance(self.console.state)
             context = self.style_context.render_context(self._guide.content_width)
             self._guide.set_rows(render_guide(self.tour, self.console.state, context))
+
+    def _press(self, pane_key: str, global_key: str) -> bool:
+        """Space belongs to the tour while the tour waits for it, and otherwise to the pane."""
+        waiting = (TourStage.BREAK, TourStage.RESOURCES, TourStage.END)
+        if global_key == "space" and self.tour is not None and self.tour.stage in waiting and not self.pane.is_typing:
+            self._continue()
+            return True
+        return super()._press(pane_key, global_key)
 
     def _continue(self) -> None:
         """Handle Space: inject the fault, continue, or close the guide, depending on the stage."""

@@ -89,6 +89,14 @@ class KeyHints(ClickableLine):
         self.show_parts(parts)
 
 
+class TabLine(ClickableLine):
+    """The navigation line. A click runs the screen's `click_tab` action."""
+
+    def show_tabs(self, parts: Sequence[tuple[str, StyledLine]]) -> None:
+        """Set the texts to show, each with the default key of its screen, or with "" if it is not clickable."""
+        self.show_parts([(key and f"screen.click_tab({key!r})", text) for key, text in parts])
+
+
 _MAX_LINES = 6  # lines of a message that are shown
 
 
@@ -235,6 +243,9 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     class Moved(Message):
         """The message that is posted when the cursor moves to another item in the list."""
 
+    class Filtered(Message):
+        """The message that is posted when the filter changes."""
+
     follows = False
     """True if the cursor stays on the last item while rows are added, as in a log."""
     is_ranked = False
@@ -266,6 +277,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         if filter_text != self.filter_text:
             self.filter_text = filter_text
             self.set_rows(self._all_rows)
+            self.post_message(self.Filtered())
 
     def set_rows(self, rows: Sequence[Row]) -> None:
         """Replace the rows of the list.

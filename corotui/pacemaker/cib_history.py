@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from xml.etree import ElementTree as ET
 
 from corotui.cluster.redaction import redact
@@ -21,6 +22,7 @@ _CANCELLED = "1"
 _TIMED_OUT = "2"
 _PROBE_RESULTS = (0, 7, 8, 190, 191)  # running, stopped, promoted or degraded, none of which is a failure
 _RUNNING = ("0", "8")  # the results of a probe that finds a resource running or promoted
+_NOT_RUNNING = "7"
 _MAX_REASON = 240
 
 
@@ -46,6 +48,22 @@ class RecordedOperation:
     node: str
     task: str
     call_id: str
+
+
+class OperationResult(Enum):
+    """How an operation of a resource agent has ended."""
+
+    PENDING = auto()
+    FAILED = auto()
+    OK = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class AgentOperation:
+    """An entry of a node's resource history."""
+
+    action: AgentAction
+    result: OperationResult
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +137,26 @@ def read_history(root: ET.Element) -> CibHistory:
         last_change,
         frozenset(found_active),
     )
+
+
+def read_operations(root: ET.Element) -> tuple[AgentOperation, ...]:
+    """Return the operations in a CIB, newest first, without cancelled monitors and probes that found nothing."""
+    operations: dict[AgentAction, OperationResult] = {}  # a failure is recorded twice
+    for state in root.iterfind("status/node_state"):
+        node = attribute_of(state, "uname")
+        for history in state.iter("lrm_resource"):
+            resource = resource_id(attribute_of(history, "id"))
+            failed = _failed_entries(history)
+            for entry in history:
+                action = _action(resource, node, entry)
+                if entry.get("op-status") == _PENDING:
+                    operations[action] = OperationResult.PENDING
+                elif (entry in failed or _has_failed(entry)) and _is_failure(action):
+                    operations[action] = OperationResult.FAILED
+                elif entry.get("op-status") != _CANCELLED and entry.get("rc-code") != _NOT_RUNNING:
+                    operations.setdefault(action, OperationResult.OK)
+    newest_first = sorted(operations, key=lambda action: -action.at)
+    return tuple(AgentOperation(action, operations[action]) for action in newest_first)
 
 
 def _transient_attributes(node: str, state: ET.Element) -> Iterator[NodeAttribute]:

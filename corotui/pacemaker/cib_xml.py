@@ -16,7 +16,15 @@ from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import parse_int
 from corotui.pacemaker.cib import REMOTE_AGENT, Cib, FencingLevel
 from corotui.pacemaker.cib_constraints import read_aliases, read_dependencies, read_locations, read_tickets
-from corotui.pacemaker.cib_history import FAIL_COUNT, CibHistory, NodeAttribute, failed_resource, read_history
+from corotui.pacemaker.cib_history import (
+    FAIL_COUNT,
+    AgentOperation,
+    CibHistory,
+    NodeAttribute,
+    failed_resource,
+    read_history,
+    read_operations,
+)
 from corotui.pacemaker.cib_resources import (
     Primitive,
     as_fence_device,
@@ -73,6 +81,11 @@ class CibCopy:
     def history(self) -> CibHistory:
         """The transient attributes and operations."""
         return read_history(self.root)
+
+    @property
+    def operations(self) -> tuple[AgentOperation, ...]:
+        """The operations that the nodes still remember, newest first."""
+        return read_operations(self._root)
 
     @cached_property
     def config(self) -> Cib:

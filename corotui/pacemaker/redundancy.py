@@ -39,6 +39,12 @@ def can_promote(state: Pacemaker, cib: Cib, resource: Resource, node: str) -> bo
     return _Placement(state, cib).can_promote(resource, node)
 
 
+def promotable_standbys(state: Pacemaker, cib: Cib) -> dict[str, tuple[str, ...]]:
+    """Return the nodes whose unpromoted instance could be promoted now, for each promotable resource."""
+    placement = _Placement(state, cib)
+    return {item.name: placement.promotable_standbys(item) for item in state.resources if item.needs_promotion}
+
+
 class _Placement:
     """The constraints of one cluster, indexed by resource."""
 
@@ -71,7 +77,12 @@ class _Placement:
         standbys = [node for node in resource.working if node not in resource.promoted]
         if not standbys:
             return len(resource.promoted) == 1 and len(resource.nodes) + resource.stopped_instances > 1
-        return not any(self.can_promote(resource, node) for node in standbys)
+        return not self.promotable_standbys(resource)
+
+    def promotable_standbys(self, resource: Resource) -> tuple[str, ...]:
+        """Return the nodes whose unpromoted instance could be promoted."""
+        standbys = [node for node in resource.working if node not in resource.promoted]
+        return tuple(node for node in standbys if self.can_promote(resource, node))
 
     def _is_in_container(self, resource: Resource) -> bool:
         return not self._containers.isdisjoint(resource.nodes)

@@ -76,6 +76,8 @@ class SchedulerOutput:
     """Whether a resource recovers in a simulated failure of its node, for the resources that were simulated."""
     blocked_shutdowns: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The resources that Pacemaker cannot stop, by the node whose shutdown is waiting for them."""
+    placement_scores: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    """The scores after all constraints, by resource and node. A clone has the highest score of its instances."""
 
     def will_run(self, resource: str) -> bool:
         """True if the next transition starts, recovers or promotes the resource."""
@@ -98,12 +100,17 @@ def parse_scheduler(report: str, verification: str) -> SchedulerOutput:
     """Parse the output of `crm_simulate --show-scores` and of `crm_verify`. Never raises."""
     actions = []
     allowed: dict[str, dict[str, None]] = {}
+    placement: dict[str, dict[str, int]] = {}
     promotion: dict[str, dict[str, int]] = {}
     for line in (text.strip(" *") for text in _lines(report)):
         if match := _ACTION.fullmatch(line):
             actions.append(PlannedAction(match[1].lower(), resource_id(match[2]), match[3] or "", bool(match[4])))
-        elif (match := _SCORE.fullmatch(line)) and not match[3].startswith("-"):
-            allowed.setdefault(resource_id(match[1]), {})[match[2]] = None
+        elif match := _SCORE.fullmatch(line):
+            score = parse_score(match[3])
+            scores = placement.setdefault(resource_id(match[1]), {})
+            scores[match[2]] = max(score, scores.get(match[2], score))
+            if score >= 0:
+                allowed.setdefault(resource_id(match[1]), {})[match[2]] = None
         elif (match := _PROMOTION_SCORE.fullmatch(line)) and match[2] != "none":
             promotion.setdefault(resource_id(match[1]), {})[match[2]] = parse_score(match[3])
     has_scores = _COMPLETE in report
@@ -121,6 +128,7 @@ def parse_scheduler(report: str, verification: str) -> SchedulerOutput:
         tuple(dict.fromkeys(error for error in errors if not _REPORTED_ELSEWHERE.search(error))),
         promotion,
         blocked_shutdowns=blocked,
+        placement_scores=placement,
     )
 
 

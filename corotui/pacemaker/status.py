@@ -184,6 +184,8 @@ class Pacemaker:
     """Why the CIB could not be read although the status could. Dependencies and probes are then unknown."""
     lock_holder: LockHolder | None = None
     """The corotui process that is changing the queried node. Only root can see it."""
+    dc: str = ""
+    """The name of the designated controller."""
 
     @property
     def is_unread(self) -> bool:

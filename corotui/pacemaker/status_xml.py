@@ -58,6 +58,7 @@ def parse_status(text: bytes | str, now: float, copy: CibCopy | None = None) -> 
         bans=_banned_nodes(bans),
         ban_constraints=bans,
         tickets=tuple(_tickets(root)),
+        dc=attribute_of(coordinator, "name"),
     )
     cib = None if copy is None else copy.config
     if cib is not None:

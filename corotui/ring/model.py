@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.facts.pmxcfs import Pmxcfs
@@ -16,6 +16,11 @@ from corotui.ring.event_text import current_wording
 from corotui.ring.json_form import TRANSIENT, json_key, json_schema, to_json_form
 from corotui.ring.released_text import released_wording
 from corotui.ring.unfinished import UnfinishedChange
+
+if TYPE_CHECKING:  # these imports would slow down the console's startup
+    from corotui.pacemaker.cib import Cib
+    from corotui.pacemaker.scheduler import SchedulerOutput
+    from corotui.ring.proxmox_ha import HaStatus
 
 LinkEnds = tuple[int, str, str]
 """A link number and the names of the link's two nodes, in alphabetical order."""
@@ -224,6 +229,24 @@ class Ring:
     """The highest severity among the findings for Proxmox VE's /etc/pve, ignoring INFO."""
     change: UnfinishedChange | None = None
     """The change that is running or was interrupted."""
+    cib: Cib | None = field(default=None, repr=False)
+    """Pacemaker's configuration, with promotion scores and fail counts; None if it was not read."""
+    scheduler: SchedulerOutput | None = field(default=None, repr=False)
+    """Pacemaker's next transition. It is queried only while an action may be blocked."""
+    ha: HaStatus | None = None
+    """The guests of Proxmox VE's HA manager; None if they were not queried."""
+
+    @property
+    def is_proxmox(self) -> bool:
+        """True if a node runs Proxmox VE."""
+        return any(view.pmxcfs is not None for view in self.nodes)
+
+    def links_of(self, view: NodeView) -> Sequence[LinkView]:
+        """Return a node's links to the other members. If the node is not a member, return all of its links."""
+        if view.name not in self.members:
+            return view.links
+        members = frozenset(self.members)
+        return [link for link in view.links if link.peer in members]
 
     @property
     def is_operational(self) -> bool:

@@ -52,9 +52,10 @@ tick() {
     done
 }
 
-# Print the selected log lines with the prefix "log:".
+# Print the selected log lines with the prefix "log:". Those of Pacemaker's controller only signal that it is working.
 read_log() {
-    corosync_journal journalctl -q -f -n 0 -o cat 2>/dev/null | select_log --line-buffered -H --label=log
+    corosync_journal journalctl -q -f -n 0 -o cat _SYSTEMD_UNIT=pacemaker.service + 2>/dev/null |
+        select_log -e ': State transition ' -e ': Initiating ' -e ': Result of ' --line-buffered -H --label=log
 }
 
 # corosync-quorumtool exits if the daemon exits or rejects it. corosync-cmapctl would keep running and hold a
@@ -147,7 +148,12 @@ watch_ring() {
             ;;
         "pmxcfs ") send changed ;;
         "clock "*) send "clock $second" ;;
-        log:*) send "$first $second $rest_of_line" ;;
+        log:*)
+            case "$first $second $rest_of_line" in
+            *": State transition "* | *": Initiating "* | *": Result of "*) send pacemaker ;;
+            *) send "$first $second $rest_of_line" ;;
+            esac
+            ;;
         "Quorum is") end_all ;; # "… not configured - cannot monitor"
         "Nodeid "*)
             refused=0

@@ -110,18 +110,13 @@ def as_unreachable(view: NodeView, error: CorotuiError) -> NodeView:
     )
 
 
-async def query_pacemaker(
-    ring: Ring, shell: Callable[[str], Awaitable[Shell]], purpose: Purpose = Purpose.WORK
-) -> Pacemaker | None:
-    """Return the Pacemaker state from one node, preferably a cluster member; None if no node has Pacemaker."""
-    state, _ = await query_pacemaker_and_cib(ring, shell, purpose)
-    return state
-
-
 async def query_pacemaker_and_cib(
     ring: Ring, shell: Callable[[str], Awaitable[Shell]], purpose: Purpose = Purpose.WORK
 ) -> tuple[Pacemaker | None, CibCopy | None]:
-    """Return the Pacemaker state and the CIB from one node. If Pacemaker does not answer there, query the next node."""
+    """Return the Pacemaker state and the CIB from one node, preferably a member; None if no node has Pacemaker.
+
+    If Pacemaker does not answer there, query the next node.
+    """
     views = [view for view in ring.nodes if view.has_pacemaker and view.is_responding]
     found: Pacemaker | None = None
     for view in sorted(views, key=lambda view: view.name not in ring.members):

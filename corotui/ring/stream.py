@@ -6,6 +6,7 @@ or what is missing on the node. Then it sends these lines:
     changed              the node's report must be fetched again
     STATISTIC VALUE      "stats.srp.mcast_retx 7"; a line of another kind immediately follows the last statistic
     log:MESSAGE          corosync has logged a message that may be about a link, a pause or a late token
+    pacemaker            Pacemaker has logged a decision or an action, so its status must be fetched again
     clock SECONDS        the node's clock jumped forward, or back if negative
     beat                 a heartbeat
 
@@ -17,7 +18,7 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache
@@ -63,12 +64,15 @@ _LINES_PER_KEEPALIVE = LEASE // HEARTBEAT_SECONDS // 3  # sends three keepalives
 _STATISTIC = re.compile(r"(stats\.[a-z0-9._]{1,80}) (\d{1,20})", re.ASCII)
 
 
-async def pushed_reports(shell: Shell, first: NodeReport) -> AsyncGenerator[NodeReport, None]:
+async def pushed_reports(
+    shell: Shell, first: NodeReport, on_pacemaker: Callable[[], None] = lambda: None
+) -> AsyncGenerator[NodeReport, None]:
     """Yield the node's report after each change, and repeat the last report on each heartbeat.
 
-    `first` is the node's current report. The generator ends if the node cannot push changes: immediately with 1.4 or if
-    a tool is missing, or later if the script exits. Raises the errors of `Shell.session` and `Shell.run`, and
-    NodeUnreachableError if the heartbeats stop.
+    `first` is the node's current report. `on_pacemaker` is called whenever Pacemaker is working on the node.
+
+    The generator ends if the node cannot push changes: immediately with 1.4 or if a tool is missing, or later if the
+    script exits. Raises the errors of `Shell.session` and `Shell.run`, and NodeUnreachableError if the heartbeats stop.
     """
     with suppress(CommandError):  # the script has ended on the node
         async with shell.session(start_command(), privileged=True) as session:
@@ -79,7 +83,7 @@ async def pushed_reports(shell: Shell, first: NodeReport) -> AsyncGenerator[Node
                         return
             except TimeoutError:
                 return
-            stream = _NodeStream(first)
+            stream = _NodeStream(first, on_pacemaker)
             tasks = [asyncio.create_task(stream.listen(session)), asyncio.create_task(stream.fetch_on_change(shell))]
             try:
                 while True:
@@ -93,8 +97,9 @@ async def pushed_reports(shell: Shell, first: NodeReport) -> AsyncGenerator[Node
 class _NodeStream:
     """A node's last report, combined with the lines that the node has sent since."""
 
-    def __init__(self, report: NodeReport) -> None:
+    def __init__(self, report: NodeReport, on_pacemaker: Callable[[], None]) -> None:
         self._report = report
+        self._on_pacemaker = on_pacemaker
         self._statistics: dict[str, str] = {}  # statistics that are newer than the report, by key
         self._pings: KnetCounters = {}  # the counters of the last sample
         self._changed = asyncio.Event()
@@ -158,6 +163,9 @@ class _NodeStream:
     def _handle_line(self, line: str) -> None:
         if match := _STATISTIC.fullmatch(line):
             self._statistics[match[1]] = match[2]
+            return
+        if line == "pacemaker":
+            self._on_pacemaker()
             return
         word, _, rest = line.partition(" ")
         if word == "changed":

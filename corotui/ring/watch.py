@@ -6,17 +6,19 @@ import asyncio
 import time
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
+from dataclasses import replace
+from functools import partial
 
 from corotui.cluster.events import Purpose
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
-from corotui.pacemaker.status import Pacemaker
 from corotui.ring.events import ChangeTracker
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import ErrorReason, NodeView, Ring, RingEvent
 from corotui.ring.node_report import NodeReport
-from corotui.ring.query import as_unreachable, fetch_report, named_views, query_pacemaker
-from corotui.ring.resources import with_pacemaker
+from corotui.ring.query import as_unreachable, fetch_report, named_views
+from corotui.ring.service_query import OpenShell
+from corotui.ring.service_watch import ServiceWatch
 from corotui.ring.stream import pushed_reports
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import wait_for_event
@@ -26,8 +28,6 @@ _LAST_ANSWERS = 1.0  # seconds that it then waits for the other half
 _MAX_RETRY_DELAY = 15.0  # maximum seconds between connection attempts to an unreachable node
 _POLLING_PERIOD = 300.0  # seconds of polling before push is retried; the node may only have been busy
 _PAUSE_AFTER_REFUSAL = 60.0  # seconds: repeated refused logins lock accounts
-_PACEMAKER_INTERVAL = 10.0  # seconds between two Pacemaker queries
-_SETTLED = 3.0  # seconds that Pacemaker usually needs to react to a membership change
 
 
 async def watch(
@@ -48,11 +48,11 @@ async def watch(
     """
     if not expected.nodes:
         raise ValueError("cannot watch a cluster that has no nodes")
-    state = _WatchState(expected.nodes)
+    state = _WatchState(expected.nodes, connections.shell)
     pollers = [asyncio.create_task(_follow(connections, name, state, interval)) for name in expected.nodes]
     for poller in pollers:
         poller.add_done_callback(state.poller_ended)
-    pollers.append(asyncio.create_task(_follow_pacemaker(connections, state)))
+    pollers.append(asyncio.create_task(state.services.run()))
     changes = changes or ChangeTracker(patient=True)
     try:
         await state.wait_for_first_answers()
@@ -62,7 +62,7 @@ async def watch(
                     poller.result()
             ring = state.merged(expected)
             yield ring
-            for event in changes.update(ring, time.time()):
+            for event in changes.update(replace(ring, pacemaker=state.services.settled), time.time()):
                 yield event
             await state.wait_for_change(min(interval, max(0.05, changes.due - time.time())))
     finally:
@@ -74,19 +74,15 @@ async def watch(
 class _WatchState:
     """The last report or error from each monitored node."""
 
-    def __init__(self, expected: Sequence[str]) -> None:
+    def __init__(self, expected: Sequence[str], shell: OpenShell) -> None:
         self._order = tuple(expected)
         self._reports: dict[str, NodeReport] = {}
         self._errors: dict[str, CorotuiError] = {}
         self._ids: dict[int, str] = {}  # node id -> name of the node that last reported it, for files without names
         self._changed = asyncio.Event()
         self._poller_ended = False
-        self.ring: Ring | None = None
-        """The last cluster state, without Pacemaker."""
-        self.members_changed = asyncio.Event()
-        """An event that is set when the membership or the quorum state changes."""
-        self.pacemaker: Pacemaker | None = None
-        """The last known state of Pacemaker, or None if no state is known."""
+        self.services = ServiceWatch(shell, self._changed.set)
+        """The state of Pacemaker or Proxmox HA."""
 
     def poller_ended(self, poller: asyncio.Task[None]) -> None:
         """Wake all waiting tasks when a polling task ends, which happens only on a bug or when monitoring is closed."""
@@ -131,12 +127,8 @@ class _WatchState:
         self._changed.clear()
 
     def merged(self, expected: ExpectedRing) -> Ring:
-        """Return the current cluster state, including Pacemaker."""
-        before = self.ring
-        self.ring = merge_views(self.views(expected.names), expected)
-        if before is None or (before.members, before.quorate) != (self.ring.members, self.ring.quorate):
-            self.members_changed.set()
-        return with_pacemaker(self.ring, self.pacemaker)
+        """Return the current cluster state, including the services."""
+        return self.services.added_to(merge_views(self.views(expected.names), expected))
 
     def views(self, names: Mapping[int, str]) -> list[NodeView]:
         """Return the views of all nodes. A node without a current report has an error. `names` maps IDs to names."""
@@ -152,9 +144,10 @@ class _WatchState:
 async def _follow(connections: Connections, name: str, state: _WatchState, interval: float) -> None:
     """Record a node's reports and errors until cancelled."""
     pause = interval
+    on_pacemaker = partial(state.services.signal, name)
     while True:
         try:
-            async with aclosing(_reports(connections, name, interval)) as reports:
+            async with aclosing(_reports(connections, name, interval, on_pacemaker)) as reports:
                 async for report in reports:
                     state.record(name, report)
                     pause = interval
@@ -167,22 +160,14 @@ async def _follow(connections: Connections, name: str, state: _WatchState, inter
             pause = min(pause * 2, _MAX_RETRY_DELAY)
 
 
-async def _follow_pacemaker(connections: Connections, state: _WatchState) -> None:
-    """Query Pacemaker on one node periodically and shortly after each membership change, until cancelled."""
-    while True:
-        if await wait_for_event(state.members_changed, _PACEMAKER_INTERVAL) and state.pacemaker is not None:
-            await asyncio.sleep(_SETTLED)
-        state.members_changed.clear()
-        if state.ring is not None:
-            state.pacemaker = await query_pacemaker(state.ring, connections.shell, Purpose.POLL)
-
-
-async def _reports(connections: Connections, name: str, interval: float) -> AsyncGenerator[NodeReport, None]:
+async def _reports(
+    connections: Connections, name: str, interval: float, on_pacemaker: Callable[[], None]
+) -> AsyncGenerator[NodeReport, None]:
     """Yield the reports that a node pushes. If the node cannot push reports, poll it for a few minutes instead."""
     shell = await connections.shell(name)
     first = await fetch_report(shell, Purpose.POLL)
     yield first  # do not delay this report until the node starts pushing
-    async with aclosing(pushed_reports(shell, first)) as reports:
+    async with aclosing(pushed_reports(shell, first, on_pacemaker)) as reports:
         async for report in reports:
             yield report
     end = time.monotonic() + _POLLING_PERIOD

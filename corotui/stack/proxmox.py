@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState, as_object, load_json, parse_pmxcfs
+from corotui.ring.proxmox_ha import MASTER_IDLE_AFTER
 from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
 from corotui.ssh.shell import Shell
 from corotui.stack.values import parse_assignments
 
 WATCHDOG_TIMEOUT = 60
 """The seconds after which watchdog-mux resets a node whose HA services have stopped feeding it."""
-_MASTER_IDLE_AFTER = 30  # seconds without an update of manager_status, as in `ha-manager status`
 _RESET_AFTER = 2 * WATCHDOG_TIMEOUT
 
 # watchdog-mux keeps a marker directory for as long as it has a client. ha-manager's source is searched for its commands
@@ -160,7 +160,7 @@ class _Status:
         if self._is_stopped("crm") or self._has_outlived_watchdog(self.manager):
             return False
         age = self._age(self.manager)
-        return self.has_resources or age is None or age <= _MASTER_IDLE_AFTER
+        return self.has_resources or age is None or age <= MASTER_IDLE_AFTER
 
     @property
     def _has_guests(self) -> bool:

@@ -234,7 +234,7 @@ def _signs_of_fencing(ring: Ring) -> object:
 
 
 def _can_fence(ring: Ring) -> bool:
-    return ring.pacemaker is not None or any(view.pmxcfs is not None for view in ring.nodes)
+    return ring.pacemaker is not None or ring.is_proxmox
 
 
 def _readable_nodes(ring: Ring) -> list[str]:

@@ -11,7 +11,8 @@ from dataclasses import dataclass, replace
 from corotui.cluster.events import StepChanged
 from corotui.cluster.finding import by_severity
 from corotui.directory import Directory
-from corotui.errors import CorotuiError
+from corotui.errors import CorotuiError, WorkError
+from corotui.pacemaker.inspection import Inspection, inspect_pacemaker
 from corotui.ring import query as ring_query
 from corotui.ring.event_kinds import EventSource
 from corotui.ring.events import ChangeTracker
@@ -22,6 +23,7 @@ from corotui.ring.history.store import as_inferred, latest_events
 from corotui.ring.log import follow_logs
 from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
 from corotui.ring.resources import with_pacemaker
+from corotui.ring.service_query import query_blocked, query_ha
 from corotui.ring.watch import watch as watch_ring
 from corotui.rollout.history.journal import STEPS, Journal, RunRecord, is_in_progress
 from corotui.workflow.local_state import LocalState
@@ -49,15 +51,33 @@ class WatchedRing(Operations):
         """Reads fencings, reboots and promotions from the nodes' logs."""
         return LogEventReader(self.store, self.directory, self.shells)
 
-    async def query(self) -> Ring:
-        """Query the cluster state on all nodes once. An unreachable node is reported with its error."""
+    async def query(self, *, for_overview: bool = False) -> Ring:
+        """Query the cluster state on all nodes once. An unreachable node is reported with its error.
+
+        `for_overview` also queries blocked actions and the guests of Proxmox HA.
+        """
         async with self.store.busy("querying the cluster"):
             ring = await ring_query.query_ring(await self.shells.open(), self.expected_ring)
             connections = await self.shells.connections()
-            ring = with_pacemaker(ring, await ring_query.query_pacemaker(ring, connections.shell))
+            pacemaker, cib = await ring_query.query_pacemaker_and_cib(ring, connections.shell)
+            ring = replace(with_pacemaker(ring, pacemaker), cib=None if cib is None else cib.config)
+            if for_overview:
+                scheduler = await query_blocked(pacemaker, cib, connections.shell)
+                ring = replace(ring, scheduler=scheduler, ha=await query_ha(ring, connections.shell))
             ring = self._with_outside_changes(ring)
             ring = replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
             return with_unfinished(ring, self.directory)
+
+    async def inspect(self) -> Inspection:
+        """Query the scores and operations on the node that last reported Pacemaker's state. Changes nothing.
+
+        This is not an operation, so it can run during a change. Raises the errors of `inspect_pacemaker`.
+        """
+        pacemaker = self.state.ring.pacemaker if self.state.ring else None
+        if pacemaker is None:
+            raise WorkError("No node has reported the state of Pacemaker.", changed="")
+        connections = await self.shells.connections()
+        return await inspect_pacemaker(await connections.shell(pacemaker.asked))
 
     def _with_outside_changes(self, ring: Ring) -> Ring:
         return with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)

@@ -38,6 +38,7 @@ class Step(StrEnum):
     CONFIGURATION = "configuration"
     ROLLOUT = "rollout"
     RING = "ring"
+    """The cluster is running. The console shows the overview."""
 
 
 STEP_NAMES: Mapping[str, Step] = {
@@ -268,6 +269,15 @@ class WorkflowState:
     def runs_corosync(self) -> bool:
         """True if corosync is running on any node, according to the latest facts."""
         return any(facts.corosync.running for facts in self.facts.values())
+
+    @property
+    def is_formed(self) -> bool:
+        """True if the nodes were seen to form a cluster. The package's default configuration forms none."""
+        if self.ring is None or self.conf is None:
+            return False
+        if self.ring.expected_count == 1:
+            return self.ring.healthy
+        return any(len(view.members) > 1 for view in self.ring.nodes)
 
     @property
     def node_names(self) -> tuple[str, ...]:

@@ -25,7 +25,9 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_count, format_datetime
 from corotui.cluster.redaction import redact, redact_json
 from corotui.cluster.text import lines_of
-from corotui.console.render.layout import plain_text
+from corotui.console.render.grid import render_grid
+from corotui.console.render.layout import RenderContext, plain_text, sections
+from corotui.console.render.overview import render_nodes
 from corotui.console.render.ring import render_ring, shows_fault
 from corotui.directory import Directory
 from corotui.directory.hosts import is_destination
@@ -38,6 +40,7 @@ from corotui.ring.history.store import Gap, HistoryReader, gaps, history_path, p
 from corotui.ring.hooks import hooked, read_hooks
 from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
 from corotui.ring.model import Ring, RingEvent
+from corotui.ring.overview.model import make_overview
 from corotui.rollout.history.journal import Journal
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.clusters import ClusterOverview, survey
@@ -50,7 +53,7 @@ async def status(args: argparse.Namespace, out: Output) -> int:
     if args.all:
         return await _list_clusters(args, out)
     async with open_cluster(args, out, evaluate=False) as workflow:
-        ring = await workflow.ring.query()
+        ring = await workflow.ring.query(for_overview=not (args.check or out.json))
         cluster = workflow.state.cluster.name
     if args.check:
         state = check_state(ring)
@@ -351,7 +354,7 @@ def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
 
 
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
-    """Print a summary line, followed by the nodes, links and quorum device as the console shows them."""
+    """Print a summary line, followed by the overview, the links and the quorum device as the console shows them."""
     state = ""
     lacks_login = not all(node.reachable for node in ring.nodes) and not shows_fault(ring)
     if lacks_login and not describe_problems(ring):
@@ -362,9 +365,17 @@ def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     page = render_ring(replace(ring, findings=()), (), {}, context)
     # Only the console shows the events below the horizontal rule.
     rows = takewhile(lambda row: row.line != context.rule(), page)
-    out.lines(
-        [f"{cluster}: {state}{membership_summary(ring)}", *describe_votes(ring)], lines_of(plain_text(rows).rstrip())
-    )
+    summary = [f"{cluster}: {state}{membership_summary(ring)}", *describe_votes(ring)]
+    out.lines(summary, _overview_lines(ring, context), lines_of(plain_text(rows).rstrip()))
+
+
+def _overview_lines(ring: Ring, context: RenderContext) -> list[str]:
+    """Return the nodes and the grid with nothing folded, or no lines if the cluster has no services."""
+    overview = make_overview(ring)
+    if not overview.rows:
+        return []
+    nodes = render_nodes(ring, overview.nodes, context, is_open=True)
+    return lines_of(plain_text(sections(nodes, render_grid(overview, context, lambda _: True))))
 
 
 def event_line(event: RingEvent, out: Output) -> str:

@@ -28,6 +28,7 @@ _MEANINGS = {
     "needs": "needs attention",
     "failed": "failed",
     "stale": "stale",
+    "primary": "primary",
     "up": "up",
     "down": "down",
     "partly": "partial or in progress",

@@ -29,7 +29,7 @@ class PaletteDialog(Dialog[None]):
     AUTO_FOCUS = "Input"
 
     def __init__(
-        self, entries: Sequence[Entry], hint: str = "a step, command, node, finding, option or glossary term"
+        self, entries: Sequence[Entry], hint: str = "a screen, command, node, service, finding, option or term"
     ) -> None:
         """Create the palette. `hint` is the placeholder text of the search field."""
         super().__init__("Search", {"esc": "back", "enter": "select"})

@@ -10,7 +10,7 @@ CLUSTER_LIST = "clusters"
 """The name of the cluster list screen, which is also the name of that screen's table in keys.toml."""
 STEPS = tuple(step.value for step in Step)
 SCREENS = (*STEPS, CLUSTER_LIST)
-"""The names of all screens that have their own keys. Panes that are not steps use those of the Ring step."""
+"""The names of all screens that have their own keys. All screens after the setup use the table "ring"."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +28,17 @@ class BindableAction:
     """True if the action leads to a change on the nodes."""
     is_editor_only: bool = False
     """True if the key works only while the editor has the focus."""
+    former_key: str = ""
+    """The action's default key in earlier releases, by which keys.toml can still identify it."""
+    is_named_only: bool = False
+    """True if keys.toml can identify the action only by its name. Its default key is newer than some files."""
+
+    @property
+    def file_keys(self) -> tuple[str, ...]:
+        """The keys by which an entry of keys.toml can identify the action."""
+        if self.former_key:
+            return (self.former_key,)
+        return () if self.is_named_only else (self.key,)
 
     def exists_on(self, screen: str) -> bool:
         """True if the action is available on the screen."""
@@ -68,6 +79,8 @@ _ALL = (
     _global("copy", "y"),
     _global("doctor", "d", "ring"),
     _global("incidents", "i"),
+    BindableAction("go-to-overview", "0", is_global=True, is_named_only=True),
+    BindableAction("go-to-review", "V", is_global=True, is_named_only=True),
     _global("undo", "u", "configuration"),
     _global("resize-log", "l"),
     _global("save-log", "ctrl+s"),
@@ -112,7 +125,8 @@ _ALL = (
     _local("time-span", "c", "ring"),
     _local("earlier", "less_than_sign", "ring"),
     _local("later", "greater_than_sign", "ring"),
-    _local("write-report", "w", "ring"),
+    BindableAction("write-report", "E", ("ring",), former_key="w"),
+    BindableAction("fold", "space", ("ring",), is_named_only=True),
     _disruptive("restart", "R", "ring"),
     _disruptive("stop", "s", "ring"),
     _disruptive("start", "t", "ring"),

@@ -123,7 +123,7 @@ def _current_actions(entry: KeymapEntry) -> tuple[BindableAction, ...]:
     key = parse_key(entry.left)
     if entry.table == TOP_LEVEL and key == "escape":
         return (ACTIONS["back"],)  # The editor keeps Esc: it would take a letter as text, and could not be left.
-    return tuple(action for action in available if action.key == key)
+    return tuple(action for action in available if key in action.file_keys)
 
 
 def _old_action(entry: KeymapEntry) -> BindableAction | None:

@@ -15,6 +15,7 @@ from corotui.cluster.phrasing import format_clock, format_wait
 from corotui.console import changes
 from corotui.console.gate import Prepare, confirm_plan, plan_and_confirm
 from corotui.console.keys import KeyBinding, do_nothing
+from corotui.console.navigation import SETUP_STEPS
 from corotui.console.render.findings import find_selected
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, faint, mark, plain_text, spread
 from corotui.console.session import Session
@@ -156,7 +157,7 @@ class StepPane(ConsolePart, Vertical):
         """
         title = self.title()
         if self.app.size.width < _NARROW_WIDTH and not self.needs_full_width:
-            title = f"{list(Step).index(self.step) + 1}/{len(Step)} {title}"
+            title = f"{SETUP_STEPS.index(self.step) + 1}/{len(SETUP_STEPS)} {title}"
         data_time = self.data_time(state)
         parts = (self.summary(state), f"as of {format_clock(data_time)}" if data_time else "")
         right = faint(", ".join(filter(None, parts)))
@@ -272,7 +273,13 @@ class StepPane(ConsolePart, Vertical):
 
     def fix(self, *findings: Finding) -> None:
         """Show the plan that fixes these findings, and run it if the operator agrees."""
-        self.start(partial(changes.fix, self.console, findings, check_again=self.check_again, on_fixed=self.after_fix))
+        fix = partial(changes.fix, check_again=self.check_again, on_fixed=self.after_fix, is_outdated=self.is_outdated)
+        self.start(fix, self.console, findings)
+
+    @property
+    def is_outdated(self) -> bool:
+        """True if the cluster has changed since the pane's findings were made."""
+        return False
 
     async def check_again(self) -> Sequence[Finding]:
         """Query the nodes again and return the current findings of this pane."""

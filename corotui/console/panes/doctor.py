@@ -1,4 +1,4 @@
-"""The doctor pane, which `d` and `:doctor` show in place of the current step."""
+"""The doctor pane: the causes of the current faults, and their fixes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from corotui.console.panes.ring import render_logs
 from corotui.console.render.findings import find_selected, render_cause, summarize_findings
 from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.render.ring import render_events
-from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.state import WorkflowState
 
 _FIX = "show the fix"  # the label of both Enter and f
 _MAX_EVENTS = 10  # recent events shown beside the causes
@@ -36,7 +36,6 @@ def render_doctor(state: WorkflowState, context: RenderContext, gone: Finding | 
 class DoctorPane(QueryPane):
     """Shows the diagnosed causes. Enter shows the fix for the selected cause and runs it after a confirmation."""
 
-    step = Step.RING
     heading = "Doctor"
     has_details = True
     _gone: Finding | None = None
@@ -48,10 +47,10 @@ class DoctorPane(QueryPane):
     def summary(self, state: WorkflowState) -> str:
         return summarize_findings(state.doctor) if state.doctor else ""
 
-    def data_time(self, state: WorkflowState) -> float:
-        return self.first_shown_at(state.doctor)
+    def result(self, state: WorkflowState) -> object:
+        return state.doctor
 
-    def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+    def render_result(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         return render_doctor(state, context, self._gone)
 
     def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
@@ -75,11 +74,13 @@ class DoctorPane(QueryPane):
         super().fix(*findings)
 
     async def check_again(self) -> Sequence[Finding]:
+        self.note_query()
         await self.workflow.doctor.diagnose()
         return self.state.doctor or ()
 
     async def after_fix(self, findings: Sequence[Finding]) -> None:
         await self.workflow.doctor.verify_fix(findings)
+        self.accept_result()  # the verification has followed the changes that the fix caused
         fixed = findings[0]
         remaining = self.state.doctor
         codes = (fixed.code, NODE_UNREACHABLE)  # nothing is known about an unreachable node
@@ -91,10 +92,17 @@ class DoctorPane(QueryPane):
         reason = self.console.refusal(changes=False)
         return (
             replace(self.fix_key(state.doctor or ()), label=_FIX),
-            KeyBinding("r", "examine again", self.query_nodes, disabled_reason=reason),
+            KeyBinding("r", "examine again", self._examine_again, disabled_reason=reason),
             KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
         )
 
-    def query_nodes(self) -> None:
+    def activate(self) -> None:
+        super().activate()
         self._gone = None
+
+    def _examine_again(self) -> None:
+        self._gone = None
+        self.refresh_result()
+
+    def query_nodes(self) -> None:
         self.start(self.workflow.doctor.diagnose)

@@ -1,4 +1,4 @@
-"""The Incidents pane, which `i` and `:incidents` show in place of the current step."""
+"""The Incidents pane: past fencings, reboots and failures."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from corotui.incidents.presentation import silence_notes
 from corotui.incidents.report_file import write_report
 from corotui.incidents.selection import latest
 from corotui.logs.model import LogEvent
-from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.state import WorkflowState
 
 _PERIODS = (7, 30)  # days
 
@@ -34,9 +34,8 @@ _PERIODS = (7, 30)  # days
 class IncidentsPane(QueryPane):
     """Shows one past incident at a time, at first the latest unplanned one."""
 
-    step = Step.RING
     heading = "Incidents"
-    needs_full_width = True
+    refreshes_itself = False  # a new incident would replace the one that the operator is reading
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
@@ -76,8 +75,8 @@ class IncidentsPane(QueryPane):
     def summary(self, state: WorkflowState) -> str:
         return ""
 
-    def data_time(self, state: WorkflowState) -> float:
-        return self.first_shown_at(state.incidents)
+    def result(self, state: WorkflowState) -> object:
+        return state.incidents
 
     def title(self) -> str:
         if self.incident is None:
@@ -89,7 +88,7 @@ class IncidentsPane(QueryPane):
         super().update_content()
         self._show_column_names()
 
-    def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+    def render_result(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         report = state.incidents
         incident = self.incident
         if report is None:
@@ -122,9 +121,7 @@ class IncidentsPane(QueryPane):
         return (
             KeyBinding("less_than_sign", "earlier", partial(self._move, -1), "show the previous incident", no_earlier),
             KeyBinding("greater_than_sign", "later", partial(self._move, 1), "show the next incident", no_later),
-            KeyBinding(
-                "w", "write report", self._prompt_for_file, "write the incident as HTML or Markdown", no_incident
-            ),
+            KeyBinding("E", "export", self._prompt_for_file, "write the incident as HTML or Markdown", no_incident),
             self._refresh_key(),
             KeyBinding(
                 "c",
@@ -138,7 +135,7 @@ class IncidentsPane(QueryPane):
 
     def _refresh_key(self) -> KeyBinding:
         reason = self.console.refusal(changes=False)
-        return KeyBinding("r", "refresh", self.query_nodes, "read the nodes' logs again", reason)
+        return KeyBinding("r", "refresh", self.refresh_result, "read the nodes' logs again", reason)
 
     def query_nodes(self) -> None:
         since = self.style_context.now() - self._days * 86400
@@ -146,7 +143,7 @@ class IncidentsPane(QueryPane):
 
     def _change_period(self, days: int) -> None:
         self._days = days
-        self.query_nodes()
+        self.refresh_result()
 
     def _move(self, offset: int) -> None:
         incident = self._incidents[self._index + offset]

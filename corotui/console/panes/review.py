@@ -1,4 +1,4 @@
-"""The Review pane, which `:review` shows in place of the current step."""
+"""The Review pane: what happens if one component fails."""
 
 from __future__ import annotations
 
@@ -11,23 +11,21 @@ from corotui.console.panes.query import QueryPane
 from corotui.console.render.findings import render_cause, summarize_findings
 from corotui.console.render.layout import RenderContext, Row, sections
 from corotui.console.render.review import describe_acknowledged, render_outcomes
-from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.state import WorkflowState
 
 
 class ReviewPane(QueryPane):
     """Shows the outcome of each single failure, and the findings about the cluster's resilience."""
 
-    step = Step.RING
     heading = "Review"
-    needs_full_width = True
 
     def summary(self, state: WorkflowState) -> str:
         return summarize_findings(state.review.findings) if state.review and state.review.findings else ""
 
-    def data_time(self, state: WorkflowState) -> float:
-        return self.first_shown_at(state.review)
+    def result(self, state: WorkflowState) -> object:
+        return state.review
 
-    def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+    def render_result(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         review = state.review
         if review is None:
             return context.text("Waiting for the nodes." if state.busy else "Press r to review. This changes nothing.")
@@ -42,7 +40,7 @@ class ReviewPane(QueryPane):
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         return (
-            KeyBinding("r", "review again", self.query_nodes, disabled_reason=self.console.refusal(changes=False)),
+            KeyBinding("r", "review again", self.refresh_result, disabled_reason=self.console.refusal(changes=False)),
             KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
         )
 

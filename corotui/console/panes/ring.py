@@ -1,8 +1,9 @@
-"""The Ring step: current and past membership, node logs, and the keys that restart, upgrade or extend the cluster."""
+"""The Ring screen: current and past membership, node logs, and the keys that restart, upgrade or extend the cluster."""
 
 from __future__ import annotations
 
 import asyncio
+import re
 from collections import deque
 from collections.abc import Sequence
 from contextlib import aclosing
@@ -13,14 +14,11 @@ from math import ceil, inf
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.limits import MAX_LISTED
-from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_age, format_clock, format_count, format_datetime, format_duration
 from corotui.console.activity_log import render_meaning
-from corotui.console.changes import plan_device, plan_request
 from corotui.console.dialogs.base import Sheet
-from corotui.console.dialogs.node_form import NodeForm
 from corotui.console.keys import KeyBinding, do_nothing
-from corotui.console.panes.base import StepPane
+from corotui.console.panes.cluster import ClusterPane
 from corotui.console.render.layout import (
     GLYPHS,
     SPARKS,
@@ -38,7 +36,6 @@ from corotui.console.render.ring import (
     latency_text,
     render_events,
     render_history,
-    render_pacemaker,
     render_ring,
     render_sparkline,
 )
@@ -46,7 +43,7 @@ from corotui.console.render.table import Column, render_table
 from corotui.console.session import Session
 from corotui.directory import Directory
 from corotui.messages import explain_line
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.pacemaker.status import Pacemaker
 from corotui.ring.history.store import (
     CELLS,
     METRIC_STEPS,
@@ -60,9 +57,6 @@ from corotui.ring.log import MergedLog
 from corotui.ring.model import LinkView, LoggedLine, NodeView, RingEvent
 from corotui.ring.ready import Need
 from corotui.rollout.history.journal import Journal
-from corotui.rollout.model import KeyRotationRequest, Request, ServiceRequest, UpgradeRequest
-from corotui.rollout.qdevice.plan import DeviceRequest
-from corotui.workflow.qdevice import require_outside
 from corotui.workflow.state import Step, WorkflowState
 
 _SPANS = {"10 min": 600.0, "hour": 3600.0, "day": 86400.0, "week": 7 * 86400.0}
@@ -87,6 +81,8 @@ _RUNS_SINCE = 12 * 3600.0
 """The history shows at most `_MAX_RUNS` operations, none older than this many seconds."""
 _SETTLE_TIME = 5.0
 """Events that occur up to this many seconds after an operation has ended are attributed to the operation."""
+_LOG_PREFIX = re.compile(r"\s*(?:\[([A-Z]+) *\]|(crit|error|warning|notice|info|debug):) +")
+"""The subsystem that corosync puts before a message, or the level that Pacemaker puts there."""
 _SEVERITY_ORDER = (None, Severity.OK, Severity.INFO, Severity.WARNING, Severity.ERROR)
 
 
@@ -153,12 +149,16 @@ def render_logs(lines: Sequence[LoggedLine], node: str, context: RenderContext) 
 
 
 def _render_line(line: LoggedLine, *, has_name: bool) -> StyledLine:
-    """Return a log line for display, marked if the message does not occur in a healthy cluster."""
+    """Return a log line with its message before its source, marked if it does not occur in a healthy cluster."""
     known = explain_line(line.text)
     severity = known.message.severity if known is not None else "info"
     first = "  " if severity == "info" else mark(severity)
     clock = f"{format_clock(line.at)}.{int(line.at * 10) % 10}"
-    return StyledLine((f"{clock} ", "context"), f"{line.node} " if has_name else "", first, line.labeled_text)
+    prefix = _LOG_PREFIX.match(line.text)
+    message = line.text[prefix.end() :] if prefix else line.text
+    source = [line.program, *filter(None, prefix.groups() if prefix else ())]
+    name = f"{line.node} " if has_name else ""
+    return StyledLine((f"{clock} ", "context"), name, first, message, (f"  {' '.join(source)}", "context"))
 
 
 def render_node(node: NodeView, figures: LinkMetrics, span: str, context: RenderContext) -> list[Row]:
@@ -253,13 +253,13 @@ def _counters(node: NodeView) -> list[str]:
     return parts
 
 
-class RingPane(StepPane):
+class RingPane(ClusterPane):
     """Shows the continuously monitored cluster, its history and its logs.
 
     `<` and `>` move through past states. Keys that change the cluster work only while the present state is shown.
     """
 
-    step = Step.RING
+    heading = "Ring"
     has_details = True
 
     def __init__(self, console: Session) -> None:
@@ -283,9 +283,6 @@ class RingPane(StepPane):
         The journal is read again only after the workflow state has changed.
         """
 
-    def activate(self) -> None:
-        self.console.watch_ring()
-
     # Rendering
 
     @property
@@ -306,23 +303,14 @@ class RingPane(StepPane):
             return context.text("Querying the nodes." if state.busy else "The cluster has not been checked yet.")
         history = render_history(state.ring_events, self._runs, self._opened, context)
         rows = render_ring(ring, history, self.console.latencies, context)
-        progress = state.progress
-        if progress is None or not progress.running:
-            return rows
-        operation = "An operation is in progress."
-        if not progress.in_this_process:
-            operation = f"{progress.title}: in progress by {progress.operator or 'another corotui'}."
-        head = context.text(f"{operation} Nodes and links may be down temporarily.", first=mark("busy"))
-        return sections(head, [replace(row, line=as_planned(row.line)) for row in rows])
+        note = self.render_operation_note(state, context)
+        return sections(note, [replace(row, line=as_planned(row.line)) for row in rows]) if note else rows
 
     def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        """Return the details of the selected node, event or operation, or else the Pacemaker resources."""
+        """Return the details of the selected node, event or operation."""
         selected = self.selected
         node = self._selected_node()
-        ring = state.ring
         lines = self.console.logged
-        above = ring.pacemaker if ring else None
-        pacemaker = render_pacemaker(above, context) if above and above.standing is PacemakerStatus.KNOWN else []
         if isinstance(selected, Run):
             own = [event for event in state.ring_events if selected.began <= event.at <= selected.until]
             return context.text(selected.title, style="strong") + render_events(own, context)
@@ -331,9 +319,9 @@ class RingPane(StepPane):
             description = context.text(selected.text, style="strong") + context.text(selected.detail)
             return sections(description, render_logs(near, "", context) if near else [])
         if not node:
-            return pacemaker
+            return []
         about = context.text(node, style="strong") + self._render_node(node, context)
-        return sections(about, pacemaker, render_logs(lines, node, context))
+        return sections(about, render_logs(lines, node, context))
 
     def _render_node(self, name: str, context: RenderContext) -> list[Row]:
         view = next((view for view in self.state.ring.nodes if view.name == name), None) if self.state.ring else None
@@ -375,7 +363,7 @@ class RingPane(StepPane):
             label = "collapse" if selected in self._opened else "show events"
             return KeyBinding("enter", label, partial(self._opened.symmetric_difference_update, {selected}))
         if selected is Pacemaker:
-            return KeyBinding("enter", "nodes and resources", self._show_pacemaker)
+            return KeyBinding("enter", "overview", partial(self.console.show_extra_pane, None))
         if isinstance(selected, Need):
             reason = self.console.refusal() or ("" if self.state.conf else "The directory has no corosync.conf.")
             return KeyBinding("enter", "prepare upgrade", self._make_ready, disabled_reason=reason)
@@ -398,15 +386,6 @@ class RingPane(StepPane):
         self.workflow.edit.save_conf(self.workflow.edit.ready_conf())
         self.console.go_to_step(Step.ROLLOUT)
 
-    def _show_pacemaker(self) -> None:
-        """Open a dialog with Pacemaker's current nodes and resources."""
-
-        def render(context: RenderContext) -> list[Row]:
-            ring = self.state.ring
-            return render_pacemaker(ring.pacemaker, context) if ring and ring.pacemaker else []
-
-        self.console.open_dialog(Sheet("Pacemaker", render))
-
     def show_at(self, at: float) -> None:
         """Show the cluster state at a Unix time."""
         self.start(self._load_past, at, 0)
@@ -424,26 +403,10 @@ class RingPane(StepPane):
         if self._moment is not None:
             now = KeyBinding("escape", "now", self._show_log, "return to the present")
             return (now, earlier, later, doctor)
-        busy = self.console.refusal()
-        node = self._selected_node()
-        no_node = busy or ("" if node else "Select a node first.")
-        no_ring = busy or ("" if state.ring is not None else "Wait until the cluster state has been read.")
-        device = "remove qdevice" if _has_device(state) else "add qdevice"
-        about_device = "add or remove a quorum device; shows the impact first"
-
-        def service(key: str, label: str, request: Request, text: str, reason: str = busy) -> KeyBinding:
-            confirm = partial(self.confirm_change, partial(plan_request, self.console, request))
-            return KeyBinding(key, label, confirm, f"{text}; shows the impact first", reason)
-
         return (
             doctor,
             KeyBinding("o", "logs", partial(self._show_log, ""), "show the cluster logs of all nodes; / searches"),
-            service("R", "restart", ServiceRequest("restart"), "restart all nodes, one at a time"),
-            service("s", "stop", ServiceRequest("stop", (node,)), "stop corosync on the selected node", no_node),
-            service("t", "start", ServiceRequest("start"), "start corosync on stopped nodes"),
-            KeyBinding("v", device, self._change_device, about_device, no_ring),
-            service("U", "upgrade", UpgradeRequest(), "upgrade corosync, one node at a time"),
-            service("A", "new key", KeyRotationRequest(), "replace the authkey on all nodes"),
+            *self.corosync_keys(state, self._selected_node()),
             earlier,
             self.discover_key(),
         )
@@ -503,27 +466,6 @@ class RingPane(StepPane):
             self.console.request_frame()
             await asyncio.sleep(_FIGURES_EVERY)
 
-    # Services and the quorum device
-
-    def _change_device(self) -> None:
-        """Plan the removal of the quorum device if there is one. Otherwise prompt for the qnetd host to add."""
-        if _has_device(self.state):
-            self._confirm_device(None)
-            return
-        nodes = self.state.cluster.nodes
-
-        def accept(host: Node) -> None:
-            require_outside(host, self.state.cluster)
-            self._confirm_device(host)
-
-        title = "Add a quorum device: enter the qnetd host"
-        like = nodes[-1] if nodes else None
-        self.console.open_dialog(NodeForm(accept, like=like, title=title))
-
-    def _confirm_device(self, host: Node | None) -> None:
-        """Prompt to confirm adding a quorum device on a qnetd host, or removing the device if `host` is None."""
-        self.confirm_change(partial(plan_device, self.console, DeviceRequest(host)))
-
 
 def _runs(directory: Directory, now: float) -> Sequence[Run]:
     """Return the recent operations from the journal, newest first."""
@@ -536,7 +478,3 @@ def _runs(directory: Directory, now: float) -> Sequence[Run]:
         for record in records
         if now - record.began < _RUNS_SINCE
     ]
-
-
-def _has_device(state: WorkflowState) -> bool:
-    return state.ring is not None and any(node.device is not None for node in state.ring.nodes)

@@ -1,32 +1,73 @@
-"""Renders the header line: the cluster name, quorum, members and resources."""
+"""Renders the header line: the cluster name, the worst facts, and the quorum. Trouble turns it into a colored bar."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_age, format_count, format_list
-from corotui.console.render.layout import STALE_AFTER, RenderContext, StyledLine, faint, mark, spread
-from corotui.console.render.ring import as_planned
+from corotui.cluster.phrasing import format_age, format_count
+from corotui.console.render.layout import (
+    GLYPHS,
+    STALE_AFTER,
+    RenderContext,
+    StyledLine,
+    StyleName,
+    faint,
+    mark,
+    spread,
+)
+from corotui.console.render.overview import stale_services_time
 from corotui.pacemaker.services import ServiceState
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.model import Ring
-from corotui.workflow.state import ProgressKind, WorkflowState
+from corotui.ring.overview.grid import RowKind
+from corotui.ring.overview.model import Overview, Trouble, TroubleKind, make_overview
+from corotui.ring.overview.text import describe_trouble
+from corotui.workflow.state import ProgressKind, Step, WorkflowState
 
-_MAX_NAMES = 3
+_MAX_TROUBLES = 3
+_SEPARATOR = " · "
 
 
-def render_header(state: WorkflowState, context: RenderContext, *, readonly: bool = False) -> StyledLine:
-    """Return the header in the most detailed form that fits. Problems come first and are never left out."""
-    name = StyledLine(" ", ("corotui", "accent"), "  ", (state.cluster.name, "strong"))
-    left = StyledLine(name, ("  read-only" if readonly else "", "context"))
-    candidates = [_join(parts) for parts in _status_variants(state, context)]
-    right = next((line for line in candidates if left.width + line.width < context.width), candidates[-1])
+def render_header(
+    state: WorkflowState, context: RenderContext, overview: Overview | None = None, *, readonly: bool = False
+) -> StyledLine:
+    """Return the header in the most detailed form that fits. The worst fact is never left out.
+
+    `overview` is that of `state.ring`, if the caller has it already.
+    """
+    name = StyledLine((state.cluster.name, "strong"), faint("  read-only" if readonly else ""))
+    branded = StyledLine(" ", ("corotui", "accent"), "  ", name)
+    ring = state.ring
+    has_responded = ring is not None and any(node.taken_at for node in ring.nodes)
+    if ring is None or not has_responded or not (state.step is Step.RING or state.is_formed):
+        nodes = format_count(len(state.cluster.nodes), "node")
+        return spread(branded, StyledLine(nodes, faint(_SEPARATOR), _describe_setup(state), " "), context.width)
+    overview = overview or make_overview(ring)
+    members = _describe_members(ring)
+    stale = _describe_age(ring, context.now)
+    if not stale and not overview.troubles:
+        left = StyledLine(branded, "   ", mark("up"), "healthy")
+        right = StyledLine(_describe_services(overview), f"{members} ")
+        return spread(left, right if left.width + right.width < context.width else f"{members} ", context.width)
+    glyph, style = _look(state, overview.troubles, is_stale=bool(stale))
+    texts = _describe_troubles(overview.troubles, ring, stale)
+    lefts = [StyledLine(" ", name, f"   {GLYPHS[glyph][0]} {text}") for text in texts]
+    for left in lefts:
+        if left.width + len(members) + 2 < context.width:
+            return spread(left, f"{members} ", context.width).styled(style)
+    left = next((left for left in lefts if left.width <= context.width), lefts[-1])
+    return left.pad(context.width).styled(style)
+
+
+def _look(state: WorkflowState, troubles: Sequence[Trouble], *, is_stale: bool) -> tuple[str, StyleName]:
+    """Return the glyph and the style of the bar. Planned work is never red."""
     progress = state.progress
     is_changing = progress is not None and progress.running and progress.kind is ProgressKind.ROLLOUT
-    if is_changing and not _has_failure(state.ring):
-        right = as_planned(right)
-    return spread(left, right, context.width)
+    if is_changing and not is_stale and not _has_failure(state.ring):
+        return "busy", "working"
+    if troubles and troubles[0].severity is Severity.ERROR:
+        return "failed", "alarm"
+    return ("old" if is_stale else "needs"), "caution"
 
 
 def _has_failure(ring: Ring | None) -> bool:
@@ -37,101 +78,44 @@ def _has_failure(ring: Ring | None) -> bool:
     return has_unclean or any(item.failed or item.blocked for item in ring.pacemaker.needed_resources)
 
 
-def _status_variants(state: WorkflowState, context: RenderContext) -> list[list[StyledLine]]:
-    """Return the alternative texts for the right side of the header line, longest first."""
-    ring = state.ring
-    nodes = StyledLine(format_count(len(state.cluster.nodes), "node"))
-    membership = _render_membership(state, context)
-    lacks_quorum = ring is not None and not ring.quorate and ring.any_reachable
-    pacemaker = ring.pacemaker if ring else None
-    if ring and (problems := _render_problems(ring)):
-        return [[membership, problem] if lacks_quorum else [problem, membership] for problem in problems]
-    is_degraded = ring is not None and not ring.is_operational and ring.any_reachable
-    basic = [membership, nodes] if is_degraded else [nodes, membership]
-    if pacemaker is None or not pacemaker.running:
-        return [basic]
-    named, counted = (StyledLine(text) for text in _describe({"running": pacemaker.running}))
-    return [[*basic, named], [membership, named], [membership, counted], basic]
+def _describe_troubles(troubles: Sequence[Trouble], ring: Ring, stale: str) -> list[str]:
+    """Return the alternative texts, longest first. Each has the worst trouble, and the age of stale data."""
+    age = [stale] if stale else []
+    named = [describe_trouble(trouble, ring) for trouble in troubles[:_MAX_TROUBLES]]
+    counted = [describe_trouble(trouble, ring, counts=True) for trouble in troubles[:1]]
+    forms = [[*named[:count], *age] for count in range(len(named), 0, -1)]
+    return [_SEPARATOR.join(form) for form in (*forms, [*counted, *age])]
 
 
-def _render_problems(ring: Ring) -> list[StyledLine]:
-    """Return the alternative texts for the worst news, longest first; empty if there is none."""
-    if errors := _describe_errors(ring.pacemaker):
-        return [StyledLine(mark("failed"), (text, "broken")) for text in errors]
-    if warnings := _describe_warnings(ring):
-        return [StyledLine(mark("needs"), text) for text in warnings]
-    if ring.pacemaker and ring.pacemaker.standing in (PacemakerStatus.STARTING, PacemakerStatus.UNKNOWN):
-        return [StyledLine(mark("old"), "resources unknown")]
-    return []
+def _describe_age(ring: Ring, now: float) -> str:
+    """Return how old the data is, or "" if it is current."""
+    age = now - max(node.taken_at for node in ring.nodes)
+    if age >= STALE_AFTER:
+        return f"last response {format_age(age)} ago"
+    taken_at = stale_services_time(ring, now)
+    return "" if taken_at is None else f"services read {format_age(now - taken_at)} ago"
 
 
-def _describe_errors(pacemaker: Pacemaker | None) -> Sequence[str]:
-    if pacemaker is None:
-        return ()
-    if pacemaker.standing is PacemakerStatus.STOPPED:
-        return ("Pacemaker stopped",)
-    texts: Sequence[str] = _describe(pacemaker.problems) if pacemaker.problems else ()
-    if unclean := [node.name for node in pacemaker.nodes if node.unclean]:
-        named, counted = _describe({"unclean": unclean}, "node")
-        texts = [*(f"{named}, {text}" for text in texts), named, counted]
-    return texts
+def _describe_members(ring: Ring) -> str:
+    if not ring.any_reachable:
+        return ""
+    members = f"{ring.member_count} members"
+    return f"quorate, {members}" if ring.quorate else members
 
 
-def _describe_warnings(ring: Ring) -> Sequence[str]:
-    pacemaker = ring.pacemaker
-    if down := ring.services_in(ServiceState.DOWN):
-        return _describe({"down": down}, "service")
-    if pacemaker and pacemaker.impaired:
-        return _describe(pacemaker.impaired)
-    if ring.change is not None:
-        return (ring.change.summary,)
-    if pacemaker is None:
-        return ()
-    if ring.members_without_pacemaker:
-        return _describe({"without Pacemaker": ring.members_without_pacemaker}, "node")
-    if pacemaker.unsettled:
-        return _describe(pacemaker.unsettled)
-    if unmanaged := [item.name for item in pacemaker.service_resources if item.nodes and not item.managed]:
-        return _describe({"unmanaged": unmanaged})
-    return _describe({"without failover": ring.endangered_services}, "service") if ring.endangered_services else ()
+def _describe_services(overview: Overview) -> str:
+    up = [row for row in overview.rows if row.state is ServiceState.UP and row.kind is not RowKind.FENCE_DEVICE]
+    return f"{format_count(len(up), 'service')} up{_SEPARATOR}" if up else ""
 
 
-def _describe(names_by_condition: Mapping[str, Sequence[str]], noun: str = "resource") -> tuple[str, str]:
-    """Return a long description with names, and a short description with counts."""
-    groups = names_by_condition.items()
-    named = ", ".join(f"{format_list(names, most=_MAX_NAMES)} {condition}" for condition, names in groups)
-    counted = ", ".join(f"{format_count(len(names), noun)} {condition}" for condition, names in groups)
-    return named, counted
-
-
-def _join(parts: Sequence[StyledLine]) -> StyledLine:
-    separated = [piece for part in parts for piece in (faint(" · "), part)]
-    return StyledLine(*separated[1:], " ")
-
-
-def _render_membership(state: WorkflowState, context: RenderContext) -> StyledLine:
-    """Return the quorum state and the number of members. If the data is stale, its age is included."""
+def _describe_setup(state: WorkflowState) -> StyledLine:
+    """Return the state of a cluster that is being built, or that has not been queried yet."""
     ring = state.ring
     if ring is None:
         may_be_running = state.conf is not None and not state.facts  # as after `adopt`
         return StyledLine("not checked yet" if state.runs_corosync or may_be_running else "not running yet")
-    responded_at = max((node.taken_at for node in ring.nodes), default=0.0)
-    if not responded_at:
+    if not any(node.taken_at for node in ring.nodes):
         return StyledLine(mark("old"), "no node has responded yet")
-    quorum = _render_quorum(ring)
-    age = context.now - responded_at
-    if age < STALE_AFTER:
-        return quorum
-    return StyledLine(mark("old"), quorum.styled("context"), (f", {format_age(age)} ago", "needs"))
-
-
-def _render_quorum(ring: Ring) -> StyledLine:
-    members = f"{ring.member_count} members"
-    if ring.quorate:
-        is_healthy = ring.is_known_healthy and ring.pacemaker_severity is Severity.OK
-        return StyledLine(mark("up" if is_healthy else "needs"), f"quorate, {members}")
     if not ring.any_reachable:
-        return StyledLine(mark("old"), "no node is responding")
-    if not any(node.running for node in ring.nodes):
-        return StyledLine(("○ ", "context"), "corosync is stopped")
-    return StyledLine(mark("failed"), (ring.quorum_text, "broken"), f", {members}")
+        return StyledLine(mark("old"), describe_trouble(Trouble(TroubleKind.NO_RESPONSE), ring))
+    return StyledLine("not formed yet")

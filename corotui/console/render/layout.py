@@ -16,10 +16,11 @@ from corotui.cluster.known_secrets import KNOWN_SECRETS
 from corotui.cluster.phrasing import format_age
 from corotui.cluster.text import display_width, outgoing_line, truncate_to_width
 
-StyleName = Literal["", "accent", "broken", "needs", "context", "strong", "key", "rule"]
+StyleName = Literal["", "accent", "broken", "needs", "context", "strong", "key", "rule", "alarm", "caution", "working"]
 """Semantic style names.
 
-The theme defines their appearance: "broken" is red, and "needs" (for "needs attention") is yellow.
+The theme defines their appearance: "broken" is red, and "needs" (for "needs attention") is yellow. "alarm",
+"caution" and "working" are bars with a red, yellow and accent background.
 """
 Piece = tuple[str, StyleName]
 
@@ -220,6 +221,7 @@ GLYPHS: Mapping[str, Piece] = {
     "warning": ("!", "needs"),
     "error": ("✗", "broken"),
     "up": ("●", ""),
+    "primary": ("★", "accent"),
     "partly": ("◐", "needs"),
     "down": ("○", "broken"),
     "old": ("~", "needs"),
@@ -230,7 +232,7 @@ SPARKS = "▁▂▃▄▅▆▇█"
 """The eight bar heights of a sparkline, lowest first."""
 
 
-_ASCII = str.maketrans("✓▸·✗●○◐─│▌—↓…→←–“”‘’×±µ▁▂▃▄▅▆▇█", "+>.x*o%-||-v.><-\"\"''x~u__..--==")
+_ASCII = str.maketrans("✓▸·✗●○◐─│▌—↓…→←–“”‘’×±µ▁▂▃▄▅▆▇█★▾└", "+>.x*o%-||-v.><-\"\"''x~u__..--==#v`")
 
 
 def to_ascii(text: str) -> str:

@@ -28,11 +28,9 @@ from corotui.console.render.layout import (
     spread,
 )
 from corotui.console.render.table import Column, render_table
-from corotui.pacemaker.resource import Resource
-from corotui.pacemaker.services import ServiceState
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.pacemaker.status import Pacemaker
 from corotui.ring.event_kinds import EventKind, Wording
-from corotui.ring.model import LinkView, NodeView, Ring, RingEvent
+from corotui.ring.model import NodeView, Ring, RingEvent
 from corotui.ring.pmxcfs import pmxcfs_summary
 from corotui.ring.ready import ring_need
 
@@ -74,8 +72,8 @@ def render_ring(ring: Ring, history: Sequence[Row], latencies: Latencies, contex
             [
                 *render_matrix(ring, context),
                 *_render_links(ring, latencies, context),
-                *_render_device(ring),
-                *_render_pmxcfs(ring, context),
+                *render_device(ring),
+                *render_pmxcfs(ring, context),
                 *_render_pacemaker_summary(ring, context),
                 *_render_need(ring),
             ],
@@ -84,6 +82,19 @@ def render_ring(ring: Ring, history: Sequence[Row], latencies: Latencies, contex
         ),
         *history,
     ]
+
+
+def render_corosync(ring: Ring, context: RenderContext) -> list[Row]:
+    """Return the link matrix, the quorum device and /etc/pve, without the figures that change in a quiet cluster."""
+    rows: list[Row] = []
+    names = [node.name for node in ring.nodes]
+    width = max([len("◐ 1 of 2"), *map(len, names)])
+    if 1 < len(names) <= _MAX_COLUMNS and (len(names) + 1) * (width + _GAP) <= context.width:
+        columns: list[Column[NodeView]] = [Column("to →", partial(_render_name, ring=ring))]
+        for name in names:
+            columns.append(Column(name.ljust(width), partial(_render_peer, peer=name, wide=True, has_latency=False)))
+        rows += render_table(columns, ring.nodes, context)
+    return [*rows, *render_device(ring), *render_pmxcfs(ring, context)]
 
 
 def as_planned(line: StyledLine) -> StyledLine:
@@ -157,24 +168,16 @@ def render_matrix(ring: Ring, context: RenderContext) -> list[Row]:
     return shown
 
 
-def _links_in_ring(node: NodeView, ring: Ring) -> Sequence[LinkView]:
-    """Return a node's links to the other cluster members. If the node is not a member, return all of its links."""
-    if node.name not in ring.members:
-        return node.links
-    members = frozenset(ring.members)
-    return [link for link in node.links if link.peer in members]
-
-
 def _health(node: NodeView, ring: Ring) -> int:
     """Return a sort key: 0 if the node is not a working member, 1 if it has a link down, otherwise 2."""
     if not (node.reachable and node.running and node.quorate and not node.hung and node.name in ring.members):
         return 0
-    return 2 if all(link.connected for link in _links_in_ring(node, ring)) else 1
+    return 2 if all(link.connected for link in ring.links_of(node)) else 1
 
 
 def _render_folded(node: NodeView, ring: Ring) -> StyledLine:
     """Summarize a node's links: their count and latency range, or the links that are down."""
-    links = _links_in_ring(node, ring)
+    links = ring.links_of(node)
     if not node.running or not node.reachable or not links:
         return StyledLine(GLYPHS["stale" if links else "none"])
     down = [f"{link.peer} link {link.link}" for link in links if not link.connected]
@@ -186,7 +189,7 @@ def _render_folded(node: NodeView, ring: Ring) -> StyledLine:
     return StyledLine(GLYPHS["up"], f" all {len(links)} up{speed}")
 
 
-def _render_peer(node: NodeView, peer: str, *, wide: bool) -> StyledLine:
+def _render_peer(node: NodeView, peer: str, *, wide: bool, has_latency: bool = True) -> StyledLine:
     """Return the state of a node's links to one peer."""
     links = [link for link in node.links if link.peer == peer]
     up = [link for link in links if link.connected]
@@ -206,7 +209,7 @@ def _render_peer(node: NodeView, peer: str, *, wide: bool) -> StyledLine:
         text = f" {len(up)} of {len(links)}"
     else:
         state = "up"
-        text = f" {latency_text(best)}"
+        text = f" {latency_text(best)}" if has_latency else " up"
     return StyledLine(GLYPHS[state], text if wide else "")
 
 
@@ -280,7 +283,7 @@ def render_sparkline(values: Sequence[int], width: int) -> str:
     return "".join(SPARKS[(value - lowest) * (len(SPARKS) - 1) // span] for value in last)
 
 
-def _render_device(ring: Ring) -> list[Row]:
+def render_device(ring: Ring) -> list[Row]:
     """Return a row with the quorum device's host and the number of nodes that count its vote."""
     devices = [node.device for node in ring.nodes if node.reachable and node.device is not None]
     if not devices:
@@ -293,7 +296,8 @@ def _render_device(ring: Ring) -> list[Row]:
     return [Row(StyledLine(head, state))]
 
 
-def _render_pmxcfs(ring: Ring, context: RenderContext) -> list[Row]:
+def render_pmxcfs(ring: Ring, context: RenderContext) -> list[Row]:
+    """Return the state of /etc/pve, if the cluster runs Proxmox VE."""
     summary = pmxcfs_summary(ring.nodes)
     if not summary:
         return []
@@ -317,46 +321,6 @@ def _render_need(ring: Ring) -> list[Row]:
         return []
     line = StyledLine("Upgrade     ", (need.words, "needs" if need else "context"))
     return [Row(line, need or None)]
-
-
-def render_pacemaker(state: Pacemaker, context: RenderContext) -> list[Row]:
-    """Return tables of Pacemaker's services, resources and nodes. Services with problems come first."""
-    order = list(ServiceState)
-    ranked = sorted(state.services, key=lambda service: order.index(service.state))
-    services = [(service.name, service.state.value, _place_of(service.main)) for service in ranked]
-    # The containers and connections of a bundle are listed only if they need attention.
-    listed = [item for service in ranked for item in (*service.resources, *service.implicit) if _is_listed(item)]
-    resources = [
-        (resource.name, _state_of(resource), joined(resource.nodes) or "none", resource.agent)
-        for resource in (*listed, *state.fence_devices)
-    ]
-    nodes = [(node.name, node.state, "remote" if node.is_remote else "") for node in state.nodes]
-    source = f"Reported by {state.asked} {context.ago(state.taken_at)}."
-    return sections(
-        context.table(["service", "state", "nodes"], services) if services else [],
-        context.table(["resource", "state", "nodes", "agent"], resources) if resources else [],
-        context.table(["node", "state", ""], nodes) if nodes else [],
-        context.note(source if state.standing is PacemakerStatus.KNOWN else state.summary),
-    )
-
-
-def _is_listed(resource: Resource) -> bool:
-    return not (resource.is_implicit and resource.is_serving)
-
-
-def _place_of(resource: Resource) -> str:
-    if resource.promoted:
-        return f"promoted on {joined(resource.promoted)}"
-    return joined(resource.working) or "none"
-
-
-def _state_of(resource: Resource) -> str:
-    state = resource.state
-    if resource.lacks_promotion:
-        state = f"{state}, not promoted"
-    elif resource.promoted and state == "running":
-        state = f"promoted on {joined(resource.promoted)}"
-    return state if resource.managed else f"{state}, unmanaged"
 
 
 # Events

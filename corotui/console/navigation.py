@@ -1,0 +1,66 @@
+"""The screens of an open cluster: their order, their keys, and the line that lists them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Literal, NamedTuple
+
+from corotui.console.keys import NO_KEY, display_key
+from corotui.console.render.layout import StyledLine
+from corotui.workflow.state import Step
+
+ExtraPane = Literal["ring", "doctor", "incidents", "review", "details"]
+"""The panes that are shown in place of the workflow's current step."""
+OVERVIEW = "overview"
+"""The pane of the workflow's last step, in which the cluster is running."""
+SETUP = "setup"
+SETUP_STEPS = tuple(step for step in Step if step is not Step.RING)
+
+
+class Tab(NamedTuple):
+    """An entry of the navigation line."""
+
+    name: str
+    key: str
+    """The default key that opens the screen."""
+
+
+TABS = (
+    Tab(OVERVIEW, "0"),
+    Tab("ring", "6"),
+    Tab("doctor", "d"),
+    Tab("incidents", "i"),
+    Tab("review", "V"),
+    Tab(SETUP, "1"),
+)
+SCREEN_ORDER = (*(tab.name for tab in TABS if tab.name != SETUP), *(step.value for step in SETUP_STEPS))
+"""The order in which the left and right keys move through the screens."""
+
+
+def screen_of(pane: str) -> str:
+    """Return the entry of `SCREEN_ORDER` to which a pane belongs."""
+    return OVERVIEW if pane == "details" else pane
+
+
+def render_tabs(pane: str, chosen: Mapping[str, str], width: int, *, ascii: bool) -> list[tuple[str, StyledLine]]:
+    """Return the parts of the navigation line, each with the default key that a click presses, or "".
+
+    `chosen` has the operator's keys. A narrow line shows no keys.
+    """
+    current = SETUP if pane in SETUP_STEPS else screen_of(pane)
+    parts: list[tuple[str, StyledLine]] = []
+    for has_keys in (True, False):
+        parts = []
+        for tab in TABS:
+            key = chosen.get(tab.key, tab.key)
+            shown_key = f"{display_key(key, ascii=ascii)} " if has_keys and key != NO_KEY else ""
+            title = tab.name.capitalize()
+            if tab.name == current:
+                label = StyledLine((f"[{shown_key}{title}]", "key"))
+            else:
+                label = StyledLine(" ", (shown_key, "accent"), (title, "context"), " ")
+            parts += [(tab.key, label), ("", StyledLine(" " if has_keys else ""))]
+        used = sum(line.width for _, line in parts)
+        if used < width:
+            return [*parts, ("", StyledLine(("─" * (width - used), "rule")))]
+    return parts

@@ -1,0 +1,81 @@
+"""The base class of the panes whose keys change a running cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from corotui.cluster.model import Node
+from corotui.console.changes import plan_device, plan_request
+from corotui.console.dialogs.node_form import NodeForm
+from corotui.console.keys import KeyBinding
+from corotui.console.panes.base import StepPane
+from corotui.console.render.layout import RenderContext, Row, mark
+from corotui.rollout.model import KeyRotationRequest, Request, ServiceRequest, UpgradeRequest
+from corotui.rollout.qdevice.plan import DeviceRequest
+from corotui.workflow.qdevice import require_outside
+from corotui.workflow.state import Step, WorkflowState
+
+
+class ClusterPane(StepPane):
+    """A pane that shows the monitored cluster."""
+
+    step = Step.RING
+    needs_full_width = True
+
+    def activate(self) -> None:
+        self.console.watch_ring()
+
+    def corosync_keys(self, state: WorkflowState, node: str) -> Sequence[KeyBinding]:
+        """Return the keys that restart, stop, upgrade or extend corosync. `node` is the selected node, or ""."""
+        busy = self.console.refusal()
+        no_node = busy or ("" if node in state.node_names else "Select a node first.")
+        no_ring = busy or ("" if state.ring is not None else "Wait until the cluster state has been read.")
+        device = "remove qdevice" if _has_device(state) else "add qdevice"
+        about_device = "add or remove a quorum device; shows the impact first"
+
+        def service(key: str, label: str, request: Request, text: str, reason: str = busy) -> KeyBinding:
+            confirm = partial(self.confirm_change, partial(plan_request, self.console, request))
+            return KeyBinding(key, label, confirm, f"{text}; shows the impact first", reason)
+
+        return (
+            service("R", "restart", ServiceRequest("restart"), "restart all nodes, one at a time"),
+            service("s", "stop", ServiceRequest("stop", (node,)), "stop corosync on the selected node", no_node),
+            service("t", "start", ServiceRequest("start"), "start corosync on stopped nodes"),
+            KeyBinding("v", device, self._change_device, about_device, no_ring),
+            service("U", "upgrade", UpgradeRequest(), "upgrade corosync, one node at a time"),
+            service("A", "new key", KeyRotationRequest(), "replace the authkey on all nodes"),
+        )
+
+    def render_operation_note(self, state: WorkflowState, context: RenderContext) -> list[Row]:
+        """Return a note about the running operation, or no rows if there is none."""
+        progress = state.progress
+        if progress is None or not progress.running:
+            return []
+        operation = "An operation is in progress."
+        if not progress.in_this_process:
+            operation = f"{progress.title}: in progress by {progress.operator or 'another corotui'}."
+        return context.text(f"{operation} Nodes and links may be down temporarily.", first=mark("busy"))
+
+    def _change_device(self) -> None:
+        """Plan the removal of the quorum device if there is one. Otherwise prompt for the qnetd host to add."""
+        if _has_device(self.state):
+            self._confirm_device(None)
+            return
+        nodes = self.state.cluster.nodes
+
+        def accept(host: Node) -> None:
+            require_outside(host, self.state.cluster)
+            self._confirm_device(host)
+
+        title = "Add a quorum device: enter the qnetd host"
+        like = nodes[-1] if nodes else None
+        self.console.open_dialog(NodeForm(accept, like=like, title=title))
+
+    def _confirm_device(self, host: Node | None) -> None:
+        """Prompt to confirm adding a quorum device on a qnetd host, or removing the device if `host` is None."""
+        self.confirm_change(partial(plan_device, self.console, DeviceRequest(host)))
+
+
+def _has_device(state: WorkflowState) -> bool:
+    return state.ring is not None and any(node.device is not None for node in state.ring.nodes)

@@ -1,0 +1,108 @@
+"""The read-only details of the service or node that was selected on the Overview screen."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from functools import partial
+
+from corotui.console.keys import KeyBinding, do_nothing
+from corotui.console.panes.cluster import ClusterPane
+from corotui.console.render.details import render_node_details, render_service
+from corotui.console.render.grid import GridItem
+from corotui.console.render.layout import RenderContext, Row, mark, sections
+from corotui.console.session import Session
+from corotui.errors import CorotuiError
+from corotui.pacemaker.inspection import Inspection
+from corotui.workflow.state import WorkflowState
+
+_PAUSE = 2.0  # seconds between two queries, because each one runs Pacemaker's scheduler
+
+
+def render_subject(
+    console: Session, subject: object, inspection: Inspection | None, context: RenderContext
+) -> list[Row]:
+    """Return the details of a node name or a `GridItem`, or no rows if the cluster has no such subject."""
+    ring = console.state.ring
+    overview = console.overview
+    if ring is None or overview is None:
+        return []
+    for node in overview.nodes:
+        if node.name == subject:
+            return render_node_details(node, ring, overview, inspection, context)
+    for row in overview.rows:
+        if isinstance(subject, GridItem) and row.name == subject.service:
+            return render_service(row, ring, overview, inspection, context)
+    return []
+
+
+class DetailsPane(ClusterPane):
+    """Shows `Session.subject`. The scores and operations are queried again whenever the CIB has changed."""
+
+    heading = "Details"
+
+    def __init__(self, console: Session) -> None:
+        super().__init__(console)
+        self._inspection: Inspection | None = None
+        self._version: tuple[int, ...] | None = None
+        """The version of the CIB when the last query began, or None if a query is due."""
+        self._is_outdated = False
+        self._error = ""
+
+    def activate(self) -> None:
+        super().activate()
+        self._inspection = None
+        self._version = None
+        self._error = ""
+        self.row_list.show_from(0)
+
+    def summary(self, state: WorkflowState) -> str:
+        if self._inspection is None:
+            return "reading scores and operations" if self._cib_version and not self._error else ""
+        return "scores and operations are outdated" if self._is_outdated else ""
+
+    def data_time(self, state: WorkflowState) -> float:
+        return self._inspection.taken_at if self._inspection is not None and self._is_outdated else 0.0
+
+    def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        rows = render_subject(self.console, self.console.subject, self._inspection, context)
+        error = context.text(self._error, style="needs", first=mark("needs")) if self._error else []
+        return sections(error, rows or context.text("Its state is unknown now. Press Esc for the overview."))
+
+    @property
+    def _cib_version(self) -> tuple[int, ...] | None:
+        ring = self.state.ring
+        return ring.cib.version if ring is not None and ring.cib is not None else None
+
+    def update_content(self) -> None:
+        """Render the details, and start a query if the CIB has changed since the last one."""
+        version = self._cib_version
+        if version != self._version:
+            self._is_outdated = True
+            if version is not None and self.display:
+                self.console.background.start_watch("inspection", self._inspect)
+        super().update_content()
+
+    async def _inspect(self) -> None:
+        version = self._cib_version
+        try:
+            self._inspection = await self.workflow.ring.inspect()
+            self._error = ""
+            self._is_outdated = False
+        except CorotuiError as error:
+            self._error = f"The scores and operations could not be read. {error}"
+        self._version = version
+        self.console.request_frame()
+        await asyncio.sleep(_PAUSE)
+
+    def _query_again(self) -> None:
+        self._version = None
+
+    def enter_key(self) -> KeyBinding:
+        return KeyBinding("enter", "", do_nothing, disabled_reason="This screen updates automatically.")
+
+    def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
+        return (
+            KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
+            KeyBinding("r", "refresh", self._query_again, "read the scores and operations again"),
+        )

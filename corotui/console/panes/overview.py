@@ -1,0 +1,169 @@
+"""The Overview screen: the worst problems, the nodes, the services by node, and the latest events."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+
+from textual.app import ComposeResult
+from textual.containers import Horizontal
+
+from corotui.console.keys import KeyBinding, do_nothing
+from corotui.console.panes.cluster import ClusterPane
+from corotui.console.panes.details import render_subject
+from corotui.console.render.grid import GridItem, render_grid
+from corotui.console.render.layout import WIDE, LazyRow, RenderContext, Row, StyledLine, sections
+from corotui.console.render.overview import (
+    HEALTHY_NODES,
+    render_nodes,
+    render_problems,
+    stale_services_time,
+)
+from corotui.console.render.ring import as_planned, render_corosync, render_events
+from corotui.console.session import Session
+from corotui.console.widgets import RowList
+from corotui.ring.model import Ring
+from corotui.ring.overview.grid import GridRow
+from corotui.ring.overview.model import Overview, TroubleKind
+from corotui.workflow.state import WorkflowState
+
+_MAX_UNFOLDED_ROWS = 12  # with more services and resources, only the services that need attention start unfolded
+_MIN_EVENTS_HEIGHT = 4  # lines, including the rule
+_MIN_HEIGHT = 12  # lines of the pane below which the events are hidden
+_TALL = 30  # lines of the pane from which it shows more problems, and a wide pane also shows the details
+
+
+class OverviewPane(ClusterPane):
+    """Shows the cluster at a glance. The latest events, and on a large screen the details, stay in view below."""
+
+    DEFAULT_CSS = "OverviewPane > #below RowList { scrollbar-size-vertical: 0; }"
+
+    heading = "Overview"
+
+    def __init__(self, console: Session) -> None:
+        super().__init__(console)
+        self.title_line.styles.height = 1
+        self._toggled: set[object] = set()
+        """The services, and the group of healthy nodes, whose folding the operator has changed."""
+        self._grid: tuple[object, list[Row]] = (None, [])
+        """The rows of the grid, with everything that they were rendered from."""
+        self._above = Horizontal(self.row_list)
+        self._events = RowList(focusable=False)
+        self._preview = RowList(focusable=False)
+        self._below = Horizontal(self._events, self._preview, id="below")
+
+    def compose(self) -> ComposeResult:
+        yield from (self.title_line, self._above, self._below)
+
+    # Rendering
+
+    def title(self) -> str:
+        return ""  # the navigation line names the screen
+
+    def summary(self, state: WorkflowState) -> str:
+        filter_text = self.row_list.filter_text
+        return f"filter: {filter_text}" if filter_text else ""
+
+    @property
+    def _is_tall(self) -> bool:
+        return self.size.height >= _TALL
+
+    def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        ring = state.ring
+        overview = self.console.overview
+        if ring is None or overview is None:
+            return context.text("Querying the nodes." if state.nodes else "Press 1 to add nodes.")
+        problems = render_problems(ring, overview, context, most=6 if self._is_tall else 2)
+        if any(trouble.kind is TroubleKind.COROSYNC_STOPPED for trouble in overview.troubles):
+            problems += context.note("Press t to start corosync, or 1 to set up the cluster.")
+        is_open = HEALTHY_NODES in self._toggled or bool(self.row_list.filter_text)
+        nodes = render_nodes(ring, overview.nodes, context, is_open=is_open)
+        if note := self.render_operation_note(state, context):
+            problems = note + [replace(row, line=as_planned(row.line)) for row in problems]
+            nodes = [replace(row, line=as_planned(row.line)) for row in nodes]
+        return sections(problems, nodes, self._render_services(ring, overview, context))
+
+    def _render_services(self, ring: Ring, overview: Overview, context: RenderContext) -> list[Row]:
+        """Return the grid, or the link matrix of a cluster without services."""
+        if not overview.rows:
+            rows = [Row(row.line) for row in render_corosync(ring, context)]
+            is_planned = bool(self.render_operation_note(self.state, context))
+            return [Row(as_planned(row.line)) for row in rows] if is_planned else rows
+        is_stale = stale_services_time(ring, context.now) is not None
+        inputs = (overview, context.width, frozenset(self._toggled), bool(self.row_list.filter_text), is_stale)
+        if inputs != self._grid[0]:
+            is_small = sum(1 + len(row.parts) for row in overview.rows) <= _MAX_UNFOLDED_ROWS
+            rows = render_grid(overview, context, partial(self._is_open, is_small=is_small))
+            if is_stale:
+                rows = [LazyRow(partial(_dimmed, row), row.about) for row in rows]
+            self._grid = (inputs, rows)
+        return self._grid[1]
+
+    def _is_open(self, row: GridRow, *, is_small: bool) -> bool:
+        if self.row_list.filter_text:
+            return True
+        return (is_small or row.needs_attention) != (row.name in self._toggled)
+
+    def on_row_list_moved(self) -> None:
+        self._update_below()
+
+    def on_row_list_filtered(self) -> None:
+        self.update_content()
+
+    def update_content(self) -> None:
+        """Render the grid, and give the remaining lines to the events."""
+        super().update_content()
+        self._update_below()
+
+    def _update_below(self) -> None:
+        if not (self.display and self.size):
+            return
+        width, height = self.size
+        has_preview = self._is_tall and width >= WIDE
+        least = height * 2 // 5 if has_preview else _MIN_EVENTS_HEIGHT
+        below = max(least, height - len(self.row_list.rows) - 2) if height >= _MIN_HEIGHT else 0
+        self._below.styles.height = below
+        self._preview.display = has_preview
+        context = self.style_context.render_context((width // 2 if has_preview else width) - 2)
+        events = render_events(self.state.ring_events[-max(1, below) :], context)
+        self._events.set_rows([Row(row.line) for row in (Row(context.rule("Events")), *events)][:below])
+        if has_preview:
+            details = render_subject(self.console, self.selected, None, context)
+            self._preview.set_rows([Row(context.rule("Details")), *details][:below])
+
+    # Keys
+
+    def enter_key(self) -> KeyBinding:
+        selected = self.selected
+        if selected is HEALTHY_NODES:
+            return replace(self._fold_key(), key="enter")
+        if selected is None:
+            return KeyBinding("enter", "", do_nothing, disabled_reason="Wait until the cluster state has been read.")
+        about = "show scores, constraints, operations and fencing"
+        return KeyBinding("enter", "details", partial(self.console.show_details, selected), about)
+
+    def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
+        selected = self.selected
+        node = selected if isinstance(selected, str) else ""
+        return (self._fold_key(), *self.corosync_keys(state, node), self.discover_key())
+
+    def _fold_key(self) -> KeyBinding:
+        selected = self.selected
+        overview = self.console.overview
+        subject: object = None
+        if selected is HEALTHY_NODES:
+            subject = selected
+        elif isinstance(selected, GridItem) and overview is not None:
+            subject = next((row.name for row in overview.rows if row.name == selected.service and row.parts), None)
+        reason = "Select a service with several resources first." if subject is None else ""
+        return KeyBinding("space", "fold", partial(self._toggle, subject), "show or hide the members", reason)
+
+    def _toggle(self, subject: object) -> None:
+        if isinstance(subject, str):
+            self.row_list.select(GridItem(subject))
+        self._toggled ^= {subject}
+
+
+def _dimmed(row: Row) -> StyledLine:
+    return row.line.styled("context")

@@ -1,0 +1,233 @@
+"""Renders the details of a service or a node."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from corotui.cluster.limits import MAX_LISTED
+from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_duration, format_list
+from corotui.console.render.grid import render_cell, render_notes, render_state, state_mark
+from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections
+from corotui.console.render.overview import render_condition
+from corotui.console.render.table import Column, render_table
+from corotui.pacemaker.cib_history import AgentOperation, OperationResult
+from corotui.pacemaker.fencing import Coverage, CoverageGap, CoverageKind
+from corotui.pacemaker.inspection import Inspection
+from corotui.pacemaker.resource_config import Dependency, DependencyKind, ExitCode, Location
+from corotui.pacemaker.values import format_score
+from corotui.ring.model import Ring
+from corotui.ring.overview.details import Candidate, NodeDetails, ServiceDetails, node_details, service_details
+from corotui.ring.overview.grid import GridRow, RowKind
+from corotui.ring.overview.model import Overview
+from corotui.ring.overview.nodes import OverviewNode
+
+_INDENT = "  "
+_DAY = 86400.0
+_COVERAGE = {
+    CoverageKind.WATCHDOG: "Pacemaker waits until the node's watchdog has reset it (SBD).",
+    CoverageKind.CONTAINER: "Pacemaker restarts the node's virtual machine or container.",
+    CoverageKind.FENCING_DISABLED: "Fencing is disabled.",
+}
+_GAPS = {
+    CoverageGap.NO_DEVICE: "no fence device is configured",
+    CoverageGap.NOT_LISTED: "it is not in the host list of {devices}",
+    CoverageGap.DEVICE_DISABLED: "{devices} is disabled",
+    CoverageGap.KDUMP_ONLY: "{devices} only detects a kernel crash",
+    CoverageGap.BANNED: "constraints ban {devices} from all other nodes",
+    CoverageGap.NOT_REPORTED: "the fencers do not list {devices} for it",
+    CoverageGap.DEVICE_FAILED: "{devices} has failed",
+    CoverageGap.LEVELS: "each fencing level needs a device that cannot be used ({devices})",
+}
+
+
+def _section(title: str, rows: Sequence[Row]) -> list[Row]:
+    return [Row(StyledLine((title, "accent"))), *rows] if rows else []
+
+
+def _limited(rows: Sequence[Sequence[Row]], noun: str, context: RenderContext) -> list[Row]:
+    """Return the rows of the first items, and the number of the others."""
+    shown = [row for rows_of_item in rows[:MAX_LISTED] for row in rows_of_item]
+    if len(rows) > MAX_LISTED:
+        shown += context.note(format_count(len(rows) - MAX_LISTED, f"more {noun}"))
+    return shown
+
+
+def _pairs(values: Mapping[str, str]) -> str:
+    """Return NAME=VALUE pairs, the form in which a secret is recognized by its name."""
+    return "  ".join(f"{name}={value}" for name, value in list(values.items())[:MAX_LISTED])
+
+
+# Services
+
+
+def render_service(
+    row: GridRow, ring: Ring, overview: Overview, inspection: Inspection | None, context: RenderContext
+) -> list[Row]:
+    """Return why a service runs where it does, and its operations."""
+    title = StyledLine(
+        state_mark(row.state), (row.name, "strong"), "  ", render_state(row.state), faint(f"  {row.kind}")
+    )
+    head = [Row(title), *render_notes(row, context)]
+    if ring.pacemaker is None or row.kind is RowKind.GUEST:
+        places = [Row(StyledLine(_INDENT, render_cell(cell), f" on {node}")) for node, cell in row.cells.items()]
+        return head + places
+    details = service_details(row, overview, ring.pacemaker, ring.cib, inspection)
+    constraints = [context.text(_describe_location(location)) for location in details.locations]
+    constraints += [context.text(_describe_relation(relation)) for relation in details.relations]
+    if details.settings:
+        constraints.append(context.text(_pairs({name: item.value for name, item in details.settings.items()})))
+    return sections(
+        head,
+        _render_candidates(details.candidates, context),
+        _section("Constraints", _limited(constraints, "constraint", context)),
+        _section("Operations", _render_operations(details.operations, inspection, context)),
+        _section("Resources", _render_resources(details, ring, context)),
+    )
+
+
+def _render_candidates(candidates: Sequence[Candidate], context: RenderContext) -> list[Row]:
+    def score(value: int | None) -> str:
+        return "" if value is None else format_score(value)
+
+    def state(candidate: Candidate) -> StyledLine:
+        if candidate.cell is None and not candidate.node.is_healthy:
+            return render_condition(candidate.node)
+        return render_cell(candidate.cell)
+
+    columns: list[Column[Candidate]] = [Column("node", lambda item: item.node.name), Column("state", state)]
+    if any(item.score is not None for item in candidates):
+        columns.append(Column("placement score", lambda item: score(item.score), right_aligned=True))
+    if any(item.promotion_score is not None for item in candidates):
+        columns.append(Column("final promotion score", lambda item: score(item.promotion_score), right_aligned=True))
+    heading, *lines = render_table(columns, candidates, context)
+    items = []
+    for line, candidate in zip(lines, candidates, strict=True):
+        attributes = context.note(_pairs(candidate.attributes), first=_INDENT) if candidate.attributes else []
+        items.append([line, *attributes])
+    return [heading, *_limited(items, "node", context)]
+
+
+def _describe_location(location: Location) -> str:
+    role = " as primary" if location.for_promotion else ""
+    origin = ", left by a move or ban command" if location.is_from_command else ""
+    if location.rule:
+        return f"{location.resource}{role} has a rule: {location.rule} ({location.name}{origin})"
+    verb = "avoids" if location.score < 0 else "prefers"
+    score = format_score(location.score)
+    return f"{location.resource} {verb} {location.node}{role}, score {score} ({location.name}{origin})"
+
+
+def _describe_relation(relation: Dependency) -> str:
+    dependent = f"the primary of {relation.dependent}" if relation.for_promotion else relation.dependent
+    needed = f"the primary of {relation.needed}" if relation.needs_promoted else relation.needed
+    if relation.kind is DependencyKind.ORDER:
+        verb = "starts after"
+    elif relation.kind is DependencyKind.APART:
+        verb = "never runs with"
+    else:
+        verb = "runs with" if relation.is_mandatory else "prefers to run with"
+    return f"{dependent} {verb} {needed} ({relation.name})"
+
+
+def _render_resources(details: ServiceDetails, ring: Ring, context: RenderContext) -> list[Row]:
+    devices = {device.name: device for device in ring.cib.devices} if ring.cib else {}
+    items = []
+    for resource in details.resources:
+        words = [resource.name, resource.agent, "" if resource.managed else "unmanaged"]
+        if (device := devices.get(resource.name)) and device.hosts:
+            words.append(f"fences {format_list(device.hosts, most=8)}")
+        items.append(context.text("  ".join(filter(None, words)), indent=2))
+    return _limited(items, "resource", context)
+
+
+# Operations
+
+
+def _render_operations(
+    operations: Sequence[AgentOperation], inspection: Inspection | None, context: RenderContext
+) -> list[Row]:
+    if not operations:
+        return []
+    columns: list[Column[AgentOperation]] = [
+        Column("time", lambda item: faint(_format_time(item.action.at, context.now))),
+        Column("node", lambda item: item.action.node),
+        Column("resource", lambda item: item.action.resource),
+        Column("action", lambda item: item.action.task),
+        Column("result", _render_result),
+        Column("took", _render_duration, right_aligned=True),
+    ]
+    heading, *lines = render_table(columns, operations, context)
+    rows = [heading]
+    for line, operation in zip(lines, operations, strict=True):
+        rows.append(line)
+        if operation.action.reason:
+            rows += context.text(operation.action.reason, style="needs", first=_INDENT)
+    return rows
+
+
+def _format_time(at: float, now: float) -> str:
+    if not at:
+        return ""
+    return format_clock(at) if now - at < _DAY else format_datetime(at)
+
+
+def _render_duration(operation: AgentOperation) -> str:
+    return "" if operation.result is OperationResult.PENDING else format_duration(operation.action.seconds)
+
+
+def _render_result(operation: AgentOperation) -> StyledLine:
+    action = operation.action
+    if operation.result is OperationResult.PENDING:
+        return StyledLine(mark("busy"), ("running", "accent"))
+    if operation.result is OperationResult.OK:
+        return StyledLine(mark("done"), "ok")
+    known = {code.value: code.name.lower().replace("_", " ") for code in ExitCode}
+    result = "timed out" if action.timed_out else known.get(action.exit_code, f"exit code {action.exit_code}")
+    return StyledLine(mark("failed"), (result, "broken"))
+
+
+# Nodes
+
+
+def render_node_details(
+    node: OverviewNode, ring: Ring, overview: Overview, inspection: Inspection | None, context: RenderContext
+) -> list[Row]:
+    """Return what a node runs, how it is fenced, its attributes and its operations."""
+    details = node_details(node, overview, ring.pacemaker, ring.cib, inspection)
+    head = [Row(StyledLine((node.name, "strong"), "  ", render_condition(node)))]
+    for finding in ring.findings:
+        if finding.node == node.name:
+            head += context.text(f"{finding.what} {finding.why}".strip(), first=mark(finding.severity))
+    services = [(row.name, render_cell(cell)) for row, cell in details.instances]
+    heading, *lines = context.table(["service", "state"], services[:MAX_LISTED])
+    if len(services) > MAX_LISTED:
+        lines += context.note(format_count(len(services) - MAX_LISTED, "more service"))
+    return sections(
+        head,
+        [heading, *lines] if lines else [],
+        _section("Fencing", _render_fencing(details, context)),
+        _section("Attributes", context.text(_pairs(details.attributes)) if details.attributes else []),
+        _section("Operations", _render_operations(details.operations, inspection, context)),
+    )
+
+
+def _render_fencing(details: NodeDetails, context: RenderContext) -> list[Row]:
+    rows = [] if details.coverage is None else _render_coverage(details.coverage, context)
+    for level in details.levels[:MAX_LISTED]:
+        rows += context.text(f"level {level.index}: {format_list(level.devices, most=8)}", first=_INDENT)
+    for failure in details.fence_failures[-3:]:
+        reason = f": {failure.reason}" if failure.reason else "."
+        rows += context.text(f"The {failure.task} requested by {failure.node} failed{reason}", first=mark("failed"))
+    return rows
+
+
+def _render_coverage(coverage: Coverage, context: RenderContext) -> list[Row]:
+    if coverage.gap is not None:
+        reason = _GAPS[coverage.gap].format(devices=format_list(coverage.gap_devices, most=3))
+        return context.text(f"The node cannot be fenced: {reason}.", style="broken", first=mark("failed"))
+    if coverage.kind is not CoverageKind.DEVICE:
+        glyph = "needs" if coverage.kind is CoverageKind.FENCING_DISABLED else "up"
+        return context.text(_COVERAGE[coverage.kind], first=mark(glyph))
+    devices = format_list([f"{device.name} ({device.agent})" for device in coverage.devices], most=3)
+    executors = format_list(coverage.executors, most=3)
+    return context.text(f"{devices} from {executors}" if executors else devices, first=mark("up"))

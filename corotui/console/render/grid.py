@@ -1,0 +1,217 @@
+"""Renders the grid of services by nodes, for the Overview screen and for `corotui status`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import NamedTuple
+
+from corotui.cluster.phrasing import excerpt, format_count, format_list
+from corotui.cluster.text import display_width
+from corotui.console.render.layout import (
+    EMPTY_LINE,
+    GLYPHS,
+    LazyRow,
+    RenderContext,
+    Row,
+    StyledLine,
+    StyleName,
+    faint,
+    item,
+    mark,
+)
+from corotui.pacemaker.services import ServiceState
+from corotui.pacemaker.values import INFINITY, format_score
+from corotui.ring.overview.grid import GridCell, GridRow, InstanceState, RowKind
+from corotui.ring.overview.model import Overview
+
+_GAP = "  "
+_MAX_NAME = 28  # cells of the first column
+_STATE = len("degraded")
+_KIND = len("fence device")
+_MIN_CELL = len("◐ promoting")
+_MAX_CELL = 24
+_MAX_NOTES = 2  # failures and blocked actions that are listed below a service
+_MAX_REASON = 140  # characters
+
+_STATE_LOOKS: dict[ServiceState, tuple[str, StyleName]] = {
+    ServiceState.DOWN: ("failed", "broken"),
+    ServiceState.UNKNOWN: ("old", "needs"),
+    ServiceState.DEGRADED: ("needs", "needs"),
+    ServiceState.UP: ("up", ""),
+    ServiceState.DISABLED: ("none", "context"),
+}
+_CELL_LOOKS: dict[InstanceState, tuple[str, str, StyleName]] = {
+    InstanceState.BLOCKED: ("failed", "blocked", "broken"),
+    InstanceState.FAILED: ("failed", "failed", "broken"),
+    InstanceState.UNKNOWN: ("old", "unknown", "needs"),
+    InstanceState.PROMOTED: ("primary", "primary", "strong"),
+    InstanceState.UNPROMOTED: ("up", "standby", ""),
+    InstanceState.STARTED: ("up", "started", ""),
+    InstanceState.BANNED: ("todo", "banned", "context"),
+    InstanceState.STOPPED: ("todo", "stopped", "context"),
+}
+"""The glyph, word and style of each state that is not an action in progress."""
+
+
+class GridItem(NamedTuple):
+    """The subject of a row: a service, or one of its resources."""
+
+    service: str
+    resource: str = ""
+
+
+def render_state(state: ServiceState) -> StyledLine:
+    """Return the state of a service as a colored word."""
+    return StyledLine((state.value, _STATE_LOOKS[state][1]))
+
+
+def state_mark(state: ServiceState) -> StyledLine:
+    """Return the glyph of a service's state, followed by a space."""
+    return mark(_STATE_LOOKS[state][0])
+
+
+def _look(cell: GridCell) -> tuple[str, str, StyleName]:
+    if cell.fail_count and not cell.is_active:
+        return "failed", "failed", "broken"
+    if cell.is_unfit:
+        return "needs", "standby", "needs"
+    if cell.attribute is not None:
+        name, value = cell.attribute
+        return "todo", f"no {name}" if value is None else f"{name} is {value}", "context"
+    return _CELL_LOOKS.get(cell.state, ("busy", cell.state.value, "accent"))
+
+
+def render_cell(cell: GridCell | None, width: int = _MAX_CELL) -> StyledLine:
+    """Return a cell with its promotion score and fail count, as far as they fit. The score is dropped first."""
+    if cell is None:
+        return EMPTY_LINE
+    glyph, word, style = _look(cell)
+    line = StyledLine(mark(glyph), (word, style))
+    score = EMPTY_LINE if cell.score is None else faint(f" {_short_score(cell.score)}")
+    failures = EMPTY_LINE
+    if cell.fail_count:
+        failures = StyledLine((f" {_short_score(cell.fail_count)}×", "needs" if cell.is_active else "broken"))
+    forms = (StyledLine(line, score, failures), StyledLine(line, failures))
+    return next((form for form in forms if form.width <= width), line.truncate(width))
+
+
+def _short_score(score: int) -> str:
+    return format_score(score).replace("INFINITY", "INF") if abs(score) >= INFINITY else str(score)
+
+
+@dataclass(frozen=True, slots=True)
+class _Layout:
+    """The widths of the columns. If `place` is not 0, a cell is only a glyph, and that column names the nodes."""
+
+    nodes: tuple[str, ...]
+    name: int
+    kind: int
+    place: int
+    cell: int
+
+
+def _fit(overview: Overview, width: int) -> _Layout:
+    """Return the widest layout that fits. The place of a service is never cut to make room for cells."""
+    nodes = tuple(node.name for node in overview.nodes)
+    names = [display_width(row.name) + 4 for row in overview.rows]
+    names += [display_width(part.name) + 4 for row in overview.rows for part in row.parts]
+    name = min(max(len("service") + 2, *names), _MAX_NAME, width // 3)
+    longest = max(map(display_width, nodes), default=0)
+    room = width - name - len(_GAP) - _STATE
+    count = max(1, len(nodes))
+    cell = room // count - len(_GAP)
+    if cell >= max(_MIN_CELL, longest):
+        cell = min(cell, max(_MAX_CELL, longest))
+        has_room = room - count * (cell + len(_GAP)) >= _KIND + len(_GAP)
+        return _Layout(nodes, name, _KIND if has_room else 0, 0, cell)
+    place = max(longest + 2, len("32 nodes"))
+    cell = min((room - place - 2 * len(_GAP)) // count, longest + 1)
+    if cell < 1:
+        return _Layout((), name, 0, max(place, room - len(_GAP)), 0)
+    return _Layout(nodes, name, 0, place, cell)
+
+
+def render_grid(overview: Overview, context: RenderContext, is_open: Callable[[GridRow], bool]) -> list[Row]:
+    """Return the heading, and an item for each service. `is_open` decides whose resources are listed too."""
+    if not overview.rows:
+        return []
+    layout = _fit(overview, context.width)
+    rows = [Row(_render_heading(layout))]
+    for row in overview.rows:
+        shows_parts = bool(row.parts) and is_open(row)
+        fold = faint(" ▾" if shows_parts else " ▸") if row.parts else EMPTY_LINE
+        label = StyledLine(state_mark(row.state), StyledLine((row.name, "strong")).truncate(layout.name - 4), fold)
+        subject = GridItem(row.name)
+        rows.append(LazyRow(partial(_render_row, label, row, layout), subject))
+        rows += item(subject, render_notes(row, context))
+        for part in row.parts if shows_parts else ():
+            label = StyledLine(("  └ ", "context"), part.name)
+            rows.append(LazyRow(partial(_render_row, label, part, layout), GridItem(row.name, part.name)))
+    return rows
+
+
+def _render_heading(layout: _Layout) -> StyledLine:
+    columns = [StyledLine("service").pad(layout.name), StyledLine("state").pad(_STATE)]
+    if layout.kind:
+        columns.append(StyledLine("kind").pad(layout.kind))
+    if not layout.place:
+        columns += [StyledLine(name).pad(layout.cell) for name in layout.nodes]
+        return _joined(columns).styled("context")
+    letters = max(1, layout.cell - 1)
+    ends = [StyledLine(name.partition(".")[0][-letters:]).pad(layout.cell) for name in layout.nodes]
+    return _joined([*columns, StyledLine("on").pad(layout.place), StyledLine(*ends)]).styled("context")
+
+
+def _render_row(label: StyledLine, row: GridRow, layout: _Layout) -> StyledLine:
+    columns = [label.pad(layout.name), render_state(row.state).pad(_STATE)]
+    if layout.kind:
+        columns.append(faint("" if row.kind is RowKind.PRIMITIVE else row.kind.value).pad(layout.kind))
+    cells = [row.cells.get(name) for name in layout.nodes]
+    if not layout.place:
+        return _joined([*columns, *(render_cell(cell, layout.cell).pad(layout.cell) for cell in cells)])
+    glyphs = [StyledLine(GLYPHS["todo" if cell is None else _look(cell)[0]]).pad(layout.cell) for cell in cells]
+    return _joined([*columns, _render_place(row).pad(layout.place), StyledLine(*glyphs)])
+
+
+def _render_place(row: GridRow) -> StyledLine:
+    """Return the node of the primary, or else the node of the only instance, or else the number of nodes."""
+    promoted = [name for name, cell in row.cells.items() if cell.state is InstanceState.PROMOTED]
+    if len(promoted) == 1:
+        return StyledLine(mark("primary"), (promoted[0], "strong"))
+    active = [name for name, cell in row.cells.items() if cell.is_active]
+    if not active:
+        return faint("no node")
+    return StyledLine(active[0] if len(active) == 1 else format_count(len(active), "node"))
+
+
+def _joined(columns: Sequence[StyledLine]) -> StyledLine:
+    separated = [part for column in columns for part in (_GAP, column)]
+    return StyledLine(*separated[1:])
+
+
+def render_notes(row: GridRow, context: RenderContext) -> list[Row]:
+    """Return the sentences below a service: blocked actions, failures, and whether another node could take over."""
+    rows: list[Row] = []
+
+    def add(glyph: str, text: str, style: StyleName) -> None:
+        rows.extend(context.text(text, style=style, first=StyledLine("  ", mark(glyph))))
+
+    if row.blocked_shutdowns:
+        add("failed", f"The shutdown of {format_list(row.blocked_shutdowns, most=2)} is blocked.", "broken")
+    for action in row.blocked_actions[:_MAX_NOTES]:
+        reason = f" by {excerpt(action.reason, _MAX_REASON)}" if action.reason else ""
+        add("failed", f"The action {action.task} of {action.resource} is blocked{reason}.", "broken")
+    for failure in row.failures[:_MAX_NOTES]:
+        action = failure.task if failure.resource == row.name else f"{failure.resource} {failure.task}"
+        add("needs", f"{action} failed on {failure.node}: {excerpt(failure.reason, _MAX_REASON)}", "needs")
+    if len(row.failures) > _MAX_NOTES:
+        add("needs", format_count(len(row.failures) - _MAX_NOTES, "more failed action"), "needs")
+    if not row.is_managed and row.kind is RowKind.PROMOTABLE:
+        add("needs", "Unmanaged, so there is no automatic failover.", "needs")
+    elif row.successors:
+        add("done", f"{format_list(row.successors, most=3)} could take over.", "")
+    elif row.successors is not None:
+        add("needs", "No other node could take over.", "needs")
+    return rows

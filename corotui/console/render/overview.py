@@ -1,0 +1,119 @@
+"""Renders the problems and the nodes of the overview, for the Overview screen and for `corotui status`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.phrasing import format_clock, format_count
+from corotui.console.render.layout import EMPTY_LINE, RenderContext, Row, StyledLine, StyleName, faint, item, mark
+from corotui.console.render.table import Column, render_table
+from corotui.ring.model import Ring
+from corotui.ring.overview.model import Overview, are_services_unread
+from corotui.ring.overview.nodes import NodeCondition, OverviewNode
+
+MAX_UNFOLDED_NODES: Final = 5
+HEALTHY_NODES: Final = object()
+"""The subject of the row that stands for the healthy nodes of a large cluster."""
+SERVICES_STALE_AFTER: Final = 25.0
+"""Seconds after which the state of the services counts as stale. A quiet cluster is queried every 10 s."""
+
+_STYLES: dict[Severity, StyleName] = {Severity.ERROR: "broken", Severity.WARNING: "needs"}
+
+
+def stale_services_time(ring: Ring, now: float) -> float | None:
+    """Return when the services were last queried if that is too long ago, otherwise None."""
+    times = [state.taken_at for state in (ring.pacemaker, ring.ha) if state is not None and state.taken_at]
+    return min(times) if times and now - min(times) > SERVICES_STALE_AFTER else None
+
+
+def render_problems(ring: Ring, overview: Overview, context: RenderContext, most: int) -> list[Row]:
+    """Return the `most` worst findings on one line each, or else that nothing has failed, if that is known."""
+    rows: list[Row] = []
+    if (taken_at := stale_services_time(ring, context.now)) is not None:
+        text = f"The services are shown as they were at {format_clock(taken_at)}."
+        rows += context.text(text, style="needs", first=mark("old"))
+    findings = sorted((finding for finding in ring.findings if finding.severity in _STYLES), key=_urgency)
+    for finding in findings[:most]:
+        line = StyledLine(mark(finding.severity), (finding.what, _STYLES[finding.severity]))
+        rows.append(Row(line.truncate(context.width)))
+    if len(findings) > most:
+        more = faint(f"  +{len(findings) - most} more")
+        rows[-1] = Row(StyledLine(rows[-1].line.truncate(context.width - more.width), more))
+    if are_services_unread(ring) and ring.any_reachable:
+        rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
+    if not rows and not overview.troubles:
+        rows += context.text("Nothing has failed.", first=mark("done"))
+    return rows
+
+
+def _urgency(finding: Finding) -> tuple[bool, bool]:
+    """Among findings of one severity, those about services come first, because clients notice them."""
+    return finding.severity is not Severity.ERROR, not finding.code.startswith("resource-")
+
+
+def _why_unread(ring: Ring) -> str:
+    if ring.pacemaker is not None and ring.pacemaker.cib_problem is not None:
+        return "Promotion scores and fail counts are unknown."
+    if ring.pacemaker is not None and ring.pacemaker.is_unread:
+        return f"Pacemaker: {ring.pacemaker.summary}."
+    if ring.ha is not None:
+        return "The status of Proxmox HA is unreadable or out of date, so its guests are unknown."
+    return "The services have not been read yet."
+
+
+def render_condition(node: OverviewNode) -> StyledLine:
+    """Return the condition of a node, with a glyph."""
+    severity = node.condition.severity
+    glyph = "old" if node.condition is NodeCondition.UNKNOWN else severity
+    return StyledLine(mark("up" if severity is Severity.OK else glyph), (node.condition, _STYLES.get(severity, "")))
+
+
+def _render_link(node: OverviewNode, number: int) -> StyledLine:
+    link = next((link for link in node.links if link.link == number), None)
+    if link is None:
+        return EMPTY_LINE
+    if link.connected == link.peers:
+        return StyledLine(mark("up"), "up")
+    if not link.connected:
+        return StyledLine(mark("failed"), ("down", "broken"))
+    return StyledLine(mark("partly"), (f"{link.connected} of {link.peers}", "needs"))
+
+
+def _render_remarks(node: OverviewNode, *, is_proxmox: bool) -> StyledLine:
+    role = ""
+    if node.is_dc:
+        role = "HA master" if is_proxmox else "DC"
+    elif node.pacemaker is not None and node.is_remote:
+        role = "guest" if node.pacemaker.host_resource else "remote"
+    if not node.is_unreachable:
+        return faint(role)
+    return StyledLine(faint(f"{role}, " if role else ""), ("no SSH", "needs"))
+
+
+def render_nodes(ring: Ring, nodes: Sequence[OverviewNode], context: RenderContext, *, is_open: bool) -> list[Row]:
+    """Return a row for each node. In a large cluster, one row stands for the healthy nodes unless `is_open`."""
+    healthy = [node for node in nodes if node.is_healthy]
+    is_large = len(nodes) > MAX_UNFOLDED_NODES and len(healthy) > 1
+    listed = list(nodes)
+    if is_large:
+        listed = [node for node in nodes if not node.is_healthy]
+    first_count = len(listed)
+    if is_large and is_open:
+        listed += healthy
+    columns: list[Column[OverviewNode]] = [
+        Column("node", lambda node: StyledLine((node.name, "strong"))),
+        Column("state".ljust(len("! in standby")), render_condition),
+    ]
+    for number in sorted({link.link for node in nodes for link in node.links}):
+        columns.append(Column(f"link {number}", partial(_render_link, number=number)))
+    columns.append(Column("", partial(_render_remarks, is_proxmox=ring.is_proxmox)))
+    heading, *lines = render_table(columns, listed, context)
+    rows = [Row(row.line, node.name) for row, node in zip(lines, listed, strict=True)]
+    if is_large:
+        text = f"{format_count(len(healthy), 'node')} with all links up"
+        summary = StyledLine(mark("up"), text, faint(" ▾" if is_open else " ▸"))
+        rows[first_count:first_count] = item(HEALTHY_NODES, [Row(summary)])
+    return [heading, *rows] if listed else rows

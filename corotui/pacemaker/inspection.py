@@ -1,0 +1,45 @@
+"""Queries what only the details of a service or node need: scores, all node attributes and past operations."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from corotui.cluster.limits import MAX_NAME
+from corotui.pacemaker.cib_history import AgentOperation
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.query import fetch_cib
+from corotui.pacemaker.scheduler import SchedulerOutput, ask_scheduler
+from corotui.ssh.shell import Shell
+
+
+@dataclass(frozen=True, slots=True)
+class Inspection:
+    """The scheduler's scores and the history of one version of the CIB. It holds no parameter of a resource."""
+
+    taken_at: float
+    """The time of the query, in Unix seconds by this machine's clock."""
+    scheduler: SchedulerOutput = field(default_factory=SchedulerOutput)
+    operations: tuple[AgentOperation, ...] = ()
+    """The operations that Pacemaker still remembers, newest first."""
+    attributes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """The attributes that agents have set and those that affect placement, by node."""
+
+
+async def inspect_pacemaker(shell: Shell) -> Inspection:
+    """Run the scheduler on a copy of the node's CIB. Changes nothing. Raises the errors of `fetch_cib`."""
+    taken_at = time.time()
+    cib = await fetch_cib(shell, live_only=True)
+    scheduler = await ask_scheduler(shell, cib)
+    return await asyncio.to_thread(make_inspection, cib, scheduler, taken_at)
+
+
+def make_inspection(cib: CibCopy, scheduler: SchedulerOutput, taken_at: float) -> Inspection:
+    """Return the inspection of a CIB."""
+    attributes = {node: dict(values) for node, values in cib.config.attributes.items()}
+    for attribute in cib.history.attributes:
+        if attribute.is_from_agent:
+            attributes.setdefault(attribute.node, {})[attribute.name[:MAX_NAME]] = attribute.value[:MAX_NAME]
+    return Inspection(taken_at, scheduler, cib.operations, attributes)

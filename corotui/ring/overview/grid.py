@@ -1,0 +1,289 @@
+"""The grid of the overview: a row for each service, with a cell for each node on which there is something to show."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+from typing import TYPE_CHECKING
+
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.redundancy import promotable_standbys
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.services import PacemakerService, ServiceState, resource_state
+from corotui.pacemaker.status import Ban, Failure, Pacemaker
+from corotui.ring.model import Ring
+from corotui.ring.overview.nodes import NodeCondition, OverviewNode, container_hosts
+
+if TYPE_CHECKING:  # these imports would slow down the console's startup
+    from corotui.pacemaker.scheduler import PlannedAction, SchedulerOutput
+    from corotui.ring.proxmox_ha import HaGuest
+
+
+class InstanceState(StrEnum):
+    """The state of a resource on one node, from the most to the least significant."""
+
+    BLOCKED = "blocked"
+    FAILED = "failed"
+    UNKNOWN = "unknown"
+    """The resource was last seen on the node, which is now lost."""
+    STOPPING = "stopping"
+    DEMOTING = "demoting"
+    MIGRATING = "migrating"
+    STARTING = "starting"
+    PROMOTING = "promoting"
+    PROMOTED = "promoted"
+    UNPROMOTED = "unpromoted"
+    STARTED = "started"
+    BANNED = "banned"
+    STOPPED = "stopped"
+
+
+class RowKind(StrEnum):
+    """What a row of the grid stands for."""
+
+    PRIMITIVE = "resource"
+    GROUP = "group"
+    CLONE = "clone"
+    PROMOTABLE = "promotable"
+    BUNDLE = "bundle"
+    FENCE_DEVICE = "fence device"
+    GUEST = "HA guest"
+
+
+@dataclass(frozen=True, slots=True)
+class GridCell:
+    """A resource on one node."""
+
+    state: InstanceState = InstanceState.STOPPED
+    score: int | None = None
+    """The promotion score that the agent has set."""
+    fail_count: int = 0
+    is_unfit: bool = False
+    """True for an unpromoted instance that could not be promoted."""
+    attribute: tuple[str, str | None] | None = None
+    """For a ban by a rule, the node attribute that the rule reads, and its value or None if it is not set."""
+
+    @property
+    def is_active(self) -> bool:
+        """True if the resource is, or may be, running on the node."""
+        return self.state not in (InstanceState.BANNED, InstanceState.STOPPED)
+
+
+@dataclass(frozen=True, slots=True)
+class GridRow:
+    """A service, one of its resources, or a fence device."""
+
+    name: str
+    kind: RowKind
+    state: ServiceState
+    cells: Mapping[str, GridCell] = field(default_factory=dict)
+    """The cells by `OverviewNode.name`. A node on which the resource is simply not running has none."""
+    parts: tuple[GridRow, ...] = ()
+    """The resources of the service that this row does not show itself."""
+    successors: tuple[str, ...] | None = None
+    """The nodes that could take over. None if that is unknown, or if several could and none is singled out."""
+    is_managed: bool = True
+    failures: tuple[Failure, ...] = ()
+    blocked_actions: tuple[PlannedAction, ...] = ()
+    blocked_shutdowns: tuple[str, ...] = ()
+    """The nodes that cannot shut down, because a resource of the service cannot stop."""
+
+    @property
+    def needs_attention(self) -> bool:
+        """True if the service is not up or disabled, or if something has failed."""
+        has_fail_count = any(cell.fail_count for row in (self, *self.parts) for cell in row.cells.values())
+        is_calm = self.state in (ServiceState.UP, ServiceState.DISABLED)
+        return not is_calm or has_fail_count or bool(self.failures or self.blocked_actions or self.blocked_shutdowns)
+
+
+_SILENT = (NodeCondition.FENCING, NodeCondition.UNCLEAN, NodeCondition.LOST, NodeCondition.SEPARATE)
+_CELL_ORDER = list(InstanceState)
+_STATE_ORDER = list(ServiceState)
+_GUEST_STATES = {
+    "started": (ServiceState.UP, InstanceState.STARTED),
+    "migrate": (ServiceState.UP, InstanceState.MIGRATING),
+    "relocate": (ServiceState.DOWN, InstanceState.MIGRATING),
+    "request_start": (ServiceState.DOWN, InstanceState.STARTING),
+    "request_start_balance": (ServiceState.DOWN, InstanceState.STARTING),
+    "request_stop": (ServiceState.DISABLED, InstanceState.STOPPING),
+    "stopped": (ServiceState.DISABLED, InstanceState.STOPPED),
+    "fence": (ServiceState.DOWN, InstanceState.UNKNOWN),
+    "recovery": (ServiceState.DOWN, InstanceState.UNKNOWN),
+    "error": (ServiceState.DOWN, InstanceState.FAILED),
+}
+"""The meaning of the states in pve-ha-manager's Manager.pm. The manager does not monitor a guest in "freeze"."""
+
+
+def grid_rows(ring: Ring, nodes: Sequence[OverviewNode]) -> tuple[GridRow, ...]:
+    """Return the services and fence devices, worst first. The configured order decides among equals."""
+    rows: list[GridRow] = []
+    if ring.pacemaker is not None:
+        grid = _Grid(ring.pacemaker, ring.cib, ring.scheduler, nodes)
+        rows += map(grid.service_row, ring.pacemaker.services)
+        rows += map(grid.device_row, ring.pacemaker.fence_devices)
+    if ring.ha is not None:
+        rows += [_guest_row(guest, nodes, is_current=ring.ha.is_current) for guest in ring.ha.guests]
+    return tuple(sorted(rows, key=_urgency))
+
+
+def _urgency(row: GridRow) -> tuple[bool, bool, int, bool]:
+    is_device = row.kind is RowKind.FENCE_DEVICE
+    return not row.needs_attention, is_device, _STATE_ORDER.index(row.state), row.kind is not RowKind.PROMOTABLE
+
+
+def _guest_row(guest: HaGuest, nodes: Sequence[OverviewNode], *, is_current: bool) -> GridRow:
+    unknown = (ServiceState.UNKNOWN, InstanceState.UNKNOWN)
+    state, instance = _GUEST_STATES.get(guest.state, unknown) if is_current else unknown
+    host = next((node for node in nodes if node.name == guest.node), None)
+    if state is ServiceState.UP and host is not None and host.condition in _SILENT:
+        state, instance = unknown
+    return GridRow(
+        guest.name, RowKind.GUEST, state, {guest.node: GridCell(instance)}, is_managed=guest.state != "freeze"
+    )
+
+
+class _Grid:
+    """The state of Pacemaker, indexed by resource."""
+
+    def __init__(
+        self, state: Pacemaker, cib: Cib | None, scheduler: SchedulerOutput | None, nodes: Sequence[OverviewNode]
+    ) -> None:
+        self._cib = cib or Cib()
+        self._standbys = {} if cib is None else promotable_standbys(state, cib)
+        self._columns = {node.pacemaker_name: node.name for node in nodes}
+        for container, host in container_hosts(state).items():
+            if host in self._columns:
+                self._columns[container] = self._columns[host]
+        self._silent = {node.name for node in nodes if node.condition in _SILENT}
+        self._blocked = [action for action in scheduler.actions if action.is_blocked] if scheduler else []
+        self._shutdowns = scheduler.blocked_shutdowns if scheduler else {}
+        self._failures: dict[str, list[Failure]] = {}
+        for failure in state.failures:
+            self._failures.setdefault(failure.resource, []).append(failure)
+        self._bans: dict[str, list[Ban]] = {}
+        for ban in state.ban_constraints:
+            if not ban.promoted_only:
+                self._bans.setdefault(ban.resource, []).append(ban)
+        self._rule_attributes: dict[str, str] = {}
+        for location in self._cib.locations:
+            if len(location.attributes) == 1:
+                self._rule_attributes |= dict.fromkeys((location.name, *location.rule_ids), location.attributes[0])
+
+    def service_row(self, service: PacemakerService) -> GridRow:
+        """Return the row of a service. It has the cells of the main resource, or those of all members of a group."""
+        main = service.main
+        kind = _kind(service)
+        has_own_cells = main.name == service.name or main.needs_promotion
+        resources = (*service.resources, *service.implicit)
+        parts = tuple(self._resource_row(item) for item in resources if not (has_own_cells and item is main))
+        names = {item.name for item in resources}
+        return GridRow(
+            service.name,
+            kind,
+            self._service_state(service),
+            self._cells(main) if has_own_cells else _merged(parts),
+            parts,
+            self._successors(service),
+            is_managed=all(item.managed or item.blocked for item in service.resources),
+            failures=tuple(failure for item in resources for failure in self._failures.get(item.name, ())),
+            blocked_actions=tuple(action for action in self._blocked if action.resource in names),
+            blocked_shutdowns=tuple(node for node, held in self._shutdowns.items() if names.intersection(held)),
+        )
+
+    def device_row(self, device: Resource) -> GridRow:
+        """Return the row of a fence device."""
+        failures = tuple(self._failures.get(device.name, ()))
+        return replace(self._resource_row(device), kind=RowKind.FENCE_DEVICE, failures=failures)
+
+    def _resource_row(self, resource: Resource) -> GridRow:
+        state = ServiceState.UNKNOWN if self._is_cut_off(resource) else resource_state(resource)
+        return GridRow(resource.name, RowKind.PRIMITIVE, state, self._cells(resource))
+
+    def _service_state(self, service: PacemakerService) -> ServiceState:
+        if service.is_working and any(map(self._is_cut_off, service.resources)):
+            return ServiceState.UNKNOWN
+        return service.state
+
+    def _is_cut_off(self, resource: Resource) -> bool:
+        """True if corosync has lost the nodes that provide the resource, and Pacemaker has not noticed yet."""
+        serving = resource.promoted or resource.working
+        return resource.is_serving and all(self._columns.get(node) in self._silent for node in serving)
+
+    def _successors(self, service: PacemakerService) -> tuple[str, ...] | None:
+        if not service.is_working:
+            return None
+        if any(item.lacks_successor and item.is_probed for item in service.resources):
+            return ()
+        standbys = [self._columns.get(node, node) for node in self._standbys.get(service.main.name, ())]
+        return tuple(node for node in standbys if node not in self._silent) or None
+
+    def _cells(self, resource: Resource) -> dict[str, GridCell]:
+        """Return the cells by column. If several instances share a column, the most significant one is shown."""
+        fail_counts = self._cib.fail_counts.get(resource.name, {})
+        bans = {ban.node: ban for name in (resource.name, *resource.parents) for ban in self._bans.get(name, ())}
+        cells: dict[str, GridCell] = {}
+        for node in dict.fromkeys((*resource.nodes, *fail_counts, *bans)):
+            column = self._columns.get(node)
+            if column is None:
+                continue
+            if node in resource.nodes:
+                cell = self._active_cell(resource, node)
+            elif node in bans:
+                cell = GridCell(InstanceState.BANNED, attribute=self._attribute_behind(bans[node]))
+            else:
+                cell = GridCell()
+            cell = replace(cell, fail_count=fail_counts.get(node, 0))
+            cells[column] = min(cell, cells.get(column, cell), key=_significance)
+        return cells
+
+    def _active_cell(self, resource: Resource, node: str) -> GridCell:
+        if self._columns[node] in self._silent or resource.is_stranded:
+            return GridCell(InstanceState.UNKNOWN)
+        state = _instance_state(resource, node)
+        if not resource.needs_promotion:
+            return GridCell(state)
+        standbys = self._standbys.get(resource.name)
+        is_unfit = state is InstanceState.UNPROMOTED and standbys is not None and node not in standbys
+        return GridCell(state, self._cib.promotion_score(resource.name, node), is_unfit=is_unfit)
+
+    def _attribute_behind(self, ban: Ban) -> tuple[str, str | None] | None:
+        name = self._rule_attributes.get(ban.name)
+        return None if name is None else (name, self._cib.attributes.get(ban.node, {}).get(name))
+
+
+def _instance_state(resource: Resource, node: str) -> InstanceState:
+    if node in resource.blocked_on:
+        return InstanceState.BLOCKED
+    if node in resource.failed_on:
+        return InstanceState.FAILED
+    if node in resource.transitions:
+        return InstanceState(resource.transitions[node].value)
+    if node in resource.promoted:
+        return InstanceState.PROMOTED
+    return InstanceState.UNPROMOTED if resource.needs_promotion else InstanceState.STARTED
+
+
+def _kind(service: PacemakerService) -> RowKind:
+    main = service.main
+    if main.needs_promotion:
+        return RowKind.PROMOTABLE
+    if main.is_clone:
+        return RowKind.BUNDLE if service.implicit else RowKind.CLONE
+    return RowKind.PRIMITIVE if main.name == service.name else RowKind.GROUP
+
+
+def _significance(cell: GridCell) -> int:
+    return _CELL_ORDER.index(cell.state)
+
+
+def _merged(parts: Sequence[GridRow]) -> dict[str, GridCell]:
+    """Return the most significant cell of each column, with the fail counts of all parts added up."""
+    columns: dict[str, list[GridCell]] = {}
+    for part in parts:
+        for column, cell in part.cells.items():
+            columns.setdefault(column, []).append(cell)
+    return {
+        column: replace(min(cells, key=_significance), fail_count=sum(cell.fail_count for cell in cells))
+        for column, cells in columns.items()
+    }

@@ -1,0 +1,135 @@
+"""Keeps the state of the services up to date while the cluster is monitored.
+
+One node is queried whenever any node logs that Pacemaker is working, and otherwise at long intervals.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from dataclasses import replace
+
+from corotui.cluster.events import Purpose
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.scheduler import SchedulerOutput
+from corotui.pacemaker.status import Pacemaker
+from corotui.ring.model import Ring
+from corotui.ring.proxmox_ha import HaStatus
+from corotui.ring.query import query_pacemaker_and_cib
+from corotui.ring.resources import with_pacemaker
+from corotui.ring.service_query import OpenShell, query_blocked, query_ha
+from corotui.ssh.fanout import wait_for_event
+
+INTERVAL = 10.0  # seconds between two queries of a quiet cluster
+SETTLED = 3.0  # seconds without a signal after which Pacemaker's reaction counts as complete
+DEBOUNCE = 0.15  # seconds from a signal to the query; Pacemaker logs a result before it reaches the CIB
+PATIENCE = 1.0  # seconds that a query may take before a node that is known to be alive is queried instead
+
+
+class ServiceWatch:
+    """The last state of Pacemaker or Proxmox HA."""
+
+    def __init__(self, shell: OpenShell, on_update: Callable[[], None]) -> None:
+        self._shell = shell
+        self._on_update = on_update
+        self._signaled = asyncio.Event()
+        self._ring: Ring | None = None
+        self._witness = ""  # the node that signaled last, and is therefore alive
+        self._pacemaker: Pacemaker | None = None
+        self._cib: CibCopy | None = None
+        self._scheduler: SchedulerOutput | None = None
+        self._ha: HaStatus | None = None
+        self._duration = 0.0  # seconds that the last query took
+        self.settled: Pacemaker | None = None
+        """The state from which events are derived. It skips the steps of a short transition, so a move is one event."""
+
+    def signal(self, node: str) -> None:
+        """Request a query, because Pacemaker is working on a node."""
+        self._witness = node
+        self._signaled.set()
+
+    def added_to(self, ring: Ring) -> Ring:
+        """Return the cluster state with its services. A new membership also requests a query."""
+        before = self._ring
+        self._ring = ring
+        if before is None or (before.members, before.quorate) != (ring.members, ring.quorate):
+            self._signaled.set()
+        cib = None if self._cib is None else self._cib.config
+        return replace(with_pacemaker(ring, self._pacemaker), cib=cib, scheduler=self._scheduler, ha=self._ha)
+
+    async def run(self) -> None:
+        """Query the services until cancelled."""
+        await self._signaled.wait()
+        settled_at = time.monotonic()
+        is_quiet = True
+        while True:
+            await self._refresh()
+            if is_quiet or time.monotonic() - settled_at > INTERVAL:
+                self.settled = self._pacemaker
+                settled_at = time.monotonic()
+            self._on_update()
+            was_signaled = await (self._rest() if is_quiet else wait_for_event(self._signaled, SETTLED))
+            if was_signaled and is_quiet:
+                settled_at = time.monotonic()
+            is_quiet = not was_signaled
+            if was_signaled:
+                await asyncio.sleep(max(DEBOUNCE, self._duration / 2))
+
+    async def _rest(self) -> bool:
+        """Wait for the next query of a quiet cluster, and find blocked actions meanwhile. Return True on a signal."""
+        search = asyncio.create_task(self._find_blocked())
+        try:
+            return await wait_for_event(self._signaled, INTERVAL)
+        finally:
+            await _end(search)
+
+    async def _find_blocked(self) -> None:
+        if self._scheduler is None:
+            self._scheduler = await query_blocked(self._pacemaker, self._cib, self._shell)
+            self._on_update()
+
+    async def _refresh(self) -> None:
+        """Query one node. A node that has just lost power does not answer, so a slow query moves to a better node."""
+        patience = max(PATIENCE, 2 * self._duration)
+        while True:
+            self._signaled.clear()
+            ring = self._by_preference()
+            query = asyncio.create_task(self._query(ring))
+            try:
+                await asyncio.wait([query], timeout=patience)
+                while not query.done() and self._by_preference().nodes[0].name == ring.nodes[0].name:
+                    await asyncio.wait([query], timeout=DEBOUNCE)
+                if query.done():
+                    return
+            finally:
+                await _end(query)
+            patience *= 2
+
+    def _by_preference(self) -> Ring:
+        """Return the cluster state with the node that is most likely to answer first."""
+        ring = self._ring
+        assert ring is not None
+        nodes = sorted(
+            ring.nodes,
+            key=lambda view: (not view.is_responding, view.name not in ring.members, view.name != self._witness),
+        )
+        return replace(ring, nodes=tuple(nodes))
+
+    async def _query(self, ring: Ring) -> None:
+        began = time.monotonic()
+        pacemaker, cib = await query_pacemaker_and_cib(ring, self._shell, Purpose.POLL)
+        self._ha = await query_ha(ring, self._shell, Purpose.POLL)
+        if cib is None or self._cib is None or cib.config.version != self._cib.config.version:
+            self._scheduler = None
+        self._pacemaker = pacemaker
+        self._cib = cib
+        self._duration = min(time.monotonic() - began, INTERVAL)
+
+
+async def _end(task: asyncio.Task[None]) -> None:
+    """Cancel a task if it is still running, and raise its error if it has failed."""
+    task.cancel()
+    await asyncio.wait([task])
+    if not task.cancelled():
+        task.result()
