@@ -12,11 +12,13 @@ from corotui.cluster.text import lines_of
 from corotui.console.gate import PlanDialog, plan_and_confirm
 from corotui.console.render.findings import remedy_title
 from corotui.console.session import Session
+from corotui.errors import UsageError
 from corotui.rollout.approval import Approved
 from corotui.rollout.model import Plan, Request, RolloutStatus
 from corotui.workflow.state import Step
 
 if TYPE_CHECKING:  # the console opens sooner without the planners
+    from corotui.rollout.actions.model import ActionPlan, ActionRequest
     from corotui.rollout.execute.forget import ForgetPlan
     from corotui.rollout.plan.recovery import RecoveryPlan
     from corotui.rollout.qdevice.plan import DeviceRequest, QdevicePlan
@@ -85,6 +87,21 @@ async def plan_request(console: Session, request: Request, *, move_resources: bo
         prepare = partial(plan_request, console, request, move_resources=True)
         on_move = partial(console.background.start, partial(plan_and_confirm, console, prepare))
     return PlanDialog(plan.title, plan, workflow.rollout.execute, (*plan.summary, *plan.warnings), on_move=on_move)
+
+
+async def plan_action(console: Session, request: ActionRequest) -> PlanDialog[ActionPlan]:
+    """Plan a standby, maintenance, move or cleanup. Raises UsageError with the reason if there is nothing to do."""
+    actions = console.workflow.actions
+    plan = await actions.plan(request)
+    if plan.is_empty:
+        raise UsageError(plan.result, changed="")
+
+    async def execute(approved: Approved[ActionPlan]) -> None:
+        outcome = await actions.execute(approved)
+        if not console.state.error:
+            console.show_message(outcome.what)
+
+    return PlanDialog(plan.title, plan, execute, (*plan.summary, *plan.warnings), commands=plan.commands)
 
 
 async def plan_device(console: Session, request: DeviceRequest) -> PlanDialog[QdevicePlan]:

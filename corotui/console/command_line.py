@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
@@ -84,6 +84,8 @@ def run_command(screen: CommandScreen, text: str) -> None:
     if command.lower() == "stop":
         _stop_node(screen.console, argument.strip())
         return
+    if _run_action(screen.console, command.lower(), argument.split()):
+        return
     found = search(all_entries(screen), text) if text.strip() else []
     if found:
         found[0].run()
@@ -91,6 +93,22 @@ def run_command(screen: CommandScreen, text: str) -> None:
         screen.console.show_message(
             f"Unknown command {text!r}. Press ^p to search for a command, or ? to list the keys."
         )
+
+
+def _run_action(console: Session, command: str, words: Sequence[str]) -> bool:
+    """Run a command such as `:standby NODE`, or return False if there is none of that name. Names are not guessed."""
+    from corotui.console import actions  # imported late to speed up the first frame
+
+    if command in actions.USAGES:
+        console.attempt(lambda: actions.start_action(console, actions.parse_action(command, words)))
+    return command in actions.USAGES
+
+
+def palette_entries(screen: CommandScreen) -> list[Entry]:
+    """Return `all_entries` and the everyday actions, which the command line does not match by abbreviation."""
+    from corotui.console.actions import action_entries
+
+    return [*action_entries(screen.console), *all_entries(screen)]
 
 
 def describe_option(option: Option) -> str:

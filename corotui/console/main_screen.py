@@ -18,7 +18,7 @@ from textual.screen import Screen
 
 from corotui.cluster.phrasing import format_node_names
 from corotui.console.activity_log import LogEntry, LogPane, render_entry_text
-from corotui.console.command_line import all_entries, commands, run_command
+from corotui.console.command_line import commands, palette_entries, run_command
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.help import HelpDialog
 from corotui.console.dialogs.palette import PaletteDialog
@@ -111,7 +111,7 @@ class MainScreen(ConsolePart, Screen[None]):
             KeyBinding("6", "ring", console.show_ring, "show the links, history and logs"),
             KeyBinding("d", "doctor", partial(self.show_extra_pane, "doctor"), "diagnose the cluster"),
             KeyBinding("i", "incidents", partial(self.show_extra_pane, "incidents"), "explain fencings and reboots"),
-            KeyBinding("V", "review", partial(self.show_extra_pane, "review"), "predict the effect of each failure"),
+            KeyBinding("V", "review", partial(self.show_extra_pane, "review"), "predict single failures"),
             KeyBinding("u", "undo", console.undo, "undo the last change to the cluster directory"),
             KeyBinding("1", "setup", partial(console.go_to_step, Step.NODES), "to 5: go to that setup step"),
             KeyBinding("l", "log", self.cycle_log_size, "change the size of the log"),
@@ -317,7 +317,7 @@ class MainScreen(ConsolePart, Screen[None]):
         """Return the keys of the pane, starting with Enter if the pane has a main action now."""
         state = self.console.state
         keys = list(self.pane.key_bindings(state))
-        if not (self.pane.is_typing or state.busy):
+        if not self.pane.is_typing and (not state.busy or self._wanted == OVERVIEW):  # details are no operation
             enter = self.pane.enter_key()
             if enter.label:
                 keys.insert(0, enter)
@@ -428,7 +428,7 @@ class MainScreen(ConsolePart, Screen[None]):
             self.console.show_message("No filter is set. Press / to filter the list, then n to move between matches.")
 
     def _search(self) -> None:
-        self.console.open_dialog(PaletteDialog(all_entries(self)))
+        self.console.open_dialog(PaletteDialog(palette_entries(self)))
 
     def _show_log_entry(self) -> None:
         """Open the full text of the selected log entry."""

@@ -15,7 +15,7 @@ class Entry:
     text: str
     """The text that is searched and shown."""
     kind: str
-    """One of "command", "node", "service", "finding", "option", "term" and "cluster"."""
+    """A word or two beside the text, such as "command" or "node"."""
     run: Callable[[], object]
     """The function to call when the operator chooses this search result."""
 

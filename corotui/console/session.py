@@ -246,7 +246,7 @@ class Session:
         self.request_frame()
 
     def _count_change(self, before: Ring | None) -> None:
-        """Count a new overview as a change, unless the previous one was incomplete because monitoring had just begun."""
+        """Count a new overview, unless the previous one lacked the first report of the services."""
         overview = self.overview
         is_first = before is None or (are_services_unread(before) and before.pacemaker is None and before.ha is None)
         if overview is not self._last_overview and (self.change_count or not is_first):

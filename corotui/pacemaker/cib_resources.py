@@ -19,6 +19,7 @@ from corotui.pacemaker.values import attribute_of, parse_boolean, parse_seconds
 _META = re.compile(
     r"target-role|is-managed|maintenance|migration-threshold|multiple-active|allow-unhealthy-nodes|requires|provides"
     r"|remote-node|promotable|clone-min|clone-node-max|(clone|promoted|master)-max|container-attribute-target"
+    r"|resource-stickiness|failure-timeout"
 )
 _PUBLIC_PARAMETERS = re.compile(
     r"ip|ipaddr|nic|cidr_netmask|device|directory|fstype|host_list|name|config|configfile|server|port|pgdata|datadir"

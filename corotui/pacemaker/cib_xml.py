@@ -85,7 +85,7 @@ class CibCopy:
     @property
     def operations(self) -> tuple[AgentOperation, ...]:
         """The operations that the nodes still remember, newest first."""
-        return read_operations(self._root)
+        return read_operations(self.root)
 
     @cached_property
     def config(self) -> Cib:

@@ -236,6 +236,12 @@ class Pacemaker:
         return tuple(node for node in self.nodes if not node.is_remote)
 
     @property
+    def container_hosts(self) -> dict[str, str]:
+        """The host of each node that is the container of a bundle, or "" if the container is stopped."""
+        hosts = {item.name: next(iter(item.nodes), "") for item in self.resources if item.is_implicit}
+        return {node.name: hosts[node.host_resource] for node in self.nodes if node.host_resource in hosts}
+
+    @property
     def is_healthy(self) -> bool:
         """True if Pacemaker's state is known, the cluster has quorum and every member is online."""
         return self.standing is PacemakerStatus.KNOWN and self.quorate and all(node.online for node in self.members)

@@ -9,6 +9,7 @@ from typing import Any
 from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, Connection, Event, Note, ProgressState
 from corotui.cluster.finding import Severity
 from corotui.console.dialogs.prompter import ConsolePrompter
+from corotui.console.navigation import ExtraPane
 from corotui.errors import WorkError
 from corotui.ring.history.legacy import legacy_event
 from corotui.ring.model import Ring
@@ -40,6 +41,8 @@ class Scene:
     """Events that the workflow reports before the keys are pressed."""
     question: Question | None = None
     """An ssh prompt that opens before the keys are pressed, or None."""
+    pane: ExtraPane | None = None
+    """The pane that is shown in place of the state's step."""
 
     @property
     def is_passive(self) -> bool:
@@ -159,14 +162,14 @@ PANES: tuple[Scene, ...] = (
     Scene("rollout-loading", states.rolling()),
     Scene("rollout-error", states.rolling(running=False, error="corosync -t refuses the file.")),
     Scene("rollout-lost", replace(_lost(states.planned()), interrupted="A rollout to 3 nodes")),
-    Scene("ring-empty", _without_ring(busy=False)),
-    Scene("ring-loading", _without_ring(busy=True)),
-    Scene("ring-normal", states.ring()),
-    Scene("ring-error", _ring_without_quorum()),
-    Scene("ring-lost", states.ring(healthy=False)),
-    Scene("ring-stale", states.ring(age=42)),
-    Scene("ring-qdevice", states.ring_with_device()),
-    Scene("ring-qdevice-silent", states.ring_with_device(votes=0)),
+    Scene("ring-empty", _without_ring(busy=False), pane="ring"),
+    Scene("ring-loading", _without_ring(busy=True), pane="ring"),
+    Scene("ring-normal", states.ring(), pane="ring"),
+    Scene("ring-error", _ring_without_quorum(), pane="ring"),
+    Scene("ring-lost", states.ring(healthy=False), pane="ring"),
+    Scene("ring-stale", states.ring(age=42), pane="ring"),
+    Scene("ring-qdevice", states.ring_with_device(), pane="ring"),
+    Scene("ring-qdevice-silent", states.ring_with_device(votes=0), pane="ring"),
     Scene("review-normal", replace(states.ring(), review=reviews.review(reviews.cluster())), _REVIEW),
     Scene("review-weak", replace(states.ring(), review=reviews.review(reviews.weak_cluster())), _REVIEW),
     Scene("incidents-empty", replace(states.ring(), incidents=samples.report()), ("i",)),

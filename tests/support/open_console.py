@@ -118,6 +118,7 @@ class Console:
         """Report the scene's events and shows its state."""
         for event in scene.events:
             self.workflow.report_event(event)
+        self.session.show_extra_pane(scene.pane)
         await self.become(scene.state)
 
     async def perform(self, scene: Scene) -> asyncio.Task[object] | None:

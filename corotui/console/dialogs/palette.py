@@ -29,10 +29,14 @@ class PaletteDialog(Dialog[None]):
     AUTO_FOCUS = "Input"
 
     def __init__(
-        self, entries: Sequence[Entry], hint: str = "a screen, command, node, service, finding, option or term"
+        self,
+        entries: Sequence[Entry],
+        hint: str = "a screen, command, node, service, finding, option or term",
+        *,
+        heading: str = "Search",
     ) -> None:
         """Create the palette. `hint` is the placeholder text of the search field."""
-        super().__init__("Search", {"esc": "back", "enter": "select"})
+        super().__init__(heading, {"esc": "back", "enter": "select"})
         self._hint = hint
         self._entries = entries
         self._found: Sequence[Entry] = entries

@@ -57,6 +57,10 @@ def _disruptive(name: str, key: str, *screens: str) -> BindableAction:
     return BindableAction(name, key, screens, is_disruptive=True)
 
 
+def _action(name: str, key: str) -> BindableAction:
+    return BindableAction(name, key, ("ring",), is_disruptive=True, is_named_only=True)
+
+
 def _editor(name: str, key: str) -> BindableAction:
     return BindableAction(name, key, ("configuration",), is_editor_only=True)
 
@@ -127,6 +131,10 @@ _ALL = (
     _local("later", "greater_than_sign", "ring"),
     BindableAction("write-report", "E", ("ring",), former_key="w"),
     BindableAction("fold", "space", ("ring",), is_named_only=True),
+    _action("standby", "S"),
+    _action("maintenance", "M"),
+    _action("move", "m"),
+    _action("clean-up", "C"),
     _disruptive("restart", "R", "ring"),
     _disruptive("stop", "s", "ring"),
     _disruptive("start", "t", "ring"),

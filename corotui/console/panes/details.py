@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from functools import partial
 
+from corotui.console.actions import action_keys
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.render.details import render_node_details, render_service
@@ -91,7 +92,8 @@ class DetailsPane(ClusterPane):
             self._is_outdated = False
         except CorotuiError as error:
             self._error = f"The scores and operations could not be read. {error}"
-        self._version = version
+        finally:
+            self._version = version
         self.console.request_frame()
         await asyncio.sleep(_PAUSE)
 
@@ -104,5 +106,6 @@ class DetailsPane(ClusterPane):
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         return (
             KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
+            *action_keys(self.console, self.console.subject),
             KeyBinding("r", "refresh", self._query_again, "read the scores and operations again"),
         )

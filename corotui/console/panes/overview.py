@@ -9,6 +9,7 @@ from functools import partial
 from textual.app import ComposeResult
 from textual.containers import Horizontal
 
+from corotui.console.actions import action_keys
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.panes.details import render_subject
@@ -146,7 +147,8 @@ class OverviewPane(ClusterPane):
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         selected = self.selected
         node = selected if isinstance(selected, str) else ""
-        return (self._fold_key(), *self.corosync_keys(state, node), self.discover_key())
+        actions = action_keys(self.console, selected)
+        return (*actions, self._fold_key(), *self.corosync_keys(state, node), self.discover_key())
 
     def _fold_key(self) -> KeyBinding:
         selected = self.selected

@@ -74,8 +74,8 @@ def render_service(
     details = service_details(row, overview, ring.pacemaker, ring.cib, inspection)
     constraints = [context.text(_describe_location(location)) for location in details.locations]
     constraints += [context.text(_describe_relation(relation)) for relation in details.relations]
-    if details.settings:
-        constraints.append(context.text(_pairs({name: item.value for name, item in details.settings.items()})))
+    if settings := {name: item.value for name, item in details.settings.items() if name != "promotable"}:
+        constraints.append(context.text(_pairs(settings)))
     return sections(
         head,
         _render_candidates(details.candidates, context),

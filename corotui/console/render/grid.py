@@ -27,6 +27,7 @@ from corotui.ring.overview.grid import GridCell, GridRow, InstanceState, RowKind
 from corotui.ring.overview.model import Overview
 
 _GAP = "  "
+_FENCE = " fence"  # marks a fence device if the kinds have no column
 _MAX_NAME = 28  # cells of the first column
 _STATE = len("degraded")
 _KIND = len("fence device")
@@ -116,6 +117,7 @@ def _fit(overview: Overview, width: int) -> _Layout:
     """Return the widest layout that fits. The place of a service is never cut to make room for cells."""
     nodes = tuple(node.name for node in overview.nodes)
     names = [display_width(row.name) + 4 for row in overview.rows]
+    names += [display_width(row.name + _FENCE) + 2 for row in overview.rows if row.kind is RowKind.FENCE_DEVICE]
     names += [display_width(part.name) + 4 for row in overview.rows for part in row.parts]
     name = min(max(len("service") + 2, *names), _MAX_NAME, width // 3)
     longest = max(map(display_width, nodes), default=0)
@@ -142,7 +144,10 @@ def render_grid(overview: Overview, context: RenderContext, is_open: Callable[[G
     for row in overview.rows:
         shows_parts = bool(row.parts) and is_open(row)
         fold = faint(" ▾" if shows_parts else " ▸") if row.parts else EMPTY_LINE
-        label = StyledLine(state_mark(row.state), StyledLine((row.name, "strong")).truncate(layout.name - 4), fold)
+        name = StyledLine((row.name, "" if row.kind is RowKind.FENCE_DEVICE else "strong"))
+        label = StyledLine(state_mark(row.state), name.truncate(layout.name - 2 - fold.width), fold)
+        if row.kind is RowKind.FENCE_DEVICE and not layout.kind and label.width + len(_FENCE) <= layout.name:
+            label = StyledLine(label, faint(_FENCE))
         subject = GridItem(row.name)
         rows.append(LazyRow(partial(_render_row, label, row, layout), subject))
         rows += item(subject, render_notes(row, context))
@@ -204,8 +209,8 @@ def render_notes(row: GridRow, context: RenderContext) -> list[Row]:
         reason = f" by {excerpt(action.reason, _MAX_REASON)}" if action.reason else ""
         add("failed", f"The action {action.task} of {action.resource} is blocked{reason}.", "broken")
     for failure in row.failures[:_MAX_NOTES]:
-        action = failure.task if failure.resource == row.name else f"{failure.resource} {failure.task}"
-        add("needs", f"{action} failed on {failure.node}: {excerpt(failure.reason, _MAX_REASON)}", "needs")
+        task = failure.task if failure.resource == row.name else f"{failure.resource} {failure.task}"
+        add("needs", f"{task} failed on {failure.node}: {excerpt(failure.reason, _MAX_REASON)}", "needs")
     if len(row.failures) > _MAX_NOTES:
         add("needs", format_count(len(row.failures) - _MAX_NOTES, "more failed action"), "needs")
     if not row.is_managed and row.kind is RowKind.PROMOTABLE:

@@ -107,8 +107,8 @@ def render_nodes(ring: Ring, nodes: Sequence[OverviewNode], context: RenderConte
         Column("node", lambda node: StyledLine((node.name, "strong"))),
         Column("state".ljust(len("! in standby")), render_condition),
     ]
-    for number in sorted({link.link for node in nodes for link in node.links}):
-        columns.append(Column(f"link {number}", partial(_render_link, number=number)))
+    numbers = sorted({link.link for node in nodes for link in node.links})
+    columns += [Column(f"link {number}", partial(_render_link, number=number)) for number in numbers]
     columns.append(Column("", partial(_render_remarks, is_proxmox=ring.is_proxmox)))
     heading, *lines = render_table(columns, listed, context)
     rows = [Row(row.line, node.name) for row, node in zip(lines, listed, strict=True)]

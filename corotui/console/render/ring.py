@@ -91,8 +91,8 @@ def render_corosync(ring: Ring, context: RenderContext) -> list[Row]:
     width = max([len("◐ 1 of 2"), *map(len, names)])
     if 1 < len(names) <= _MAX_COLUMNS and (len(names) + 1) * (width + _GAP) <= context.width:
         columns: list[Column[NodeView]] = [Column("to →", partial(_render_name, ring=ring))]
-        for name in names:
-            columns.append(Column(name.ljust(width), partial(_render_peer, peer=name, wide=True, has_latency=False)))
+        peer = partial(_render_peer, wide=True, has_latency=False)
+        columns += [Column(name.ljust(width), partial(peer, peer=name)) for name in names]
         rows += render_table(columns, ring.nodes, context)
     return [*rows, *render_device(ring), *render_pmxcfs(ring, context)]
 

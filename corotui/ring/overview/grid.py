@@ -13,7 +13,7 @@ from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.services import PacemakerService, ServiceState, resource_state
 from corotui.pacemaker.status import Ban, Failure, Pacemaker
 from corotui.ring.model import Ring
-from corotui.ring.overview.nodes import NodeCondition, OverviewNode, container_hosts
+from corotui.ring.overview.nodes import NodeCondition, OverviewNode
 
 if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.pacemaker.scheduler import PlannedAction, SchedulerOutput
@@ -82,7 +82,7 @@ class GridRow:
     parts: tuple[GridRow, ...] = ()
     """The resources of the service that this row does not show itself."""
     successors: tuple[str, ...] | None = None
-    """The nodes that could take over. None if that is unknown, or if several could and none is singled out."""
+    """The standbys that could take over, best first. Empty if no node could. None if neither is known."""
     is_managed: bool = True
     failures: tuple[Failure, ...] = ()
     blocked_actions: tuple[PlannedAction, ...] = ()
@@ -152,7 +152,7 @@ class _Grid:
         self._cib = cib or Cib()
         self._standbys = {} if cib is None else promotable_standbys(state, cib)
         self._columns = {node.pacemaker_name: node.name for node in nodes}
-        for container, host in container_hosts(state).items():
+        for container, host in state.container_hosts.items():
             if host in self._columns:
                 self._columns[container] = self._columns[host]
         self._silent = {node.name for node in nodes if node.condition in _SILENT}
@@ -215,7 +215,9 @@ class _Grid:
             return None
         if any(item.lacks_successor and item.is_probed for item in service.resources):
             return ()
-        standbys = [self._columns.get(node, node) for node in self._standbys.get(service.main.name, ())]
+        name = service.main.name
+        ranked = sorted(self._standbys.get(name, ()), key=lambda node: -(self._cib.promotion_score(name, node) or 0))
+        standbys = [self._columns.get(node, node) for node in ranked]
         return tuple(node for node in standbys if node not in self._silent) or None
 
     def _cells(self, resource: Resource) -> dict[str, GridCell]:

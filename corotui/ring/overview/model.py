@@ -174,15 +174,14 @@ def _service_troubles(ring: Ring, rows: Sequence[GridRow]) -> Iterator[Trouble]:
 
 
 def _row_trouble(row: GridRow) -> TroubleKind | None:
+    states = {cell.state for cell in row.cells.values()}
     if row.kind is RowKind.FENCE_DEVICE:
-        has_failed = any(cell.state in (InstanceState.FAILED, InstanceState.BLOCKED) for cell in row.cells.values())
-        if has_failed or (row.failures and row.state is ServiceState.DOWN):
+        is_broken = bool(states & {InstanceState.FAILED, InstanceState.BLOCKED})
+        if is_broken or (row.failures and row.state is ServiceState.DOWN):
             return TroubleKind.DEVICE_FAILED
     elif row.state is ServiceState.DOWN:
-        has_primary = any(cell.state is InstanceState.PROMOTED for cell in row.cells.values())
-        return (
-            TroubleKind.NO_PRIMARY if row.kind is RowKind.PROMOTABLE and not has_primary else TroubleKind.SERVICE_DOWN
-        )
+        lacks_primary = row.kind is RowKind.PROMOTABLE and InstanceState.PROMOTED not in states
+        return TroubleKind.NO_PRIMARY if lacks_primary else TroubleKind.SERVICE_DOWN
     elif row.state is ServiceState.UNKNOWN:
         return TroubleKind.SERVICE_UNKNOWN
     elif row.successors == ():

@@ -104,15 +104,9 @@ def overview_nodes(ring: Ring) -> tuple[OverviewNode, ...]:
     return tuple(nodes)
 
 
-def container_hosts(state: Pacemaker) -> dict[str, str]:
-    """Return the node on which each container of a bundle runs, or "" if it is stopped, by the container's node name."""
-    hosts = {item.name: next(iter(item.nodes), "") for item in state.resources if item.is_implicit}
-    return {node.name: hosts[node.host_resource] for node in state.nodes if node.host_resource in hosts}
-
-
 def _other_nodes(state: Pacemaker, known: set[str]) -> list[OverviewNode]:
     """Return the nodes that only Pacemaker lists. A removed node that it still remembers is left out."""
-    containers = container_hosts(state)
+    containers = state.container_hosts
     nodes = []
     for node in state.nodes:
         if node.name in known or node.name in containers:
