@@ -15,7 +15,7 @@ from corotui.workflow.state import Step
 from tests.support import console_states
 from tests.support.open_console import console
 
-ENTRIES = all_entries(Mock(console=Mock(state=console_states.lacking())))
+ENTRIES = all_entries(Mock(console=Mock(state=console_states.lacking(), overview=None)))
 
 
 @pytest.mark.parametrize(
