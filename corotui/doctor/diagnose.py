@@ -12,6 +12,7 @@ from corotui.cluster.finding import (
     PACKET_LOSS,
     SETTLING,
     TOOL_HUNG,
+    TRANSIENT_CODES,
     UNEXPLAINED,
     Evidence,
     Finding,
@@ -34,11 +35,14 @@ from corotui.doctor.causes import (
     pacemaker,
     packets,
     path_hints,
+    placement,
     proxmox,
+    qnetd,
     quorum,
 )
 from corotui.doctor.context import DiagnosisContext, addresses_of, affected_nodes
 from corotui.doctor.evidence import NodeEvidence
+from corotui.doctor.explanations import with_errors_and_differences
 from corotui.doctor.traffic import has_recent_errors
 from corotui.messages import start_reasons
 from corotui.ring import pmxcfs
@@ -71,6 +75,8 @@ class KnownCause:
     """Finding codes of the symptoms that this cause produces on the affected nodes. Those findings are omitted."""
     explains_everywhere: Collection[str] = ()
     """Finding codes of the symptoms that this cause can produce on any node."""
+    explains_in_evidence: Collection[str] = ()
+    """Finding codes of the symptoms that this cause produces on the nodes that its evidence comes from."""
 
 
 def _per_node(check: NodeCheck, applies_to: Callable[[NodeEvidence], bool]) -> ClusterCheck:
@@ -95,6 +101,10 @@ _CAUSES: tuple[KnownCause, ...] = (
     # A node that Proxmox VE has removed must stay off, so nothing else is reported or offered for it.
     KnownCause(proxmox.removed_nodes, explains=(_EVERYTHING,)),
     KnownCause(_per_node(files.not_a_member, lambda node: node.has_complete_facts), explains=(_EVERYTHING,)),
+    # On Proxmox VE, these causes would otherwise get a fix that pmxcfs undoes or that cannot work.
+    KnownCause(proxmox.local_edit, explains_in_evidence=(start_reasons.VERSION, "conf-differs", "running-differs")),
+    KnownCause(proxmox.own_name_wrong, explains=("name-wrong", "name-on-loopback")),
+    KnownCause(proxmox.shared_address),
     # Faults that prevent corosync from starting.
     KnownCause(_per_node(daemon.service_unusable, lambda node: node.is_down)),
     KnownCause(_per_node(_start_failure(start_reasons.NAME), lambda node: node.reachable)),
@@ -216,6 +226,8 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(_per_node(quorum.answer_unusable, lambda node: node.is_responsive)),
     KnownCause(quorum.split_brain),
     KnownCause(quorum.unexpected_members_or_votes),
+    # While qnetd withholds its decision, a new membership cannot form.
+    KnownCause(qnetd.name_clash, explains_everywhere=(*qnetd.SYMPTOMS, *TRANSIENT_CODES)),
     KnownCause(quorum.qdevice_faults),
     KnownCause(quorum.unhealthy_without_cause),
     KnownCause(quorum.membership_forming),
@@ -265,18 +277,18 @@ def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
     for cause in _CAUSES:
         current = replace(context, found=tuple(finding for finding, _ in found))
         found += [(finding, cause) for finding in cause.check(current) if not _is_duplicate(finding, current.found)]
-    ranked = pacemaker.in_causal_order(context, sorted(_without_symptoms(found), key=_rank))
+    distinct = [placement.with_address_owner(context, finding) for finding in _without_symptoms(found)]
+    ranked = pacemaker.in_causal_order(context, sorted(distinct, key=_rank))
     ranked = [path_hints.with_local_suspect(context, finding) for finding in ranked]
     ranked = [path_hints.with_arp_failure(context, finding) for finding in ranked]
     ranked = [logged_errors.with_logged_reason(context, finding) for finding in ranked]
     if ranked and ranked[0].code == SPLIT_BRAIN:
         ranked = [replace(finding, remedies=tuple(map(_make_manual, finding.remedies))) for finding in ranked]
-    causes = group_by_cause(
-        [
-            replace(finding, evidence=finding.evidence[:_MAX_EVIDENCE], ruled_out=rule_out(context, finding))
-            for finding in ranked
-        ]
-    )
+    ranked = [
+        replace(finding, evidence=finding.evidence[:_MAX_EVIDENCE], ruled_out=rule_out(context, finding))
+        for finding in ranked
+    ]
+    causes = group_by_cause(with_errors_and_differences(context, ranked))
     return tuple(quorum.with_quorum_loss(context, causes))
 
 
@@ -307,6 +319,7 @@ def _without_symptoms(found: Sequence[tuple[Finding, KnownCause]]) -> list[Findi
     sources: dict[tuple[str, str], int] = {}
     for number, (finding, cause) in enumerate(found):
         keys = [(code, name) for code in cause.explains for name in affected_nodes(finding)]
+        keys += [(code, item.node) for code in cause.explains_in_evidence for item in finding.evidence if item.node]
         for key in (*keys, *((code, "") for code in cause.explains_everywhere)):
             sources.setdefault(key, number)
     kept = dict(enumerate(finding for finding, _ in found))

@@ -20,6 +20,7 @@ from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import NodeView
 from corotui.ring.node_report import KnetCounters, NodeReport
 from corotui.ring.qdevice import QdeviceReport
+from corotui.ring.qnetd import QnetdReport
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +103,8 @@ class NodeEvidence:
     """The daemon's scheduling policy as in sched(7): 0 is normal, 2 is real-time. None if unknown."""
     qdevice: QdeviceReport | None = None
     """The state of the quorum device on this node, or None if it was not reported."""
+    qnetd: QnetdReport | None = None
+    """The state of the qnetd host, on one of the nodes. It is queried only if the quorum device has a fault."""
     pacemaker: Pacemaker | None = None
     """The state of Pacemaker. Only one node is queried for it, so this is None for all other nodes."""
     scheduler_input: Cib | None = None
@@ -110,6 +113,10 @@ class NodeEvidence:
     """What Pacemaker's tools report about a stopped resource, on the node that has `pacemaker`."""
     pacemaker_host: PacemakerHost | None = None
     """Pacemaker's service and logs on this node. None if there was no problem to explain."""
+    daemon_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The end of the last run of each stopped daemon, by unit. Empty if there was no problem to explain."""
+    profile: Mapping[str, str] = field(default_factory=dict)
+    """The packages, files and settings that are compared between nodes. Empty if they were not read completely."""
     hung: tuple[str, ...] = ()
     """A message for each command that timed out."""
     left_out: tuple[str, ...] = ()

@@ -16,6 +16,15 @@ COMMAND_CONSTRAINTS = ("cli-ban-", "cli-prefer-", "cli-standby-")
 """The prefixes of the IDs that move and ban commands give their constraints."""
 
 
+def systemd_unit(agent: str) -> str:
+    """Return the unit of an agent such as "systemd:nginx", with its suffix; "" for any other kind of agent."""
+    kind, _, name = agent.partition(":")
+    name = name.lstrip(":")
+    if kind != "systemd" or not name:
+        return ""
+    return name if name.endswith((".service", ".socket", ".mount", ".timer", ".path")) else f"{name}.service"
+
+
 class ExitCode(IntEnum):
     """The exit codes of resource agents that decide how Pacemaker recovers (OCF resource agent API 1.1)."""
 
@@ -45,6 +54,12 @@ class Location:
     """The node attributes that the rule reads, except those that are built in."""
     for_promotion: bool = False
     """True if the constraint or one of its rules applies only to the promoted role."""
+    is_probed: bool = True
+    """False if the constraint has resource-discovery=never."""
+    has_date: bool = False
+    """True if a rule depends on the date or the time of day."""
+    is_recurring: bool = False
+    """True if that rule is a schedule, such as business hours, and not a period that ends."""
 
     @property
     def is_from_command(self) -> bool:
@@ -102,6 +117,46 @@ class ResourceConfig:
     """True if the resource has an enabled, recurring monitor action."""
     detection_seconds: float = 0.0
     """The longest time that the monitor action needs to notice a failure: its interval and its timeout."""
+    agent: str = ""
+    """Such as "ocf:heartbeat:pgsql". Empty in older reports."""
+
+    @property
+    def unit(self) -> str:
+        """The systemd unit of the resource, with its suffix; empty if the resource has none."""
+        return systemd_unit(self.agent)
+
+    @property
+    def program(self) -> str:
+        """The name of the agent or unit, which is often that of the program too."""
+        return self.agent.rpartition(":")[2].partition("@")[0].removesuffix(".service")
+
+    @property
+    def agent_file(self) -> str:
+        """The path of an OCF, LSB or fence agent; empty for other kinds."""
+        kind, *parts = self.agent.split(":")
+        folders = {"ocf": "/usr/lib/ocf/resource.d", "lsb": "/etc/init.d", "stonith": "/usr/sbin"}
+        return "/".join((folders[kind], *parts)) if kind in folders else ""
+
+    @property
+    def paths(self) -> tuple[str, ...]:
+        """The files and directories that the parameters name."""
+        return tuple(value for value in self.parameters.values() if value.startswith("/") and value.isprintable())
+
+    @property
+    def users(self) -> tuple[str, ...]:
+        """The accounts under which the agent runs the program."""
+        return tuple(self.parameters[name] for name in ("user", "pgdba") if name in self.parameters)
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The unit, program, agent, files, address and interface that the resource uses."""
+        devices = (self.parameters.get(name, "") for name in ("ip", "nic"))
+        return tuple(filter(None, (self.unit, self.program, self.agent_file, *self.paths, *devices)))
+
+    @property
+    def log_arguments(self) -> tuple[str, str, str]:
+        """The last three arguments of `resource_log` in ssh/functions.sh."""
+        return self.unit, self.program, "\n".join(self.paths)
 
     @property
     def migration_threshold(self) -> int:

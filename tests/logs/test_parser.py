@@ -190,6 +190,18 @@ EVENTS = [
     ("pve-ha-crm", "node 'b': state changed from 'unknown' => 'fence'", "pve-fence-decided", {"target": "b"}),
     ("pve-ha-lrm", "service status vm:100 started", "operation-result", {"resource": "vm:100", "ok": True}),
     ("watchdog-mux", "client (PID 9) watchdog expired - disable watchdog updates", "pve-watchdog-expired", {}),
+    (
+        CONTROLLER,
+        "notice: db_stop_0@a output [ Cluster node b will be fenced: x ]",
+        "agent-output",
+        {"resource": "db", "action": "stop", "detail": "Cluster node b will be fenced: x"},
+    ),
+    (
+        "pacemaker-attrd",
+        "notice: Setting pingd[b] in instance_attributes: 1000 -> 0",
+        "node-attribute",
+        {"target": "b", "unit": "pingd"},
+    ),
 ]
 
 NOT_EVENTS = [
@@ -197,7 +209,6 @@ NOT_EVENTS = [
     ("corosync", "[QUORUM] Sync members[3]: 1 2 3"),
     (CONTROLLER, "notice: High CPU load detected: 17.0"),
     (CONTROLLER, "notice: Result of monitor operation for db on a: Cancelled"),
-    (CONTROLLER, "notice: db_stop_0@a output [ Cluster node b will be fenced: x ]"),
     (FENCER, "notice: Operation 'on' [9] targeting b using scsi returned 0"),
     (FENCER, "notice: Operation 'reboot' targeting b by a for crmd.1@a: Result arrived too late"),
     ("postgres", "ERROR:  relation does not exist"),
@@ -205,7 +216,10 @@ NOT_EVENTS = [
     ("systemd", "Started session-4.scope - Session 4 of User ann."),
     ("systemd", "Started Session 4 of user ann."),
     ("systemd", "x.service: Main process exited, code=exited, status=0/SUCCESS"),
-    ("sudo", "ann : TTY=pts/0 ; PWD=/ ; USER=root ; COMMAND=/usr/bin/mysql -psecret"),
+    ("sudo", "ann : PWD=/ ; USER=root ; COMMAND=/usr/bin/sh -c 'LC_ALL=C PATH=${PATH:-/usr/bin:/bin}:/usr/loc>"),
+    ("sudo", "ann : PWD=/ ; USER=root ; COMMAND=/usr/bin/systemctl status corosync"),
+    ("sudo", "ann : PWD=/ ; USER=root ; COMMAND=/usr/sbin/corosync-quorumtool -s"),
+    ("pacemaker-attrd", "notice: Setting fail-count-db#monitor_10000[a]: (unset) -> 1"),
     ("sudo", "ann : TTY=pts/0 ; PWD=/ ; USER=root ; COMMAND=/usr/bin/grep reboot /var/log/syslog"),
     ("sudo", "ann : command not allowed ; TTY=pts/0 ; PWD=/ ; USER=root ; COMMAND=/sbin/reboot"),
 ]
