@@ -21,7 +21,7 @@ from itertools import groupby, pairwise
 from pathlib import Path
 
 from corotui import practice
-from tests.support.nodes.console_driver import PROMPT
+from tests.support.nodes.console_driver import OVERVIEW, PROMPT
 from tests.support.screen_emulator import Look, Screen
 from tests.support.screen_film import render_film
 from tests.support.terminal import Terminal
@@ -69,13 +69,14 @@ def without_hosts(text: str) -> str:
 def set_up(recorder: Recorder) -> None:
     """Press Enter for each step and y for each prompt until the cluster is quorate."""
     recorder.until(waits_for_a_key)
-    while "quorate, 3 of 3 members" not in recorder.console.screen.text:
+    while OVERVIEW not in recorder.console.screen.text:
         recorder.press("y" if PROMPT in recorder.console.screen.text else "Enter", waits_for_a_key)
+    recorder.until(lambda text: "● healthy" in text)
 
 
 def waits_for_a_key(text: str) -> bool:
     """True if the console is waiting for the operator."""
-    return PROMPT in text or "↵" in text.splitlines()[-1] or "quorate, 3 of 3 members" in text
+    return PROMPT in text or "↵" in text.splitlines()[-1]
 
 
 def break_and_fix(recorder: Recorder) -> None:
@@ -85,6 +86,7 @@ def break_and_fix(recorder: Recorder) -> None:
     recorder.press("d", lambda text: "certain" in text and "show the fix" in text)
     recorder.press("Enter", lambda text: PROMPT in text)
     recorder.press("y", lambda text: "Fixed:" in text and "3 of 3 members" in text)
+    recorder.press("0", lambda text: OVERVIEW in text and "● healthy" in text)
 
 
 @dataclass(frozen=True)
@@ -92,7 +94,7 @@ class Picture:
     """A screen that was stable for a moment."""
 
     scene: tuple[str, ...]
-    """The title, footer and header, without counters. Pictures with the same value belong to one scene."""
+    """The navigation, title, footer and header, without counters. Pictures with the same value belong to one scene."""
     waits: bool
     cells: list[list[Look]]
 
@@ -104,8 +106,8 @@ def pictures(output: Sequence[tuple[float, str, str]]) -> list[Picture]:
     for (at, _, text), (after, _, _) in pairwise([*output, (output[-1][0] + 9, "o", "")]):
         screen.feed(text.encode())
         lines = screen.text.splitlines()
-        if after - at > PAUSE and lines[2][17:].strip():
-            scene = (re.sub(r"[◐\d].*", "", lines[2][17:]).strip(), lines[-1], re.sub(r"\d+ s", "", lines[0]))
+        if after - at > PAUSE and "".join(lines[2:4]).strip():
+            scene = (lines[1], re.sub(r"[◐\d].*", "", lines[2][17:]).strip(), lines[-1], re.sub(r"\d+ s", "", lines[0]))
             seen.append(Picture(scene, waits_for_a_key(screen.text), screen.cells))
     kept: list[Picture] = []
     for _, group in groupby(seen, key=lambda picture: picture.scene):

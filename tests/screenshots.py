@@ -1,20 +1,24 @@
 """Writes one SVG per screen into screenshots/, from the console on a real practice cluster.
 
     python -m tests.screenshots [FOLDER]
-    python -m tests.screenshots --list      # only the list of clusters, which needs no nodes
+    python -m tests.screenshots --only list      # the list of clusters, which needs no nodes
+    python -m tests.screenshots --only overview --name NAME   # on a formed `practice up --postgresql` cluster
 
-Starts three bare nodes with two links, sets up a cluster with key presses, blocks a node's firewall, runs the doctor,
-and removes the nodes again. It has the same requirements as `corotui practice`. The cluster list shows example data.
+The part "setup" starts three bare nodes with two links, sets up a cluster with key presses, blocks a node's firewall
+and runs the doctor. The part "overview" starts replicated PostgreSQL, and isolates its primary. Both remove their nodes
+again, and have the same requirements as `corotui practice`. The cluster list shows example data.
 """
 
 from __future__ import annotations
 
+import argparse
 import asyncio
 import os
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -22,9 +26,9 @@ from textual.app import App
 from textual.pilot import Pilot
 
 from corotui import practice
+from corotui.console.app import load_workflow
 from corotui.console.clusters import ClusterListScreen
 from corotui.console.dialogs.base import Dialog
-from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.editor import Editor
 from corotui.console.main_screen import MainScreen
 from corotui.console.session import Session
@@ -32,10 +36,12 @@ from corotui.console.style import StyleContext
 from corotui.console.terminal.app import ConsoleApp
 from corotui.directory import Directory
 from corotui.errors import NodeUnreachableError
+from corotui.practice.lifecycle import load_running
+from corotui.ring.overview.model import TroubleKind, make_overview
 from corotui.workflow.clusters import ClusterOverview
 from corotui.workflow.state import Step, WorkflowState
-from corotui.workflow.workflow import Workflow
 from tests.support import console_states
+from tests.support.nodes.postgresql import Database
 
 _OVERVIEW = ClusterOverview(Path(), "", 0.0)
 LISTED = {
@@ -45,7 +51,7 @@ LISTED = {
     "web": replace(_OVERVIEW, error=NodeUnreachableError("no route to 10.0.3.11", node="web1", stage="connect")),
 }
 NAME = "screenshots"
-SIZE = (96, 30)
+SIZE = (80, 24)
 WIDE = (160, 48)
 TIMEOUT = 300.0  # seconds to wait for a screen
 
@@ -92,6 +98,20 @@ class Camera:
         await self.take(name)
         await self._pilot.resize_terminal(*SIZE)
 
+    async def take_still(self, name: str) -> None:
+        """Stop the monitoring, and save the state of this moment at both sizes and in the light theme."""
+        self._session.background.cancel_watch("ring")
+        now = time.time()
+        self._app.style_context.now = lambda: now
+        await self.take(name)
+        await self.take_wide(f"{name}-wide")
+        self._app.use_theme("light")
+        await self._pilot.pause(1)
+        await self.take(f"{name}-light")
+        self._app.use_theme("dark")
+        self._app.style_context.now = time.time
+        self._session.watch_ring()
+
     async def take(self, name: str) -> None:
         """Save the screen as an SVG."""
         self._session.screen.render_all()
@@ -133,7 +153,7 @@ async def take_list(folder: Path) -> None:
             save(app, folder / "clusters.svg")
 
 
-async def take_all(camera: Camera) -> None:
+async def take_setup(camera: Camera) -> None:
     """Take a screenshot of each step of the setup, then of a fault and its diagnosis."""
     await camera.press("enter")
     await camera.press("1")
@@ -160,13 +180,13 @@ async def take_all(camera: Camera) -> None:
     await camera.take("rollout")
     await camera.until(lambda state: state.step is Step.RING)
     await camera.until(lambda state: state.ring is not None and state.ring.healthy)
-    await camera.idle()
+    await camera.press("6")
     await asyncio.sleep(8)
     await camera.take("ring")
-    await camera.press("colon", *"review", "enter")
+    await camera.press("V")
     await camera.until(lambda state: state.review is not None)
     await camera.take("review")
-    await camera.press("escape")
+    await camera.press("6")
     practice.inject("host-firewall", "node3", name=NAME)
     await camera.until(lambda state: state.ring is not None and len(state.ring.members) == 2)
     await asyncio.sleep(2)
@@ -188,33 +208,77 @@ def _reached(state: WorkflowState, step: str) -> bool:
     return progress is not None and any(cell.since for cell in progress.cells.get(step, {}).values())
 
 
-async def main() -> int:
-    """Take all screenshots on a temporary practice cluster."""
-    named = [word for word in sys.argv[1:] if word != "--list"]
-    folder = Path(named[0]) if named else Path(__file__).parent.parent / "screenshots"
-    folder.mkdir(exist_ok=True)
-    if "--list" in sys.argv:
-        await take_list(folder)
-        return 0
+def _troubles(state: WorkflowState) -> set[TroubleKind] | None:
+    return None if state.ring is None else {trouble.kind for trouble in make_overview(state.ring).troubles}
+
+
+async def take_overview(camera: Camera, database: Database) -> None:
+    """Take the overview and the details of a healthy database, and the overview during its failover."""
+    await camera.until(lambda state: _troubles(state) == set())
+    await camera.press("down", "down", "down")
+    await camera.take("overview")
+    await camera.press("enter")
+    await asyncio.sleep(5)
+    await camera.take("details")
+    await camera.press("escape")
+    practice.inject("security-group", database.primary(), name=database.practice.name)
+    await camera.until(lambda state: TroubleKind.NO_PRIMARY in (_troubles(state) or ()))
+    await camera.take_still("overview-failover")
+
+
+@asynccontextmanager
+async def open_camera(directory: Path, folder: Path) -> AsyncIterator[Camera]:
+    """Open the console on a cluster directory."""
+    workflow, prompter = load_workflow(str(directory))
+    app = ConsoleApp(StyleContext())
+    session = app.session = Session(app, workflow, prompter, MainScreen)
+    async with app.run_test(size=SIZE) as pilot:
+        await pilot.pause(0.5)
+        yield Camera(app, pilot, folder)
+        app.detach()
+        await session.background.stop_watches()
+    await workflow.close()
+
+
+async def run_setup(folder: Path) -> None:
     cluster = practice.up(NAME, practice.Shape(nodes=3, links=2))
     try:
-        prompter = ConsolePrompter()
-        workflow = Workflow(Directory.open(cluster.directory), prompter=prompter)
-        workflow.load()
-        app = ConsoleApp(StyleContext())
-        session = app.session = Session(app, workflow, prompter, MainScreen)
-        async with app.run_test(size=SIZE) as pilot:
-            await pilot.pause(0.5)
-            for old in folder.glob("*.svg"):
-                if old.name != "recording.svg":  # see tests.recording
-                    old.unlink()
-            await take_all(Camera(app, pilot, folder))
-            app.detach()
-            await session.background.stop_watches()
-        await workflow.close()
-        await take_list(folder)
+        async with open_camera(cluster.directory, folder) as camera:
+            await take_setup(camera)
     finally:
         practice.down(NAME)
+
+
+async def run_overview(folder: Path, name: str) -> None:
+    cluster = load_running(name).to_practice() if name else practice.up("db", practice.Shape(postgresql=True))
+    try:
+        if not name:
+            words = ("-m", "corotui", "apply", cluster.directory, "--yes")
+            applying = await asyncio.create_subprocess_exec(sys.executable, *words)
+            assert await applying.wait() == 0
+        database = Database(cluster)
+        database.wait_until_ready()
+        async with open_camera(cluster.directory, folder) as camera:
+            await take_overview(camera, database)
+    finally:
+        if not name:
+            practice.down(cluster.name)
+
+
+async def main() -> int:
+    """Take the screenshots."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("folder", nargs="?", type=Path, default=Path(__file__).parent.parent / "screenshots")
+    parser.add_argument("--only", choices=("setup", "overview", "list"))
+    parser.add_argument("--name", default="", help="the practice cluster for the overview; its fault is not healed")
+    arguments = parser.parse_args()
+    arguments.folder.mkdir(exist_ok=True)
+    if arguments.only in (None, "setup"):
+        await run_setup(arguments.folder)
+    if arguments.only in (None, "overview"):
+        await run_overview(arguments.folder, arguments.name)
+    if arguments.only in (None, "list"):
+        await take_list(arguments.folder)
     return 0
 
 

@@ -30,12 +30,16 @@ _MERGE_WINDOW = 1.0  # seconds within which the same command on another node joi
 _MERGE_DEPTH = 24  # number of recent entries that are candidates for merging
 
 _SCRIPTS = {
+    "action-errors": "read the errors of a failed action on",
     "evidence": "collected evidence from",
     "facts": "collected facts from",
+    "fetch-cib": "read the CIB on",
     "gap": "read earlier events from",
     "pacemaker": "read the resource state on",
+    "proxmox-ha": "read the HA status on",
     "ring": "read the cluster state on",
     "routes": "read the routes on",
+    "scheduler": "calculated the scores on",
     "snapshot": "compared the plan with",
 }
 """Maps the name of a read-only script to the summary that the log shows for it. Enter shows the full script."""

@@ -1,4 +1,4 @@
-"""Queries what only the details of a service or node need: scores, all node attributes and past operations."""
+"""Queries what only the details of a service or node need: scores, node attributes, operations and their errors."""
 
 from __future__ import annotations
 
@@ -7,12 +7,18 @@ import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from corotui.cluster.limits import MAX_NAME
+from corotui.cluster.limits import MAX_NAME, bounded_lines
+from corotui.logs.failure_logs import resource_errors
 from corotui.pacemaker.cib_history import AgentOperation
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.query import fetch_cib
+from corotui.pacemaker.resource_config import AgentAction, ResourceConfig
 from corotui.pacemaker.scheduler import SchedulerOutput, ask_scheduler
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript
 from corotui.ssh.shell import Shell
+
+_ERRORS = FramedScript('shift\nsection lines resource_log "$@"\n', name="action-errors")
+_MAX_ERRORS = 3  # lines for each failed action
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +32,22 @@ class Inspection:
     """The operations that Pacemaker still remembers, newest first."""
     attributes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """The attributes that agents have set and those that affect placement, by node."""
+    errors: Mapping[AgentAction, tuple[str, ...] | None] = field(default_factory=dict)
+    """What the agent or the program logged during some of the failed actions; None if the log could not be read."""
+
+
+async def fetch_errors(shell: Shell, failure: AgentAction, config: ResourceConfig) -> tuple[str, ...] | None:
+    """Return the logged lines that best explain a failed action on this node, or None if the log cannot be read.
+
+    Raises the errors of `FramedScript.run`.
+    """
+    since, until = (f"{moment:.0f}" for moment in failure.log_period)
+    sections = await _ERRORS.run(shell, since, until, failure.resource, *config.log_arguments)
+    section = sections.get("lines", MISSING_SECTION)
+    if not section.is_complete:
+        return None
+    quotes = resource_errors(bounded_lines(section.text), is_unit=bool(config.unit))
+    return tuple(quote.text for quote in quotes if quote.text != failure.reason)[:_MAX_ERRORS]
 
 
 async def inspect_pacemaker(shell: Shell) -> Inspection:

@@ -189,3 +189,8 @@ class AgentAction:
     timed_out: bool = False
     reason: str = ""
     """The exit reason that the agent or Pacemaker gave."""
+
+    @property
+    def log_period(self) -> tuple[float, float]:
+        """When the node may have logged why the action failed. Releases record either its start or its end."""
+        return max(0.0, self.at - self.seconds - self.interval - 2), self.at + self.seconds + 2

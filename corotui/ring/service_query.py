@@ -1,4 +1,4 @@
-"""Queries what the overview shows in addition to Pacemaker's status: blocked actions, and Proxmox VE's HA guests."""
+"""Queries what the overview shows besides Pacemaker's status: blocked actions, logged errors, and Proxmox HA guests."""
 
 from __future__ import annotations
 
@@ -10,10 +10,13 @@ from corotui.cluster.events import Purpose
 from corotui.errors import CorotuiError
 from corotui.facts.pmxcfs import PmxcfsState
 from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.inspection import fetch_errors
+from corotui.pacemaker.resource_config import AgentAction
 from corotui.pacemaker.scheduler import SchedulerOutput, ask_scheduler
 from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import Ring
+from corotui.ring.overview.nodes import overview_nodes
 from corotui.ring.proxmox_ha import HaStatus, fetch_ha
 from corotui.ssh.shell import Shell
 
@@ -36,6 +39,15 @@ async def query_blocked(state: Pacemaker | None, cib: CibCopy | None, shell: Ope
         return None
     with suppress(CorotuiError):
         return await ask_scheduler(await shell(state.asked), cib)
+    return None
+
+
+async def query_errors(ring: Ring, failure: AgentAction, shell: OpenShell) -> tuple[str, ...] | None:
+    """Return what was logged during a failed action, or None if its node is lost, remote or does not answer."""
+    for node in overview_nodes(ring):
+        if node.pacemaker_name == failure.node and node.name in ring.members and not node.is_unreachable and ring.cib:
+            with suppress(CorotuiError):
+                return await fetch_errors(await shell(node.name), failure, ring.cib.config(failure.resource))
     return None
 
 

@@ -12,7 +12,9 @@ from corotui.cluster.events import StepChanged
 from corotui.cluster.finding import by_severity
 from corotui.directory import Directory
 from corotui.errors import CorotuiError, WorkError
+from corotui.pacemaker.cib_history import OperationResult
 from corotui.pacemaker.inspection import Inspection, inspect_pacemaker
+from corotui.pacemaker.resource_config import AgentAction
 from corotui.ring import query as ring_query
 from corotui.ring.event_kinds import EventSource
 from corotui.ring.events import ChangeTracker
@@ -23,7 +25,7 @@ from corotui.ring.history.store import as_inferred, latest_events
 from corotui.ring.log import follow_logs
 from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
 from corotui.ring.resources import with_pacemaker
-from corotui.ring.service_query import query_blocked, query_ha
+from corotui.ring.service_query import query_blocked, query_errors, query_ha
 from corotui.ring.watch import watch as watch_ring
 from corotui.rollout.history.journal import STEPS, Journal, RunRecord, is_in_progress
 from corotui.workflow.local_state import LocalState
@@ -35,6 +37,7 @@ from corotui.workflow.state import Progress, ProgressKind, WorkflowState
 from corotui.workflow.unfinished import with_unfinished
 
 _LATE_EVENT_WINDOW = 3.0  # seconds after a monitoring gap in which events may still belong to the gap
+_MAX_EXPLAINED = 4  # failed actions whose logs are read for the details
 _POLL_INTERVAL = 0.5  # seconds between two reads of the journal
 
 
@@ -68,16 +71,21 @@ class WatchedRing(Operations):
             ring = replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
             return with_unfinished(ring, self.directory)
 
-    async def inspect(self) -> Inspection:
-        """Query the scores and operations on the node that last reported Pacemaker's state. Changes nothing.
+    async def inspect(self, is_relevant: Callable[[AgentAction], bool]) -> Inspection:
+        """Query the scores and operations, and the logged errors of the latest failures that `is_relevant` selects.
 
-        This is not an operation, so it can run during a change. Raises the errors of `inspect_pacemaker`.
+        This changes nothing and is not an operation, so it can run during a change. Raises the errors of
+        `inspect_pacemaker`.
         """
-        pacemaker = self.state.ring.pacemaker if self.state.ring else None
-        if pacemaker is None:
+        ring = self.state.ring
+        if ring is None or ring.pacemaker is None:
             raise WorkError("No node has reported the state of Pacemaker.", changed="")
         connections = await self.shells.connections()
-        return await inspect_pacemaker(await connections.shell(pacemaker.asked))
+        inspection = await inspect_pacemaker(await connections.shell(ring.pacemaker.asked))
+        failed = [item.action for item in inspection.operations if item.result is OperationResult.FAILED]
+        failures = list(filter(is_relevant, failed))[:_MAX_EXPLAINED]
+        errors = await asyncio.gather(*(query_errors(ring, failure, connections.shell) for failure in failures))
+        return replace(inspection, errors=dict(zip(failures, errors, strict=True)))
 
     def _with_outside_changes(self, ring: Ring) -> Ring:
         return with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)

@@ -125,7 +125,7 @@ async def test_opened_cluster_shows_no_state_of_the_previous_one(here: Path) -> 
         assert "web" in ui.text
         assert "message of db" not in ui.text
         assert "Too late" not in ui.text
-        assert "Doctor" not in ui.text
+        assert ui.pane.heading != "Doctor"
         await ui.press("question_mark")
         assert "── Nodes ─" in ui.text
         await ui.press("escape", "q", "enter")

@@ -79,7 +79,7 @@ async def test_switch_to_another_workflow_step_does_not_interrupt_typing_a_comma
         ui.workflow.go_to(Step.RING)
         await ui.press(*"lp", "enter")
         assert isinstance(ui.app.screen, HelpDialog)
-        assert ui.app.screen.heading == "Ring"
+        assert ui.app.screen.heading == "Overview"
 
 
 @pytest.mark.parametrize(("name", "is_planned"), [("node2", True), ("node", False), ("node22", False), ("", False)])

@@ -8,12 +8,13 @@ import pytest
 
 from corotui.cli.definitions import COMMANDS
 from corotui.console.help_topics import TOPICS
-from corotui.workflow.state import Step
+from corotui.console.navigation import SETUP_STEPS
 
 
 def test_every_screen_has_a_help_topic() -> None:
-    steps = [step.title() for step in Step]
-    assert [topic.title for topic in TOPICS] == ["Clusters", *steps, "Doctor", "Review", "Incidents"]
+    steps = [step.title() for step in SETUP_STEPS]
+    screens = ["Overview", "Details", "Ring", "Doctor", "Review", "Incidents"]
+    assert [topic.title for topic in TOPICS] == ["Clusters", *steps, *screens]
 
 
 @pytest.mark.parametrize("command", [command for topic in TOPICS for command in topic.commands])

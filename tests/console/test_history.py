@@ -48,7 +48,7 @@ async def test_enter_expands_an_operation_from_the_journal(tmp_path) -> None:
     event = replace(LEFT, at=record.began)
     state = replace(console_states.ring(), directory=str(directory.path), ring_events=(event,))
     async with console(state) as ui:
-        await ui.press("end")
+        await ui.press("6", "end")
         assert "by root@bastion" in ui.text
         assert "node1 left" not in ui.text
         await ui.press("enter")
@@ -75,22 +75,22 @@ def running(name: str) -> Resource:
     return Resource(name, "ocf:heartbeat:Dummy", ("node1",))
 
 
-def test_header_lists_running_resources_if_they_fit() -> None:
-    lines = [header(width, running("db"), running("vip")) for width in (80, 50)]
-    assert ["db and vip running" in line for line in lines] == [True, False]
+def test_header_counts_running_services_if_that_fits() -> None:
+    lines = [header(width, running("db"), running("vip")) for width in (80, 56)]
+    assert ["2 services up" in line for line in lines] == [True, False]
     assert all("quorate, 3 of 3 members" in line for line in lines)
 
 
 @pytest.mark.parametrize("width", [60, 80, 160])
 def test_header_shows_stopped_resource_before_the_quorum_status(width: int) -> None:
     line = header(width, running("pgsql"), running("mon"), Resource("vip"))
-    assert line.index("vip stopped") < line.index("quorate")
+    assert line.index("vip is down") < line.index("quorate")
     assert "pgsql" not in line
 
 
 def test_header_counts_problems_if_their_names_do_not_fit() -> None:
     failed = (replace(running(f"postgresql-instance-{number}"), failed=True) for number in range(3))
-    assert "3 resources failed" in header(80, *failed)
+    assert "3 services are down" in header(80, *failed)
 
 
 def test_header_ignores_disabled_resources() -> None:
@@ -108,4 +108,4 @@ def test_header_shows_a_doubtful_resource_instead_of_the_running_ones(changes: d
 
 def test_header_shows_lost_quorum_first() -> None:
     line = header(80, Resource("vip"), quorate=False)
-    assert line.index("members") < line.index("vip stopped")
+    assert line.index("no quorum") < line.index("vip is down")

@@ -17,11 +17,14 @@ from corotui.console.background import BackgroundTasks
 from corotui.console.main_screen import render_step_list
 from corotui.console.panes import configuration, doctor, nodes, rollout, software
 from corotui.console.render import network
+from corotui.console.render.grid import render_grid
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import Row
+from corotui.console.render.overview import render_nodes, render_problems
 from corotui.console.render.ring import render_events, render_ring
 from corotui.console.style import DARK, StyleContext
 from corotui.console.terminal.clipboard import Clipboard
+from corotui.ring.overview.model import make_overview
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
 from tests.support.console_scenes import SCENES
@@ -48,6 +51,11 @@ def rows_of(state: WorkflowState) -> list[Row]:
         *render_step_list(state),
         Row(render_header(state, context)),
     ]
+    if state.ring is not None:
+        overview = make_overview(state.ring)
+        rows += render_problems(state.ring, overview, context, most=3)
+        rows += render_nodes(state.ring, overview.nodes, context, is_open=True)
+        rows += render_grid(overview, context, lambda _: True)
     if state.conf is not None:
         conf = state.conf + b"\ntotem {\n    " + HOSTILE.encode("utf-8", "replace") + b": x\n}\n"
         rows += configuration.render_diagnostics(check(parse(conf)), context)

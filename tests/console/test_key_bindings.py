@@ -170,6 +170,7 @@ async def test_cluster_node_is_rejected_as_qnetd_host() -> None:
 
 async def test_ring_footer_shows_stop_and_restart_at_80_columns() -> None:
     async with console(console_states.ring()) as ui:
+        await ui.press("6")
         assert {"s", "R", "d", "?"} <= set(ui.lines[-1].split())
 
 

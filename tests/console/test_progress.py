@@ -65,7 +65,7 @@ async def test_header_shows_a_service_that_a_running_change_is_stopping() -> Non
     pacemaker = Pacemaker(PacemakerStatus.KNOWN, resources=(web,))
     ring = replace(state.ring, pacemaker=pacemaker, change=UnfinishedChange("Stop", NOW, "", is_running=True))
     async with console(replace(state, ring=ring)) as ui:
-        assert "web down" in ui.lines[0]
+        assert "web is down" in ui.lines[0]
 
 
 def test_state_of_a_running_step_is_not_claimed_after_a_deviation() -> None:

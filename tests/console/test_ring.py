@@ -1,7 +1,9 @@
-"""The Ring step: past states, node logs, and clusters of 100 nodes."""
+"""The Ring screen: past states, node logs, and clusters of 100 nodes."""
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -50,6 +52,13 @@ def directory(tmp_path: Path) -> Directory:
     return made
 
 
+@asynccontextmanager
+async def ring_screen(state: WorkflowState, size: tuple[int, int] = (80, 24)) -> AsyncIterator[Console]:
+    async with console(state, size) as ui:
+        await ui.press("6")
+        yield ui
+
+
 def state(directory: Directory) -> WorkflowState:
     return replace(console_states.ring(), directory=str(directory.path), ring_events=())
 
@@ -63,7 +72,7 @@ async def press_and_read(ui: Console, *keys: str) -> str:
 
 
 async def test_history_keys_move_between_events(directory: Directory) -> None:
-    async with console(state(directory)) as ui:
+    async with ring_screen(state(directory)) as ui:
         assert "HISTORY" not in ui.words
         assert f"HISTORY: {format_clock(JOINED)}, 4 h ago" in await press_and_read(ui, "<")
         earlier = await press_and_read(ui, "<")
@@ -80,7 +89,7 @@ async def test_history_keys_move_between_events(directory: Directory) -> None:
 async def test_keys_for_disruptive_actions_are_disabled_while_a_past_cluster_state_is_shown(
     directory: Directory,
 ) -> None:
-    async with console(state(directory)) as ui:
+    async with ring_screen(state(directory)) as ui:
         await press_and_read(ui, "<")
         before = ui.called
         await ui.press("R", "s", "U")
@@ -89,13 +98,13 @@ async def test_keys_for_disruptive_actions_are_disabled_while_a_past_cluster_sta
 
 async def test_enter_on_an_event_shows_the_state_at_that_time(directory: Directory) -> None:
     events = (legacy_event(LEFT, "node3 lost (no leave message)", Severity.WARNING, "node3"),)
-    async with console(replace(state(directory), ring_events=events), (120, 40)) as ui:
+    async with ring_screen(replace(state(directory), ring_events=events), (120, 40)) as ui:
         assert f"HISTORY: {format_clock(LEFT)}" in await press_and_read(ui, "end", "enter")
 
 
 async def test_header_shows_no_age_if_no_node_has_responded(directory: Directory) -> None:
     silent = merge_views([node_view(name, reachable=False, taken_at=0.0) for name in NAMES], EXPECTED)
-    async with console(replace(state(directory), ring=silent)) as ui:
+    async with ring_screen(replace(state(directory), ring=silent)) as ui:
         assert ui.lines[0].endswith("no node has responded yet ")
 
 
@@ -103,7 +112,7 @@ async def test_at_command_shows_the_state_at_a_typed_time(
     directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("corotui.console.command_line.time.time", lambda: NOW)
-    async with console(state(directory)) as ui:
+    async with ring_screen(state(directory)) as ui:
         typed = ("colon", *"at 210m", "enter")
         assert f"HISTORY: {format_clock(NOW - 3.5 * HOUR)}, 3 h ago" in await press_and_read(ui, *typed)
         assert "HISTORY" in await press_and_read(ui, "escape", "o", *typed), "the past state replaces the log"
@@ -133,11 +142,12 @@ LOG = (
 
 
 async def test_merged_log_is_sorted_explained_and_filtered() -> None:
-    async with console(console_states.ring(), (100, 30)) as ui:
+    async with ring_screen(console_states.ring(), (100, 30)) as ui:
         ui.workflow.log = LOG
         await ui.press("o")
         await ui.until(lambda: "Members[2]" in ui.words)
-        order = [line for line in ui.lines if "[" in line and "node" in line]
+        order = [line for line in ui.lines if "corosync" in line and "node" in line]
+        assert all(line.index("corosync") > line.index("node") + len("node1 A") for line in order), "the source is last"
         assert [next(word for word in ("Members", "failed", "is down") if word in line) for line in order] == [
             "Members",
             "failed",
@@ -154,7 +164,7 @@ async def test_merged_log_is_sorted_explained_and_filtered() -> None:
 
 @pytest.mark.parametrize("size", [(80, 24), (100, 30)])
 async def test_enter_on_a_node_shows_its_links_and_its_own_log(size: tuple[int, int]) -> None:
-    async with console(console_states.ring(), size) as ui:
+    async with ring_screen(console_states.ring(), size) as ui:
         ui.workflow.log = LOG
         await ui.press("down", "enter")
         await ui.until(lambda: "Members[2]" in ui.words)
@@ -174,7 +184,7 @@ async def test_node_details_graph_latency_and_loss_over_the_chosen_span(tmp_path
     )
     with RingHistory(directory) as history:
         history.write(HistoryEntry(Watched(NOW - 1000, NOW, NOW), samples, ()))
-    async with console(replace(console_states.ring(), directory=str(directory.path)), (140, 30)) as ui:
+    async with ring_screen(replace(console_states.ring(), directory=str(directory.path)), (140, 30)) as ui:
         await ui.press("down", "enter")
         await ui.until(lambda: "█" in ui.words)
         assert "▇▇" in ui.words  # 40 % lost
@@ -236,7 +246,7 @@ def test_link_matrix_column_headers_show_as_much_of_each_node_name_as_fits(count
 async def test_enter_prepares_the_configuration_for_corosync_3_2(directory: Directory) -> None:
     plain = b"totem {\n    version: 2\n    transport: knet\n}\n"
     views = [replace(node_view(name), settings={"totem.transport": "knet"}) for name in NAMES]
-    async with console(replace(state(directory), conf=plain, ring=merge_views(views, EXPECTED))) as ui:
+    async with ring_screen(replace(state(directory), conf=plain, ring=merge_views(views, EXPECTED))) as ui:
         assert Need.ENCRYPTION.words[:30] in ui.words
         while ui.session.screen.pane.selected is not Need.ENCRYPTION:
             await ui.press("down")
@@ -245,7 +255,7 @@ async def test_enter_prepares_the_configuration_for_corosync_3_2(directory: Dire
         assert ui.session.state.step is Step.ROLLOUT
     encrypted = {"totem.crypto_cipher": "aes256", "totem.crypto_hash": "sha256"}
     views = [replace(view, settings=encrypted) for view in views]
-    async with console(replace(state(directory), ring=merge_views(views, EXPECTED))) as ui:
+    async with ring_screen(replace(state(directory), ring=merge_views(views, EXPECTED))) as ui:
         assert Need.NOTHING.words[:30] in ui.words
 
 
@@ -253,7 +263,7 @@ async def test_console_shows_progress_of_an_operation_started_later_by_another_p
     directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("corotui.console.session._POLL_OTHERS_INTERVAL", 0.01)
-    async with console(state(directory)) as ui:
+    async with ring_screen(state(directory)) as ui:
         for _ in range(5):
             await ui.settle()
         assert ui.called.count("follow") == 1

@@ -85,17 +85,12 @@ async def test_readonly_console_does_not_offer_to_save(tmp_path: Path) -> None:
     assert files(tmp_path) == []
 
 
-@pytest.mark.parametrize(("keys", "heading"), [((), "Doctor"), (("down", "6"), "")])
-async def test_doctor_opens_for_a_fault_unless_the_operator_has_pressed_a_key(
-    keys: tuple[str, ...], heading: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("corotui.console.panes.doctor.DoctorPane.query_nodes", lambda _: None)
+async def test_fault_does_not_change_the_screen() -> None:
     async with unsaved_console() as ui:
-        await ui.press(*keys)
         ui.workflow.update(ring=console_states.ring(healthy=False).ring)
         await ui.until(lambda: ui.session.background._watches["opening"].done())
         await ui.settle()
-        assert ui.pane.heading == heading
+        assert ui.pane.heading == "Overview"
 
 
 def test_members_without_ssh_access_are_no_fault() -> None:

@@ -12,6 +12,7 @@ from tests.support.nodes.cli_runner import directory, fingerprint, healthy, wipe
 from tests.support.nodes.console_driver import (
     LONG,
     MOST_KEYS,
+    OVERVIEW,
     PROMPT,
     press_enter,
     press_enter_until_ring,
@@ -65,7 +66,7 @@ def test_setup_with_sudo_password_never_shows_or_stores_it(practice_factory: Pra
         ui.press("Enter")
         password(ui, nodes)
         wait_until_idle(ui)
-        while "▸ Ring" not in ui.screen.text:
+        while OVERVIEW not in ui.screen.text:
             assert ui.presses < MOST_KEYS + len(nodes.password), ui.screen.text
             press_enter(ui)
         ui.wait_for("quorate, 3 of 3 members", LONG)
@@ -85,9 +86,9 @@ def test_reopened_console_completes_setup_interrupted_by_lost_terminal(clean: Pa
         ui.wait_for("commit")
         ui.hang_up()
     with terminal(str(clean)) as ui:
-        ui.wait_for("▸ R")
+        assert ui.read(lambda: "▸ Rollout" in ui.screen.text or OVERVIEW in ui.screen.text), ui.screen.text
         wait_until_idle(ui)
-        while "▸ Ring" not in ui.screen.text:
+        while OVERVIEW not in ui.screen.text:
             assert ui.presses < MOST_KEYS, ui.screen.text
             press_enter(ui)
         ui.wait_for("quorate, 3 of 3 members", LONG)

@@ -17,7 +17,7 @@ from corotui.rollout.overrides import Override, Refusal
 from corotui.workflow.state import NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states as states
 from tests.support import incident_samples as samples
-from tests.support import reviews
+from tests.support import overviews, reviews
 from tests.support.states import NAMES, NOW, facts
 
 FINGERPRINT = "SHA256:1hCwNQV9mXDvGZL5sRP3hHcu2zFQk2Q0eZqzT1pLbCE"
@@ -162,6 +162,17 @@ PANES: tuple[Scene, ...] = (
     Scene("rollout-loading", states.rolling()),
     Scene("rollout-error", states.rolling(running=False, error="corosync -t refuses the file.")),
     Scene("rollout-lost", replace(_lost(states.planned()), interrupted="A rollout to 3 nodes")),
+    Scene("overview-empty", _without_ring(busy=False)),
+    Scene("overview-ring", states.ring()),
+    Scene("overview-ring-lost", states.ring(healthy=False)),
+    Scene("overview-normal", overviews.database()),
+    Scene("overview-failover", overviews.failover()),
+    Scene("overview-error", overviews.failed_group()),
+    Scene("overview-stale", overviews.database(age=42)),
+    Scene("overview-large", overviews.large()),
+    Scene("overview-proxmox", overviews.proxmox()),
+    Scene("details-service", overviews.failed_group(), ("down", "down", "down", "enter")),
+    Scene("details-node", overviews.failed_group(), ("enter",)),
     Scene("ring-empty", _without_ring(busy=False), pane="ring"),
     Scene("ring-loading", _without_ring(busy=True), pane="ring"),
     Scene("ring-normal", states.ring(), pane="ring"),
@@ -210,6 +221,8 @@ DIALOGS: tuple[Scene, ...] = (
     Scene("dialog-add-node-error", states.fresh(), ("a", *"bad!", "enter")),
     Scene("dialog-type-network", states.network(), ("a", *"10.99.0.0/16")),
     Scene("dialog-add-qdevice", states.ring(), ("v",)),
+    Scene("dialog-move", overviews.database(), ("down", "down", "down", "m")),
+    Scene("dialog-maintenance", overviews.database(), ("M",)),
     Scene("dialog-quit", states.rolling(), ("q",)),
     Scene("dialog-difference", states.configured(), ("D",)),
     Scene(

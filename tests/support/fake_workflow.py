@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Collection, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -16,7 +16,11 @@ from corotui.console.panes.rollout import nodes_by_conf
 from corotui.directory import Directory
 from corotui.errors import CorotuiError, RefusedError
 from corotui.facts.model import IpNetwork
+from corotui.pacemaker.inspection import Inspection
+from corotui.pacemaker.resource_config import AgentAction
+from corotui.pacemaker.scenario import Scenario
 from corotui.ring.model import LoggedLine
+from corotui.rollout.actions.model import CHANGE, ActionPlan, ActionRequest, ActionStep
 from corotui.rollout.approval import Approved
 from corotui.rollout.execute.forget import ForgetPlan
 from corotui.rollout.model import (
@@ -39,6 +43,7 @@ from corotui.workflow.setup_errors import remedy_commands
 from corotui.workflow.state import MemberEdit, NodeStatus, Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 from tests.support.console_states import CONF
+from tests.support.states import NOW
 
 DONE = Outcome(RolloutStatus.DONE, "Done.")
 
@@ -59,10 +64,12 @@ class FakeWorkflow(Workflow):
         self.has_unsaved_edit = False
         self.log: tuple[LoggedLine, ...] = ()
         self.service_plan = Plan("db", CONF, "", ())
+        self.inspection = Inspection(NOW)
 
     # This class also implements each group of operations.
     edit = nodes = members = rollout = ring = doctor = incidents = resilience = property(lambda self: self)
     qdevice = property(lambda self: FakeQdevice(self))
+    actions = property(lambda self: FakeActions(self))
     fixes = property(lambda self: FakeFixes(self))
     pull = property(lambda self: FakePull(self))
     recovery = property(lambda self: FakeRecovery(self))
@@ -235,6 +242,11 @@ class FakeWorkflow(Workflow):
             yield line
         await asyncio.Event().wait()
 
+    async def inspect(self, is_relevant: Callable[[AgentAction], bool]) -> Inspection:
+        await self._work("inspect")
+        errors = {action: lines for action, lines in self.inspection.errors.items() if is_relevant(action)}
+        return replace(self.inspection, errors=errors)
+
     async def diagnose(self, at: float | None = None) -> None:
         await self._work("diagnose")
 
@@ -258,6 +270,19 @@ class FakeWorkflow(Workflow):
 
     async def close(self) -> None:
         self._call("close")
+
+
+@dataclass
+class FakeActions:
+    workflow: FakeWorkflow
+
+    async def plan(self, request: ActionRequest) -> ActionPlan:
+        await self.workflow._work("plan_action", request)
+        return ActionPlan(request, (ActionStep(CHANGE, f"{request.title}.", Scenario()),))
+
+    async def execute(self, approved: Approved[ActionPlan]) -> Outcome:
+        await self.workflow._work("action", approved.plan.request)
+        return DONE
 
 
 @dataclass

@@ -15,6 +15,8 @@ from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.session import Session
 from corotui.errors import CorotuiError
 from corotui.pacemaker.inspection import Inspection
+from corotui.pacemaker.resource_config import AgentAction
+from corotui.ring.overview.model import Overview
 from corotui.workflow.state import WorkflowState
 
 _PAUSE = 2.0  # seconds between two queries, because each one runs Pacemaker's scheduler
@@ -86,16 +88,25 @@ class DetailsPane(ClusterPane):
 
     async def _inspect(self) -> None:
         version = self._cib_version
+        subject = self.console.subject
         try:
-            self._inspection = await self.workflow.ring.inspect()
+            self._inspection = await self.workflow.ring.inspect(self._is_relevant)
             self._error = ""
             self._is_outdated = False
         except CorotuiError as error:
             self._error = f"The scores and operations could not be read. {error}"
         finally:
-            self._version = version
+            self._version = version if subject == self.console.subject else None
         self.console.request_frame()
         await asyncio.sleep(_PAUSE)
+
+    def _is_relevant(self, action: AgentAction) -> bool:
+        subject = self.console.subject
+        overview = self.console.overview or Overview((), (), ())
+        if not isinstance(subject, GridItem):
+            return any(node.name == subject and node.pacemaker_name == action.node for node in overview.nodes)
+        rows = [part for row in overview.rows if row.name == subject.service for part in (row, *row.parts)]
+        return any(row.resource == action.resource for row in rows)
 
     def _query_again(self) -> None:
         self._version = None

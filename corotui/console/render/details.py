@@ -162,6 +162,11 @@ def _render_operations(
         rows.append(line)
         if operation.action.reason:
             rows += context.text(operation.action.reason, style="needs", first=_INDENT)
+        errors = inspection.errors.get(operation.action, ()) if inspection else ()
+        if errors is None:
+            rows += context.note(f"The log of {operation.action.node} could not be read.", first=_INDENT)
+        else:
+            rows += context.text(*errors, first=faint(f"{_INDENT}log: "))
     return rows
 
 

@@ -88,6 +88,8 @@ class GridRow:
     blocked_actions: tuple[PlannedAction, ...] = ()
     blocked_shutdowns: tuple[str, ...] = ()
     """The nodes that cannot shut down, because a resource of the service cannot stop."""
+    resource: str = ""
+    """The resource whose cells the row has, or "" if it combines those of its parts."""
 
     @property
     def needs_attention(self) -> bool:
@@ -189,6 +191,7 @@ class _Grid:
             failures=tuple(failure for item in resources for failure in self._failures.get(item.name, ())),
             blocked_actions=tuple(action for action in self._blocked if action.resource in names),
             blocked_shutdowns=tuple(node for node, held in self._shutdowns.items() if names.intersection(held)),
+            resource=main.name if has_own_cells else "",
         )
 
     def device_row(self, device: Resource) -> GridRow:
@@ -198,7 +201,7 @@ class _Grid:
 
     def _resource_row(self, resource: Resource) -> GridRow:
         state = ServiceState.UNKNOWN if self._is_cut_off(resource) else resource_state(resource)
-        return GridRow(resource.name, RowKind.PRIMITIVE, state, self._cells(resource))
+        return GridRow(resource.name, RowKind.PRIMITIVE, state, self._cells(resource), resource=resource.name)
 
     def _service_state(self, service: PacemakerService) -> ServiceState:
         if service.is_working and any(map(self._is_cut_off, service.resources)):

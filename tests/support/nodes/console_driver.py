@@ -7,6 +7,8 @@ from tests.support.terminal import Terminal
 MOST_KEYS = 20
 PROMPT = "[n "
 """The selected default button of a prompt. It appears once the prompt accepts keys."""
+OVERVIEW = "[0 Overview]"
+"""The navigation line's mark of the screen that follows the setup."""
 _YES_BUTTON = " y yes"
 LONG = 300.0  # seconds; allows for package downloads, or for a cluster forming on a busy machine
 
@@ -42,7 +44,7 @@ def press_enter(ui: Terminal) -> None:
 def press_enter_until_ring(ui: Terminal) -> None:
     """Press Enter and confirm each prompt until the cluster is quorate."""
     wait_for_first_screen(ui)
-    while "▸ Ring" not in ui.screen.text:
+    while OVERVIEW not in ui.screen.text:
         assert ui.presses < MOST_KEYS, ui.screen.text
         press_enter(ui)
     ui.wait_for("quorate, 3 of 3 members", LONG)

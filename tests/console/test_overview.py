@@ -1,0 +1,164 @@
+"""The Overview screen, its details and actions, the navigation, and results that become outdated."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from corotui.console.app import load_workflow
+from corotui.console.keymap.reader import read_keymap
+from corotui.console.keys import default_key
+from corotui.console.render.grid import GridItem
+from corotui.console.render.header import render_header
+from corotui.console.render.layout import RenderContext
+from corotui.directory import Directory
+from corotui.pacemaker.cib_history import AgentOperation, OperationResult
+from corotui.pacemaker.inspection import Inspection
+from corotui.rollout.actions.model import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
+from corotui.workflow.state import Step
+from tests.support import console_states, overviews
+from tests.support.open_console import Console, console
+from tests.support.overviews import DB, NODES
+from tests.support.states import NOW
+
+TO_SERVICE = ("down", "down", "down")
+IN_STANDBY = overviews.with_services(DB, nodes=(replace(NODES[0], standby=True), *NODES[1:]))
+
+
+def subjects(ui: Console) -> list[object]:
+    return [row.about for row in ui.pane.row_list.rows]
+
+
+@pytest.mark.parametrize(
+    ("state", "style"),
+    [
+        (overviews.failover(), "alarm"),
+        (console_states.ring(healthy=False), "alarm"),
+        (IN_STANDBY, "caution"),
+        (overviews.database(age=42), "caution"),
+        (console_states.ring(age=42), "caution"),
+    ],
+)
+def test_trouble_or_stale_data_colors_the_whole_header(state, style: str) -> None:
+    header = render_header(state, RenderContext(80, NOW))
+    assert ({name for _, name in header.pieces}, header.width) == ({style}, 80)
+
+
+async def test_large_cluster_shows_the_primary_and_finds_a_folded_member() -> None:
+    async with console(overviews.large(groups=100)) as ui:
+        assert "★ node32" in ui.text
+        assert GridItem("app99", "app99-0") in subjects(ui), "a service that is down is unfolded"
+        assert GridItem("app57", "app57-3") not in subjects(ui)
+        await ui.press("slash", *"app57-3", "enter")
+        assert ui.pane.selected == GridItem("app57", "app57-3")
+
+
+async def test_space_folds_the_selected_service() -> None:
+    async with console(overviews.database()) as ui:
+        await ui.press(*TO_SERVICE, "down", "space")
+        assert GridItem("pgsql", "pg-vip") not in subjects(ui)
+        assert ui.pane.selected == GridItem("pgsql")
+
+
+async def test_overview_of_a_quiet_cluster_does_not_change_with_time_or_latency() -> None:
+    for state in (overviews.database(), console_states.ring()):
+        async with console(state, (160, 48)) as ui:
+            before = ui.text
+            views = [
+                replace(view, taken_at=NOW - 5, links=tuple(replace(link, latency=999) for link in view.links))
+                for view in state.ring.nodes
+            ]
+            await ui.become(replace(state, ring=replace(state.ring, nodes=tuple(views))))
+            assert ui.text == before
+
+
+async def test_details_show_the_logged_error_and_escape_returns_to_the_service() -> None:
+    async with console(overviews.failed_group(), (100, 40)) as ui:
+        failure = overviews.NGINX_FAILURE
+        operation = AgentOperation(failure, OperationResult.FAILED)
+        ui.workflow.inspection = Inspection(NOW, operations=(operation,), errors={failure: ("bind() failed",)})
+        await ui.press(*TO_SERVICE, "enter")
+        await ui.until(lambda: "bind() failed" in ui.text)
+        await ui.press("escape")
+        assert ui.pane.selected == GridItem("web")
+
+
+@pytest.mark.parametrize(
+    ("state", "keys", "request_"),
+    [
+        (overviews.database(), ("S",), StandbyRequest(("node1",))),
+        (IN_STANDBY, ("S",), StandbyRequest(("node1",), is_on=False)),
+        (overviews.database(), ("M", "o"), MaintenanceRequest(("node1",))),
+        (overviews.database(), ("M", "c"), MaintenanceRequest()),
+        (overviews.with_services(DB, maintenance=True), ("M",), MaintenanceRequest(is_on=False)),
+        (overviews.database(), (*TO_SERVICE, "m", "down", "enter"), MoveRequest("pgsql", "node1")),
+        (overviews.failed_group(), (*TO_SERVICE, "C"), CleanupRequest("web")),
+        (overviews.database(), ("C",), CleanupRequest(node="node1")),
+        (overviews.database(), ("colon", *"move x y", "enter"), MoveRequest("x", "y")),
+        (overviews.database(), ("ctrl+p", *"standby node3", "enter"), StandbyRequest(("node3",))),
+    ],
+)
+async def test_action_runs_only_after_its_confirmation(state, keys, request_) -> None:
+    async with console(state) as ui:
+        await ui.press(*keys)
+        assert ("plan_action", request_) in ui.workflow.calls
+        assert "action" not in ui.called
+        await ui.press("y")
+        assert ("action", request_) in ui.workflow.calls
+
+
+async def test_actions_are_refused_in_readonly_mode_and_without_their_words() -> None:
+    async with console(overviews.database(), readonly=True) as ui:
+        await ui.press("S", "M", "C", "colon", *"cleanup", "enter")
+        ui.session.set_readonly(False)
+        await ui.press("colon", *"standby", "enter", "colon", *"maintenance", "enter")
+        assert "plan_action" not in ui.called
+
+
+async def test_right_key_visits_every_screen() -> None:
+    async with console(console_states.ring()) as ui:
+        visited = []
+        for _ in range(10):
+            await ui.press("right")
+            visited.append(ui.pane.heading or ui.step)
+    steps = ["nodes", "software", "network", "configuration", "rollout"]
+    assert visited == ["Ring", "Doctor", "Incidents", "Review", *steps, "Overview"]
+
+
+async def test_diagnosis_is_outdated_after_a_change_and_refreshes_once_the_cluster_is_stable() -> None:
+    findings = (console_states.FIREWALL,)
+    async with console(replace(overviews.database(), doctor=findings)) as ui:
+        await ui.press("d")
+        outdated = [ui.pane.is_outdated]
+        await ui.become(replace(overviews.failover(), doctor=findings))
+        outdated.append(ui.pane.is_outdated)
+        assert ui.called.count("diagnose") == 1
+        ui.app.style_context.now = lambda: NOW + 4
+        await ui.settle()
+        await ui.settle()
+        assert ui.called.count("diagnose") == 2
+        await ui.become(replace(ui.workflow.state, doctor=(console_states.LOOPBACK,)))
+        assert [*outdated, ui.pane.is_outdated] == [False, True, False]
+
+
+@pytest.mark.parametrize(("has_generation", "step"), [(True, Step.RING), (False, Step.NODES)])
+async def test_cluster_opens_on_the_overview_once_it_was_rolled_out(tmp_path: Path, has_generation, step) -> None:
+    directory = Directory.create(tmp_path / "db", "db")
+    (directory.path / "corosync.conf").write_bytes(console_states.CONF)
+    if has_generation:
+        directory.generations_dir.mkdir(parents=True)
+        (directory.generations_dir / "0001.conf").write_bytes(console_states.CONF)
+    workflow, _ = load_workflow(str(directory.path))
+    await workflow.close()
+    assert workflow.state.step is step
+
+
+def test_existing_keys_file_is_not_changed_by_the_new_default_keys(tmp_path: Path) -> None:
+    file = tmp_path / "keys.toml"
+    file.write_text('l = "m"\n[ring]\nw = "F2"\nS = "F3"\n')
+    keymap = read_keymap(file)
+    own = keymap.screen_keys["ring"]
+    assert [default_key(key, own) for key in ("m", "f2", "f3", "S")] == ["", "E", "f3", "S"]
+    assert default_key("m", keymap.global_keys["ring"]) == "l"
