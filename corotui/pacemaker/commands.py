@@ -110,8 +110,7 @@ def _cleanup_commands(scenario: Scenario) -> Iterator[str]:
         yield command(*cleanup)
         return
     for resource in scenario.cleans_up:
-        # Without --force, the command also clears the other members of the resource's group.
-        yield command(*cleanup, f"--resource={resource}", "--force")
+        yield command(*cleanup, f"--resource={resource}")
 
 
 def _constraint_command(operation: str, element: ET.Element) -> str:

@@ -168,6 +168,14 @@ def _protected_resources(assumed: Assumptions) -> dict[str, Resource]:
     }
 
 
+def with_fail_counts(assumed: Assumptions, sample: Sample) -> Assumptions:
+    """Return the assumptions with the counts of the known failures, which a plan's copy of the CIB does not have."""
+    counts = {}
+    for (resource, node), count in assumed.fail_counts.items():
+        counts[resource, node] = max(count, sample.cib.config.fail_counts.get(resource, {}).get(node, 0))
+    return replace(assumed, fail_counts=counts)
+
+
 def new_failures(assumed: Assumptions, sample: Sample) -> set[Instance]:
     """Return the instances that have failed since the plan was made, even if Pacemaker has recovered them.
 

@@ -11,6 +11,8 @@ import pytest
 from corotui.conf.document import config_version, parse
 from corotui.facts.pmxcfs import PmxcfsState
 from corotui.ring.model import NodeView, Ring
+from corotui.rollout.actions.model import StandbyRequest
+from corotui.rollout.actions.planner import plan_action
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.model import KeyAction, Plan, PlanOptions, ServiceRequest
 from corotui.rollout.node.snapshot import NodeSnapshot
@@ -20,6 +22,7 @@ from corotui.rollout.plan.situation import Situation
 from corotui.rollout.proxmox.plan import PUBLISH_COMMAND, direct_nodes, with_ha_resume
 from corotui.rollout.proxmox.refusals import with_outdated_directory
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod
+from corotui.ssh.fanout import Shells
 from corotui.ssh.file_scripts import sha256_of
 from corotui.stack.proxmox import ArmState
 from tests.support.rollout.plan_builder import (
@@ -245,3 +248,11 @@ def test_start_arms_ha_only_when_all_nodes_run() -> None:
     assert rebooted.changes_nothing
     assert not with_ha_resume(rebooted, [stop]).changes_nothing
     assert with_ha_resume(service_plan(HEALTHY, "start"), [stop]).changes_nothing, "the operator has armed HA"
+
+
+async def test_everyday_action_is_refused() -> None:
+    situation = Situation(inputs_of(CONF, HEALTHY, PROXMOX_FACTS), Ring(True, True, 3, NAMES, ()))
+    action = await plan_action(StandbyRequest(("node1",)), situation, Shells({}))
+    assert [(refusal.code, "ha-manager" in refusal.next_step) for refusal in action.refusals] == [
+        ("no-pacemaker", True)
+    ]

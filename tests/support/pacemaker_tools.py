@@ -13,7 +13,7 @@ from pathlib import Path
 from corotui.practice.image import Image, ensure_image
 
 RELEASES = {"2.1": "bookworm", "3.0": "trixie"}
-_TOOLS = ("cibadmin", "crm_mon", "crm_simulate", "crm_verify")
+_TOOLS = ("cibadmin", "crm_attribute", "crm_mon", "crm_simulate", "crm_verify")
 _WRAPPER = """\
 #!/bin/sh
 PCMK_schema_directory={root}/usr/share/pacemaker exec {loader} --library-path {libraries} {root}/usr/sbin/{tool} "$@"

@@ -18,7 +18,7 @@ from corotui.rollout.overrides import Refusal
 CHANGE = "change"
 """The name of the step that changes Pacemaker's settings, and waits until Pacemaker has reacted."""
 RELEASE = "release"
-"""The name of the step that removes the constraints of a move. It runs even if the move has failed."""
+"""The name of the step that removes the constraints of a move. It also runs if the move has failed."""
 APPLIED = "applied"
 """The detail of the journal entry which records that the commands of a step have run."""
 

@@ -81,33 +81,12 @@ class Move:
         return self._with_constraints(preference), self._with_constraints(preference, ban)
 
     def _constraint(self, node: str, *, is_ban: bool) -> MoveConstraint:
+        if self.resource.needs_promotion:  # in a bundle, the role belongs to the container and not to its host
+            node = instance_node(self.resource, node, self.subjects.state) or node
         return MoveConstraint(constraint_subject(self.service), node, is_ban, self.resource.needs_promotion)
 
     def _with_constraints(self, *constraints: MoveConstraint) -> Scenario:
         return Scenario(removes_constraints=self.leftovers, adds_constraints=constraints)
-
-    def release(self, change: Scenario) -> Scenario:
-        """Return the scenario that removes the constraints of `change` after the service has arrived."""
-        names = tuple(constraint.name for constraint in reversed(change.adds_constraints))
-        return Scenario(removes_constraints=names, gains_attributes=self._swapped_scores())
-
-    def _swapped_scores(self) -> tuple[NodeAttribute, ...]:
-        """Return the promotion scores after a switchover. Agents give the primary the highest score."""
-        if not self.resource.needs_promotion:
-            return ()
-        name = self.resource.name
-        config = self.subjects.cib.config
-        old = self.resource.promoted[0]
-        new = instance_node(self.resource, self.target, self.subjects.state)
-        if config.promotion_score(name, old) is None:  # the agent in a bundle can set the scores on the hosts
-            old = self.sources[0]
-            new = self.target
-        old_score = config.promotion_score(name, old)
-        new_score = config.promotion_score(name, new)
-        if old_score is None or new_score is None or new_score >= old_score:
-            return ()
-        attribute = f"{PROMOTION_SCORE}{name}"
-        return NodeAttribute(new, attribute, str(old_score)), NodeAttribute(old, attribute, str(new_score))
 
     def plan(self, change: Scenario) -> ActionPlan:
         """Return the plan that moves the service with the constraints of `change`."""
@@ -119,9 +98,10 @@ class Move:
         else:
             what = f"Move {name} from {source} to {self.target}"
             result = f"Moved {name} from {source} to {self.target}."
+        release = Scenario(removes_constraints=tuple(item.name for item in reversed(change.adds_constraints)))
         steps = (
             ActionStep(CHANGE, f"{what} with a temporary constraint.", change),
-            ActionStep(RELEASE, "Remove the constraint, even if the move fails.", self.release(change)),
+            ActionStep(RELEASE, "Remove the constraint, even if the move fails.", release),
         )
         warnings: tuple[str, ...] = ()
         if self.request.service not in (name, *self.resource.parents):
@@ -145,6 +125,24 @@ def release_step(constraints: Sequence[str]) -> ActionStep:
     """Return the step that removes the constraints of an earlier move."""
     what = f"Remove the temporary constraint {format_list(constraints)}."
     return ActionStep(RELEASE, what, Scenario(removes_constraints=tuple(constraints)))
+
+
+def settled_scores(moved_resource: str, state: Pacemaker, config: Cib) -> tuple[NodeAttribute, ...]:
+    """Return the promotion scores that change after a switchover. Agents give the primary the highest score."""
+    for service in state.services:
+        resource = leading_resource(service)
+        if constraint_subject(service) != moved_resource or len(resource.promoted) != 1:
+            continue
+        primary = resource.promoted[0]
+        if config.promotion_score(resource.name, primary) is None:  # in a bundle, the scores can be on the hosts
+            primary = hosts_of(service, state)[0]
+        found = {node: config.promotion_score(resource.name, node) for node in config.attributes}
+        scores = {node: score for node, score in found.items() if score is not None}
+        if primary in scores and scores[primary] < max(scores.values()):
+            former = max(scores, key=scores.__getitem__)
+            name = f"{PROMOTION_SCORE}{resource.name}"
+            return NodeAttribute(primary, name, str(scores[former])), NodeAttribute(former, name, str(scores[primary]))
+    return ()
 
 
 def refuse_service(move: Move) -> Refusal | None:

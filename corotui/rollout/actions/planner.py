@@ -16,14 +16,23 @@ from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.expected import expected_ring
 from corotui.rollout.actions.model import (
+    RELEASE,
     ActionPlan,
     ActionRequest,
+    ActionStep,
     CleanupRequest,
     MaintenanceRequest,
     MoveRequest,
     StandbyRequest,
 )
-from corotui.rollout.actions.move import Move, refuse_service, refuse_target, refuse_unreached, return_risk
+from corotui.rollout.actions.move import (
+    Move,
+    refuse_service,
+    refuse_target,
+    refuse_unreached,
+    return_risk,
+    settled_scores,
+)
 from corotui.rollout.actions.settings import plan_cleanup, plan_maintenance, plan_standby
 from corotui.rollout.actions.subjects import Subjects
 from corotui.rollout.expectation import Expectation, placements_of
@@ -125,14 +134,23 @@ async def forecast_action(request: ActionRequest, subjects: Subjects, run_schedu
 async def forecast_steps(plan: ActionPlan, subjects: Subjects, run_scheduler: Simulate) -> Forecast:
     """Simulate each step on the result of the previous one. If that fails, the impact is unknown."""
     simulations: list[Simulation] = []
+    state = subjects.state
     cib = subjects.cib
     try:
         for step in plan.steps:
-            simulations.append(await run_scheduler(cib, step.scenario))
+            simulations.append(await run_scheduler(cib, _with_scores(plan, step, state, cib)))
+            state = simulations[-1].after
             cib = simulations[-1].cib
     except WorkError as error:
         return Forecast(plan, risks=(failed_simulation(subjects.state.asked, error),))
     return Forecast(plan, tuple(simulations))
+
+
+def _with_scores(plan: ActionPlan, step: ActionStep, state: Pacemaker, cib: CibCopy) -> Scenario:
+    """Return the scenario of a step. Constraints are removed only after the agent has updated its scores."""
+    if step.name != RELEASE:
+        return step.scenario
+    return replace(step.scenario, gains_attributes=settled_scores(plan.moved_resource, state, cib.config))
 
 
 async def _forecast_move(move: Move, run_scheduler: Simulate) -> Forecast:
@@ -164,13 +182,13 @@ async def _simulate_move(move: Move, run_scheduler: Simulate) -> Forecast:
         moved = await run_scheduler(cib, change)
         if move.hosts_in(moved.after) != (move.target,):
             continue
-        released = await run_scheduler(moved.cib, move.release(change))
+        plan = move.plan(change)
+        released = await run_scheduler(moved.cib, _with_scores(plan, plan.steps[-1], moved.after, moved.cib))
         final = move.hosts_in(released.after)
         if final == (move.target,):
-            return Forecast(move.plan(change), (moved, released))
+            return Forecast(plan, (moved, released))
         result = f"{move.service.name} did not stay on {move.target}, as the plan announced."
-        plan = replace(move.plan(change), result=result, inverse=None)
-        return Forecast(plan, (moved, released), (return_risk(move, final),))
+        return Forecast(replace(plan, result=result, inverse=None), (moved, released), (return_risk(move, final),))
     return _refused(move, refuse_unreached(move))
 
 
@@ -186,7 +204,8 @@ def with_impact(forecast: Forecast, subjects: Subjects, predictor: Predictor) ->
     steps = plan.steps
     warnings = [*plan.warnings, *_cluster_warnings(state)]
     if simulations:
-        is_exact = not has_election(simulations) and not any(simulation.probed for simulation in simulations)
+        is_uncertain = has_election(simulations) or any(simulation.probed for simulation in simulations)
+        is_exact = bool(plan.moved_resource) or not is_uncertain  # a move to any other node has failed
         expectations = [Expectation(placements_of(item.after), is_exact, item.outages) for item in simulations]
         steps = tuple(replace(step, expectation=item) for step, item in zip(steps, expectations, strict=True))
         warnings += agent_warnings(simulations)

@@ -30,6 +30,9 @@ from corotui.rollout.plan.situation import Situation
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.ssh.lock import lock_nodes
 
+_FINISH_INSTEAD = "To finish the interrupted action instead, run `corotui recover`."
+_CLOSE_INSTEAD = "To close the interrupted action without changing anything, run `corotui recover --forget`."
+
 
 @dataclass(frozen=True, slots=True)
 class InterruptedAction:
@@ -59,7 +62,7 @@ async def plan_action_recovery(
     """Return the plan that finishes the action or, with `undo`, reverts it. Changes nothing."""
     forecaster = partial(forecast_recovery, action, undo)
     plan = await plan_with(forecaster, action.record.request, situation, shells)
-    close = "To close the interrupted action without changing anything, run `corotui recover --forget`."
+    other = _FINISH_INSTEAD if undo else _CLOSE_INSTEAD
     return RecoveryPlan(
         RecoveryAction.ROLL_BACK if undo else RecoveryAction.FINISH,
         action.run_id,
@@ -68,7 +71,7 @@ async def plan_action_recovery(
         plan.impact,
         action.record.inherited,
         plan.fingerprint,
-        tuple(replace(check, next_step=f"{check.next_step} {close}".lstrip()) for check in plan.failed_checks),
+        tuple(replace(check, next_step=f"{check.next_step} {other}".lstrip()) for check in plan.failed_checks),
         everyday_action=plan,
     )
 
@@ -79,8 +82,7 @@ async def forecast_recovery(
     """Choose the steps that are left, and simulate them."""
     record = action.record
     if undo and record.inverse is None:
-        what = f"{action.title} cannot be rolled back."
-        refusal = Refusal("no-rollback", what, next_step="Run `corotui recover` to finish it.")
+        refusal = Refusal("no-rollback", f"{action.title} cannot be rolled back.")
         return Forecast(ActionPlan(record.request, failed_checks=(refusal,)))
     if undo and record.inverse is not None:
         return await forecast_action(record.inverse, subjects, run_scheduler)
@@ -128,4 +130,4 @@ async def recover_action(
         return replace(
             outcome, status=RolloutStatus.UNDONE, what=f"{recovery.title} was rolled back. {outcome.what}", revert=""
         )
-    return replace(outcome, what=f"{recovery.title} is no longer pending. {outcome.what}")
+    return replace(outcome, what=f"{recovery.title} was recovered. {outcome.what}")

@@ -10,11 +10,20 @@ from corotui.cluster.phrasing import format_list
 from corotui.errors import NOTHING_CHANGED, CorotuiError
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.moves import MOVE_LIFETIME
+from corotui.pacemaker.resource_config import ExitCode
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.switches import MAINTENANCE, STANDBY, is_switched_on
-from corotui.rollout.actions.model import ActionPlan, ActionRequest, MaintenanceRequest, MoveRequest, StandbyRequest
-from corotui.rollout.actions.subjects import hosts_of
+from corotui.pacemaker.values import PROBE
+from corotui.rollout.actions.model import (
+    ActionPlan,
+    ActionRequest,
+    CleanupRequest,
+    MaintenanceRequest,
+    MoveRequest,
+    StandbyRequest,
+)
+from corotui.rollout.actions.subjects import constraint_subject, hosts_of
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.downtime import ServiceDowntime
@@ -23,7 +32,6 @@ from corotui.rollout.impact import ServiceEffect
 from corotui.rollout.model import Outcome, RolloutStatus
 
 _MAX_SENTENCES = 6
-_NOT_INSTALLED = 5
 _RUN_DOCTOR = "Run `corotui doctor` to check the resources."
 _RUN_STATUS = "Run `corotui status` to check the resources."
 
@@ -68,9 +76,8 @@ def is_in_effect(scenario: Scenario, state: Pacemaker, cib: CibCopy) -> bool:
     for switch, nodes, is_on in switches:
         if any(is_switched_on(cib, node, switch) != is_on for node in nodes):
             return False
-    return not any(location.name in scenario.removes_constraints for location in cib.config.locations) or bool(
-        scenario.adds_constraints
-    )
+    removed = set(scenario.removes_constraints) - {constraint.name for constraint in scenario.adds_constraints}
+    return not any(location.name in removed for location in cib.config.locations)
 
 
 def repeated_failures(scenario: Scenario, cib: CibCopy) -> tuple[Difference, ...]:
@@ -78,8 +85,8 @@ def repeated_failures(scenario: Scenario, cib: CibCopy) -> tuple[Difference, ...
     differences = []
     for failure in cib.history.failures:
         is_selected = failure.resource in scenario.cleans_up and scenario.cleanup_node in ("", failure.node)
-        is_harmless = failure.task == "probe" and failure.exit_code == _NOT_INSTALLED
-        if is_selected and not is_harmless and failure.node in cib.history.online:
+        is_harmless = failure.task == PROBE and failure.exit_code == ExitCode.NOT_INSTALLED
+        if is_selected and not is_harmless:
             differences.append(Difference(DifferenceKind.FAILED, failure.resource, (failure.node,)))
     return tuple(differences)
 
@@ -96,7 +103,7 @@ def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:
     elif result.abandoned and not result.errors:
         status = RolloutStatus.INTERRUPTED
         sentences += [f"corotui stopped waiting for {result.abandoned}.", _describe_setting(plan, result)]
-        next_step = f"Pacemaker continues by itself. {_RUN_STATUS}"
+        next_step = f"Pacemaker continues its actions. {_RUN_STATUS}"
     elif result.is_as_planned and not result.is_disturbed:
         status = RolloutStatus.DONE
         sentences.append(plan.result)
@@ -143,8 +150,7 @@ def _describe_places(plan: ActionPlan, result: ActionResult) -> Iterator[str]:
         return
     unaffected = (ServiceEffect.KEEPS_RUNNING, ServiceEffect.ALREADY_DOWN)
     names = {impact.service for impact in plan.impact.services if impact.effect not in unaffected}
-    if isinstance(plan.request, MoveRequest):
-        names.add(plan.request.service)
+    names |= {service.name for service in state.services if constraint_subject(service) == plan.moved_resource}
     names -= {outage.name for outage in result.outages}
     services = [service for service in state.services if service.name in names and service.is_working]
     for service in services[:_MAX_SENTENCES]:
@@ -158,13 +164,15 @@ def _describe_setting(plan: ActionPlan, result: ActionResult) -> str:
     """Return what is left of an action that has not ended as planned."""
     if plan.moved_resource and result.needs_recovery:
         minutes = MOVE_LIFETIME // 60
-        return f"The temporary constraint may still exist. It loses its effect {minutes} minutes after the move began."
+        return f"The temporary constraint was not removed. It loses its effect {minutes} minutes after the move began."
     if plan.moved_resource:
         return "No constraint is left."
     if result.errors:
         return "The change may be in effect, or in effect in part."
     if any(difference.kind is DifferenceKind.NO_EFFECT for difference in result.differences):
         return ""
+    if isinstance(plan.request, CleanupRequest):
+        return "The earlier failures were cleared."
     return f"{plan.result} {describe_revert(plan.inverse)}".rstrip()
 
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Coroutine
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from typing import TypeVar
 
 from corotui.cluster.events import ProgressState
 from corotui.errors import CommandError, CorotuiError, WorkError
@@ -14,6 +16,7 @@ from corotui.pacemaker.commands import scenario_commands
 from corotui.pacemaker.scenario import Scenario
 from corotui.rollout.actions.model import APPLIED, RELEASE, ActionPlan, ActionStep, MaintenanceRequest
 from corotui.rollout.actions.result import ActionResult, describe_result, is_in_effect, repeated_failures
+from corotui.rollout.actions.subjects import constraint_subject
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.settling import IDLE_LIMIT, Observation, observations_until_idle, observe_first
@@ -23,6 +26,8 @@ from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import Difference, DifferenceKind, placement_differences
 from corotui.rollout.model import Outcome
 from corotui.ssh.fanout import StopRequest, attempts
+
+T = TypeVar("T")
 
 AGENT_LIMIT = 30.0
 """How long an idle Pacemaker may differ from the plan, in seconds. Agents update their scores in their next monitor."""
@@ -58,7 +63,7 @@ class ActionRun:
         return self._result.needs_recovery
 
     async def run(self) -> Outcome:
-        """Run the steps, and compare the result with the plan. The constraints of a move are removed in any case."""
+        """Run the steps, and compare the result with the plan. A failure does not skip the release of a move."""
         supervisor = self._supervisor
         if isinstance(self._plan.request, MaintenanceRequest):
             await supervisor.expect_maintenance(None)
@@ -68,7 +73,7 @@ class ActionRun:
                 for step in self._plan.steps:
                     await self._run_step(step, cib)
             with suppress(HaltedError):
-                await supervisor.waits.wait("the state of the services", _QUERY_LIMIT, self._verify())
+                await self._wait("the state of the services", _QUERY_LIMIT, self._verify())
         result = replace(
             self._result,
             deviations=tuple(supervisor.deviations),
@@ -85,6 +90,10 @@ class ActionRun:
         avoided = supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
         planned = {node for node, _ in self._plan.commands}
         return sorted(supervisor.assumed.pacemaker_names, key=lambda name: (name in avoided, name not in planned))
+
+    async def _wait(self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
+        """Wait for `work`. The next safe point of a move is its end, so only a second Ctrl+C ends its waits."""
+        return await self._supervisor.waits.wait(what, limit, work, is_patient=bool(self._plan.moved_resource))
 
     async def _check_cluster(self) -> CibCopy | None:
         """Return the current CIB, or None if the action must not begin."""
@@ -104,10 +113,10 @@ class ActionRun:
 
     async def _run_step(self, step: ActionStep, cib: CibCopy) -> None:
         steps = self._steps
+        if step.name == RELEASE and not await self._may_release(step):
+            self._result.needs_recovery = True
+            return
         steps.report_step(step.name, ProgressState.RUNNING)
-        if step.name == RELEASE and self._result.is_as_planned and not self._stop.requested:
-            with suppress(HaltedError):
-                await self._supervisor.waits.wait("the promotion scores", AGENT_LIMIT, self._wait_until_stable(step))
         try:
             await self._run_commands(step, cib)
         except CorotuiError as error:
@@ -118,22 +127,41 @@ class ActionRun:
             return
         self._result.needs_recovery = bool(step.scenario.adds_constraints)
         steps.journal.add_entries(steps.run_id, step.name, ProgressState.RUNNING, ("",), APPLIED)
+        await self._follow_pacemaker(step)
+
+    async def _may_release(self, step: ActionStep) -> bool:
+        """Wait until the constraints can be removed. False if the operator has ended a wait of the move.
+
+        A removal in the middle of a switchover makes Pacemaker switch back, because the former primary still has the
+        highest promotion score. With PAF, that promotion fails. The removal is then left to `recover`.
+        """
+        waits = self._supervisor.waits
+        if not self._result.errors and not waits.abandoned:
+            with suppress(HaltedError):
+                await self._wait("the placement to be stable", IDLE_LIMIT, self._until_stable(step))
+        return not waits.abandoned
+
+    async def _follow_pacemaker(self, step: ActionStep) -> None:
+        """Wait for Pacemaker's reaction to a step, and report the step's result."""
+        report = partial(self._steps.report_step, step.name)
         try:
-            waiting = self._wait_until_idle(step)
-            differences = await self._supervisor.waits.wait("Pacemaker to finish its actions", IDLE_LIMIT, waiting)
+            differences = await self._wait("Pacemaker to finish its actions", IDLE_LIMIT, self._until_idle(step))
         except HaltedError:
-            steps.report_step(step.name, ProgressState.FAILED, detail="interrupted")
+            report(ProgressState.DONE, detail="did not wait for Pacemaker")
             return
-        if not self._result.differences:  # a later step cannot reach its planned state after an earlier one has failed
+        if step.name == RELEASE and Difference(DifferenceKind.NO_EFFECT) in differences:
+            self._result.needs_recovery = True
+        if self._result.is_as_planned and differences:
             self._result.differences = differences
-        if differences:
-            steps.report_step(step.name, ProgressState.FAILED, detail="the result differs from the plan")
-        else:
-            steps.report_step(step.name, ProgressState.DONE, detail="Pacemaker is idle")
+            report(ProgressState.FAILED, detail="the result differs from the plan")
+        elif Difference(DifferenceKind.UNVERIFIED) in differences:
+            report(ProgressState.FAILED, detail="Pacemaker is still busy or is not responding")
+        else:  # after an earlier failure, a step cannot reach its planned state
+            report(ProgressState.DONE, detail="Pacemaker is idle")
 
     async def _run_commands(self, step: ActionStep, cib: CibCopy) -> None:
         """Run the commands of a step. Only the removal of constraints is repeated on other nodes after an error."""
-        lines = scenario_commands(step.scenario, cib, self._before.node_time or time.time())
+        lines = list(scenario_commands(step.scenario, cib, self._before.node_time or time.time()))
         nodes = self._nodes if step.name == RELEASE else self._nodes[:1]
         failure: CorotuiError = WorkError("No node with Pacemaker is reachable", changed="")
         for name in nodes:
@@ -151,7 +179,7 @@ class ActionRun:
     async def _observe(self, scenario: Scenario) -> Observation | None:
         return await observe_first(self._supervisor.shells, self._nodes, scenario)
 
-    async def _wait_until_idle(self, step: ActionStep) -> tuple[Difference, ...]:
+    async def _until_idle(self, step: ActionStep) -> tuple[Difference, ...]:
         """Wait until two successive queries show an idle Pacemaker, and return how its state differs from the plan."""
         supervisor = self._supervisor
         differences: tuple[Difference, ...] = ()
@@ -180,17 +208,20 @@ class ActionRun:
             return ()
         return tuple(placement_differences(step.expectation, now.simulation.before))
 
-    async def _wait_until_stable(self, step: ActionStep) -> None:
-        """Wait until the removal of the constraints would do no more than planned, or for AGENT_LIMIT seconds."""
+    async def _until_stable(self, step: ActionStep) -> None:
+        """Wait until the removal of the constraints would cause no unplanned interruption, or for IDLE_LIMIT."""
         removal = Scenario(removes_constraints=step.scenario.removes_constraints)
-        planned = () if step.expectation is None else step.expectation.placements
-        async for _ in attempts(AGENT_LIMIT, _PAUSE):
+        async for _ in attempts(IDLE_LIMIT, _PAUSE):
             now = await self._observe(removal)
-            if now is None or self._supervisor.is_disturbed or not planned:
+            if now is None or step.expectation is None or self._is_down(now):
+                return  # the removal may be what a service that is down needs
+            interrupts = any(action.interrupts for action in now.simulation.actions)
+            if not interrupts or not any(placement_differences(step.expectation, now.simulation.after)):
                 return
-            assert step.expectation is not None
-            if not any(placement_differences(step.expectation, now.simulation.after)):
-                return
+
+    def _is_down(self, now: Observation) -> bool:
+        services = now.simulation.before.services
+        return any(constraint_subject(item) == self._plan.moved_resource and not item.is_working for item in services)
 
     async def _verify(self) -> None:
         """Query the final state, and add the failures, interruptions and fencings that the polls have missed."""

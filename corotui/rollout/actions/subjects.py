@@ -47,12 +47,15 @@ class Subjects:
         raise _unknown("service", word, [service.name for service in self.state.services])
 
     def resources(self, word: str) -> tuple[str, ...]:
-        """Return the primitives of a service, or those with this ID or parent. Raises UsageError if there is none."""
+        """Return the primitives that a cleanup of this service or resource affects. Raises UsageError if none does.
+
+        `crm_resource` cleans up the whole group, clone or bundle. With --force, it misses instances of a clone.
+        """
         resources = self.state.resources
-        names = [item.name for item in resources if word in (item.service, item.name, *item.parents)]
-        if not names:
+        named = {_top_level(item) for item in resources if word in (item.service, item.name, *item.parents)}
+        if not named:
             raise _unknown("service", word, [service.name for service in self.state.services])
-        return tuple(names)
+        return tuple(item.name for item in resources if _top_level(item) in named)
 
 
 def leading_resource(service: PacemakerService) -> Resource:
@@ -65,7 +68,10 @@ def leading_resource(service: PacemakerService) -> Resource:
 
 def constraint_subject(service: PacemakerService) -> str:
     """Return the ID of the primitive, group, clone or bundle that a location constraint for the service must name."""
-    resource = leading_resource(service)
+    return _top_level(leading_resource(service))
+
+
+def _top_level(resource: Resource) -> str:
     return resource.parents[-1] if resource.parents else resource.name
 
 

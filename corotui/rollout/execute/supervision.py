@@ -24,6 +24,7 @@ from corotui.rollout.deviations import (
     Sample,
     pacemaker_deviations,
     ring_deviations,
+    with_fail_counts,
 )
 from corotui.rollout.downtime import DowntimeTracker, ServiceDowntime
 from corotui.rollout.execute.actions import ActionWatch
@@ -317,6 +318,8 @@ class Supervisor:
             return sample if comparable else None
 
     def _compare(self, sample: Sample) -> None:
+        if self.last is None:
+            self.assumed = with_fail_counts(self.assumed, sample)
         self.last = sample
         self.is_blind = False
         lost = {name: self._first_trouble[name] for name in self.nodes_with(DeviationKind.NODE_LOST)}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections.abc import Awaitable, Coroutine
 from dataclasses import replace
@@ -48,19 +49,27 @@ class Waits:
                 self._active[-1] = replace(waiting, limit=limit)
                 self._report(self._active[-1])
 
-    def _is_overdue(self, began: float) -> bool:
+    def _is_overdue(self, began: float, grace: float) -> bool:
         times = self._stop.interruptions[self._ignored :]
         if not times:
             return False
-        return bool(self.abandoned) or len(times) > 1 or time.monotonic() >= max(began, times[0]) + GRACE
+        return bool(self.abandoned) or len(times) > 1 or time.monotonic() >= max(began, times[0]) + grace
 
     async def wait(
-        self, what: str, limit: float, work: Coroutine[object, object, T], *, unless: asyncio.Event | None = None
+        self,
+        what: str,
+        limit: float,
+        work: Coroutine[object, object, T],
+        *,
+        unless: asyncio.Event | None = None,
+        is_patient: bool = False,
     ) -> T:
         """Return the result of `work`, which must be safe to cancel and must end after about `limit` seconds.
 
         `what` follows "waiting for". Raises HaltedError after the operator's interruption, or once `unless` is set.
+        If `is_patient` is set, only a second interruption ends the wait.
         """
+        grace = math.inf if is_patient else GRACE
         waiting = Waiting(what=what, limit=limit)
         self._active.append(waiting)
         self._report(waiting)
@@ -68,7 +77,7 @@ class Waits:
         task = asyncio.ensure_future(work)
         try:
             while not (await asyncio.wait([task], timeout=_PAUSE))[0]:
-                is_overdue = self._is_overdue(began)
+                is_overdue = self._is_overdue(began, grace)
                 if is_overdue:
                     self.abandoned = self.abandoned or what
                 if is_overdue or (unless is not None and unless.is_set()):
