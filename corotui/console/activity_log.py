@@ -157,7 +157,7 @@ class ActivityLog:
         entry = self._merge_into_recent("command", merge_key, event.node, event.at)
         if entry is None:
             name = event.command.rpartition("sh -s ")[2].partition(" ")[0]
-            summary = _SCRIPTS.get(name, "") if event.script else ""
+            summary = _SCRIPTS.get(name, "") if "sh -s " in event.command else ""
             text = summary
             if not text:
                 text = "$ " + summarize_command(event.command)
@@ -211,7 +211,7 @@ def _render_line(entry: LogEntry, context: RenderContext, node_count: int, name_
     names = format_node_names(entry.nodes, node_count)
     if entry.is_summary:
         names = f"{node_count} nodes" if names == "all" else names
-        return StyledLine(f"{entry.text} {names}  ", _render_outcome(entry, context))
+        return StyledLine(faint(f"{entry.text} {names}  "), _render_outcome(entry, context))
     nodes = StyledLine(StyledLine(names).pad(name_width), "  ")
     if entry.kind == "command":
         return spread(StyledLine(nodes, entry.text), _render_outcome(entry, context), context.width)

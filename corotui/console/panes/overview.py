@@ -14,6 +14,7 @@ from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.panes.details import render_subject
 from corotui.console.render.grid import GridItem, render_grid
+from corotui.console.render.header import is_planned_work
 from corotui.console.render.layout import WIDE, LazyRow, RenderContext, Row, StyledLine, sections
 from corotui.console.render.overview import (
     HEALTHY_NODES,
@@ -80,17 +81,14 @@ class OverviewPane(ClusterPane):
             problems += context.note("Press t to start corosync, or 1 to set up the cluster.")
         is_open = HEALTHY_NODES in self._toggled or bool(self.row_list.filter_text)
         nodes = render_nodes(ring, overview.nodes, context, is_open=is_open)
-        if note := self.render_operation_note(state, context):
-            problems = note + [replace(row, line=as_planned(row.line)) for row in problems]
-            nodes = [replace(row, line=as_planned(row.line)) for row in nodes]
-        return sections(problems, nodes, self._render_services(ring, overview, context))
+        services = self._render_services(ring, overview, context)
+        rows = sections([*self.render_operation_note(state, context), *problems], nodes, services)
+        return [LazyRow(partial(_planned, row), row.about) for row in rows] if is_planned_work(state) else rows
 
     def _render_services(self, ring: Ring, overview: Overview, context: RenderContext) -> list[Row]:
         """Return the grid, or the link matrix of a cluster without services."""
         if not overview.rows:
-            rows = [Row(row.line) for row in render_corosync(ring, context)]
-            is_planned = bool(self.render_operation_note(self.state, context))
-            return [Row(as_planned(row.line)) for row in rows] if is_planned else rows
+            return render_corosync(ring, context)
         is_stale = stale_services_time(ring, context.now) is not None
         inputs = (overview, context.width, frozenset(self._toggled), bool(self.row_list.filter_text), is_stale)
         if inputs != self._grid[0]:
@@ -122,7 +120,7 @@ class OverviewPane(ClusterPane):
             return
         width, height = self.size
         has_preview = self._is_tall and width >= WIDE
-        least = height * 2 // 5 if has_preview else _MIN_EVENTS_HEIGHT
+        least = height * 2 // 5 if has_preview else min(_MIN_EVENTS_HEIGHT, 2 + len(self.state.ring_events))
         below = max(least, height - len(self.row_list.rows) - 2) if height >= _MIN_HEIGHT else 0
         self._below.styles.height = below
         self._preview.display = has_preview
@@ -165,6 +163,10 @@ class OverviewPane(ClusterPane):
         if isinstance(subject, str):
             self.row_list.select(GridItem(subject))
         self._toggled ^= {subject}
+
+
+def _planned(row: Row) -> StyledLine:
+    return as_planned(row.line)
 
 
 def _dimmed(row: Row) -> StyledLine:

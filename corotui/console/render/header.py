@@ -22,7 +22,7 @@ from corotui.ring.model import Ring
 from corotui.ring.overview.grid import RowKind
 from corotui.ring.overview.model import Overview, Trouble, TroubleKind, make_overview
 from corotui.ring.overview.text import describe_trouble
-from corotui.workflow.state import ProgressKind, Step, WorkflowState
+from corotui.workflow.state import Step, WorkflowState
 
 _MAX_TROUBLES = 3
 _SEPARATOR = " · "
@@ -61,13 +61,17 @@ def render_header(
 
 def _look(state: WorkflowState, troubles: Sequence[Trouble], *, is_stale: bool) -> tuple[str, StyleName]:
     """Return the glyph and the style of the bar. Planned work is never red."""
-    progress = state.progress
-    is_changing = progress is not None and progress.running and progress.kind is ProgressKind.ROLLOUT
-    if is_changing and not is_stale and not _has_failure(state.ring):
+    if is_planned_work(state) and not is_stale:
         return "busy", "working"
     if troubles and troubles[0].severity is Severity.ERROR:
         return "failed", "alarm"
     return ("old" if is_stale else "needs"), "caution"
+
+
+def is_planned_work(state: WorkflowState) -> bool:
+    """True while a change is running and nothing has failed, so that an outage is part of the plan."""
+    progress = state.rollout_progress
+    return progress is not None and progress.running and not _has_failure(state.ring)
 
 
 def _has_failure(ring: Ring | None) -> bool:
