@@ -74,7 +74,7 @@ def maintenance(parser: Parser) -> None:
     description=f"""Moves a service to the given node, or to the node that Pacemaker chooses. For a promotable service,
 such as a replicated database, this is a switchover. A standby that is not fit for promotion is refused.
 
-The move uses a temporary constraint, and removes it afterwards, also after a failure. If the service would then move
+The move uses a temporary constraint, and removes it afterwards, also if it fails. If the service would then move
 back, the plan says so and requires --allow-finding moves-back.
 
 {_APPROVAL}""",

@@ -45,8 +45,11 @@ from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.stages import Stage
 from corotui.rollout.plan.takeovers import agent_warnings, has_election, registration_risks
-from corotui.ssh.fanout import Shells
+from corotui.rollout.proxmox.refusals import is_proxmox
+from corotui.ssh.fanout import Shells, attempts
 from corotui.stack.risks import StackRisk
+
+_PAUSE = 1.0
 
 Simulate = Callable[[CibCopy, Scenario], Awaitable[Simulation]]
 """A function that runs Pacemaker's scheduler on a copy of the CIB."""
@@ -69,14 +72,22 @@ async def plan_action(request: ActionRequest, situation: Situation, shells: Shel
     return await plan_with(partial(forecast_action, request), request, situation, shells)
 
 
-async def plan_with(forecaster: Forecaster, request: ActionRequest, situation: Situation, shells: Shells) -> ActionPlan:
-    """Return the plan whose steps `forecaster` chooses, or a refusal if Pacemaker's state cannot be read."""
+async def plan_with(
+    forecaster: Forecaster, request: ActionRequest, situation: Situation, shells: Shells, patience: float = 0.0
+) -> ActionPlan:
+    """Return the plan whose steps `forecaster` chooses, or a refusal if Pacemaker's state cannot be read.
+
+    The simulation does not complete the operations that are running, so this waits up to `patience` seconds for them.
+    """
     predictor = settings_predictor(situation)
     source = _source(predictor)
     if source is None:
         return ActionPlan(request, failed_checks=(_refuse_absent(situation),))
     shell = shells.shell(source)
-    state, cib = await fetch_state_and_cib(shell)
+    async for _ in attempts(patience, _PAUSE):
+        state, cib = await fetch_state_and_cib(shell)
+        if cib is None or not cib.history.has_pending_operations:
+            break
     if state is None or state.standing is not PacemakerStatus.KNOWN or cib is None:
         return ActionPlan(request, failed_checks=(_refuse_unread(source, state),))
     subjects = Subjects(state, cib, predictor.pacemaker_names)
@@ -97,11 +108,10 @@ def _source(predictor: Predictor) -> str | None:
 
 def _refuse_absent(situation: Situation) -> Refusal:
     inputs = situation.inputs
-    if any(facts.pmxcfs is not None for facts in inputs.facts.values()):
+    if any(is_proxmox(inputs.facts, name) for name in inputs.facts):
         what = "Proxmox VE does not use Pacemaker, which this command needs."
-        return Refusal(
-            "no-pacemaker", what, next_step="Use `ha-manager` to move guests or to put a node in maintenance."
-        )
+        next_step = "Use `ha-manager` to move guests or to put a node in maintenance."
+        return Refusal("no-pacemaker", what, next_step=next_step)
     stacks = [snapshot.stack for snapshot in inputs.snapshots.values()]
     if any(stack.cib is not None or stack.runs_pacemaker for stack in stacks):
         return Refusal("pacemaker-stopped", "Pacemaker is not running on any member.", next_step="Run `corotui start`.")
@@ -237,7 +247,7 @@ def _cluster_warnings(state: Pacemaker) -> list[str]:
     if not state.quorate:
         warnings.append("The cluster has no quorum. The change can be lost when this partition joins another one.")
     if state.in_transition:
-        warnings.append("Pacemaker is still running other actions. The prediction includes them.")
+        warnings.append("Pacemaker is still running other actions. The prediction does not know their results.")
     return warnings
 
 

@@ -30,6 +30,8 @@ from corotui.rollout.plan.situation import Situation
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.ssh.lock import lock_nodes
 
+_PATIENCE = 30.0
+"""Seconds for which the planning waits for the operations that the interrupted action has caused."""
 _FINISH_INSTEAD = "To finish the interrupted action instead, run `corotui recover`."
 _CLOSE_INSTEAD = "To close the interrupted action without changing anything, run `corotui recover --forget`."
 
@@ -61,7 +63,7 @@ async def plan_action_recovery(
 ) -> RecoveryPlan:
     """Return the plan that finishes the action or, with `undo`, reverts it. Changes nothing."""
     forecaster = partial(forecast_recovery, action, undo)
-    plan = await plan_with(forecaster, action.record.request, situation, shells)
+    plan = await plan_with(forecaster, action.record.request, situation, shells, _PATIENCE)
     other = _FINISH_INSTEAD if undo else _CLOSE_INSTEAD
     return RecoveryPlan(
         RecoveryAction.ROLL_BACK if undo else RecoveryAction.FINISH,
@@ -127,7 +129,6 @@ async def recover_action(
     if outcome.status is not RolloutStatus.DONE:
         return outcome
     if recovery.undo:
-        return replace(
-            outcome, status=RolloutStatus.UNDONE, what=f"{recovery.title} was rolled back. {outcome.what}", revert=""
-        )
+        what = f"{recovery.title} was rolled back. {outcome.what}"
+        return replace(outcome, status=RolloutStatus.UNDONE, what=what, revert="")
     return replace(outcome, what=f"{recovery.title} was recovered. {outcome.what}")

@@ -25,7 +25,7 @@ from corotui.rollout.actions.model import (
 )
 from corotui.rollout.actions.subjects import constraint_subject, hosts_of
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
-from corotui.rollout.deviations import Deviation, DeviationKind
+from corotui.rollout.deviations import Deviation
 from corotui.rollout.downtime import ServiceDowntime
 from corotui.rollout.expectation import Difference, DifferenceKind
 from corotui.rollout.impact import ServiceEffect
@@ -46,6 +46,8 @@ class ActionResult:
     """The failures of the action's own commands."""
     differences: tuple[Difference, ...] = ()
     deviations: tuple[Deviation, ...] = ()
+    is_disturbed: bool = False
+    """True after a deviation in the cluster itself, as opposed to a lost SSH connection."""
     outages: tuple[ServiceDowntime, ...] = ()
     state: Pacemaker | None = None
     """The final state, or None if it is unknown."""
@@ -56,11 +58,6 @@ class ActionResult:
     def is_as_planned(self) -> bool:
         """True if no command has failed, and no step has had another result than planned."""
         return not self.errors and not self.differences
-
-    @property
-    def is_disturbed(self) -> bool:
-        """True after a deviation in the cluster itself. A lost SSH connection does not affect the cluster."""
-        return any(deviation.kind is not DeviationKind.NODE_UNREACHABLE for deviation in self.deviations)
 
 
 def is_in_effect(scenario: Scenario, state: Pacemaker, cib: CibCopy) -> bool:

@@ -77,6 +77,7 @@ class ActionRun:
         result = replace(
             self._result,
             deviations=tuple(supervisor.deviations),
+            is_disturbed=supervisor.is_disturbed,
             outages=supervisor.downtime.latest if supervisor.is_disturbed else supervisor.downtime.ongoing,
             state=None if supervisor.is_blind or supervisor.last is None else supervisor.last.state,
             abandoned=supervisor.waits.abandoned,

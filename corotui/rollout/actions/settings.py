@@ -134,9 +134,8 @@ def plan_cleanup(request: CleanupRequest, subjects: Subjects) -> ActionPlan:
     failures = f"the failures of {format_list(resources, most=_MAX_NAMES)} on {places}"
     scenario = Scenario(cleans_up=resources, cleanup_node=node, cleans_up_all=selected is None)
     warnings += _retry_warnings(resources, subjects.state)
-    return ActionPlan(
-        request, (ActionStep(CHANGE, f"Clear {failures}.", scenario),), f"Cleared {failures}.", (*warnings,)
-    )
+    step = ActionStep(CHANGE, f"Clear {failures}.", scenario)
+    return ActionPlan(request, (step,), f"Cleared {failures}.", tuple(warnings))
 
 
 def _failed_instances(subjects: Subjects) -> set[tuple[str, str]]:
