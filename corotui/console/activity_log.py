@@ -33,6 +33,7 @@ _SCRIPTS = {
     "action-errors": "read the errors of a failed action on",
     "evidence": "collected evidence from",
     "facts": "collected facts from",
+    "fencing": "read the fencing setup on",
     "fetch-cib": "read the CIB on",
     "gap": "read earlier events from",
     "pacemaker": "read the resource state on",

@@ -165,6 +165,7 @@ PANES: tuple[Scene, ...] = (
     Scene("overview-empty", _without_ring(busy=False)),
     Scene("overview-ring", states.ring()),
     Scene("overview-ring-lost", states.ring(healthy=False)),
+    Scene("overview-ring-stale", states.ring(age=42)),
     Scene("overview-normal", overviews.database()),
     Scene("overview-failover", overviews.failover()),
     Scene("overview-error", overviews.failed_group()),

@@ -83,6 +83,7 @@ _SETTLE_TIME = 5.0
 """Events that occur up to this many seconds after an operation has ended are attributed to the operation."""
 _LOG_PREFIX = re.compile(r"\s*(?:\[([A-Z]+) *\]|(crit|error|warning|notice|info|debug):) +")
 """The subsystem that corosync puts before a message, or the level that Pacemaker puts there."""
+_LOUD_LEVELS = frozenset({"crit", "error", "warning"})
 _SEVERITY_ORDER = (None, Severity.OK, Severity.INFO, Severity.WARNING, Severity.ERROR)
 
 
@@ -149,7 +150,7 @@ def render_logs(lines: Sequence[LoggedLine], node: str, context: RenderContext) 
 
 
 def _render_line(line: LoggedLine, *, has_name: bool) -> StyledLine:
-    """Return a log line with its message before its source, marked if it does not occur in a healthy cluster."""
+    """Return a log line with its message before its source. A message of a healthy cluster is dim."""
     known = explain_line(line.text)
     severity = known.message.severity if known is not None else "info"
     first = "  " if severity == "info" else mark(severity)
@@ -158,7 +159,9 @@ def _render_line(line: LoggedLine, *, has_name: bool) -> StyledLine:
     message = line.text[prefix.end() :] if prefix else line.text
     source = [line.program, *filter(None, prefix.groups() if prefix else ())]
     name = f"{line.node} " if has_name else ""
-    return StyledLine((f"{clock} ", "context"), name, first, message, (f"  {' '.join(source)}", "context"))
+    is_notable = severity != "info" or not _LOUD_LEVELS.isdisjoint(source)
+    text: Piece = (message, "" if is_notable else "context")
+    return StyledLine((f"{clock} ", "context"), name, first, text, (f"  [{' '.join(source)}]", "context"))
 
 
 def render_node(node: NodeView, figures: LinkMetrics, span: str, context: RenderContext) -> list[Row]:

@@ -16,7 +16,7 @@ from corotui.pacemaker.inspection import Inspection
 from corotui.pacemaker.resource_config import Dependency, DependencyKind, ExitCode, Location
 from corotui.pacemaker.values import format_score
 from corotui.ring.model import Ring
-from corotui.ring.overview.details import Candidate, NodeDetails, ServiceDetails, node_details, service_details
+from corotui.ring.overview.details import CandidateNode, NodeDetails, ServiceDetails, node_details, service_details
 from corotui.ring.overview.grid import GridRow, RowKind
 from corotui.ring.overview.model import Overview
 from corotui.ring.overview.nodes import OverviewNode
@@ -85,16 +85,16 @@ def render_service(
     )
 
 
-def _render_candidates(candidates: Sequence[Candidate], context: RenderContext) -> list[Row]:
+def _render_candidates(candidates: Sequence[CandidateNode], context: RenderContext) -> list[Row]:
     def score(value: int | None) -> str:
         return "" if value is None else format_score(value)
 
-    def state(candidate: Candidate) -> StyledLine:
+    def state(candidate: CandidateNode) -> StyledLine:
         if candidate.cell is None and not candidate.node.is_healthy:
             return render_condition(candidate.node)
         return render_cell(candidate.cell)
 
-    columns: list[Column[Candidate]] = [Column("node", lambda item: item.node.name), Column("state", state)]
+    columns: list[Column[CandidateNode]] = [Column("node", lambda item: item.node.name), Column("state", state)]
     if any(item.score is not None for item in candidates):
         columns.append(Column("placement score", lambda item: score(item.score), right_aligned=True))
     if any(item.promotion_score is not None for item in candidates):

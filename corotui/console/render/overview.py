@@ -8,7 +8,17 @@ from typing import Final
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_clock, format_count
-from corotui.console.render.layout import EMPTY_LINE, RenderContext, Row, StyledLine, StyleName, faint, item, mark
+from corotui.console.render.layout import (
+    EMPTY_LINE,
+    STALE_AFTER,
+    RenderContext,
+    Row,
+    StyledLine,
+    StyleName,
+    faint,
+    item,
+    mark,
+)
 from corotui.console.render.table import Column, render_table
 from corotui.ring.model import Ring
 from corotui.ring.overview.model import Overview, are_services_unread
@@ -32,6 +42,10 @@ def stale_services_time(ring: Ring, now: float) -> float | None:
 def render_problems(ring: Ring, overview: Overview, context: RenderContext, most: int) -> list[Row]:
     """Return the `most` worst findings on one line each, or else that nothing has failed, if that is known."""
     rows: list[Row] = []
+    responded_at = max((node.taken_at for node in ring.nodes), default=0.0)
+    if responded_at and context.now - responded_at >= STALE_AFTER:
+        text = f"No node has responded since {format_clock(responded_at)}."
+        rows += context.text(text, style="needs", first=mark("old"))
     if (taken_at := stale_services_time(ring, context.now)) is not None:
         text = f"The services are shown as they were at {format_clock(taken_at)}."
         rows += context.text(text, style="needs", first=mark("old"))

@@ -210,7 +210,7 @@ def _render_peer(node: NodeView, peer: str, *, wide: bool, has_latency: bool = T
     else:
         state = "up"
         text = f" {latency_text(best)}" if has_latency else " up"
-    return StyledLine(GLYPHS[state], text if wide else "")
+    return StyledLine(GLYPHS[state], (text if wide else "", "broken" if state == "down" else ""))
 
 
 def _render_age(node: NodeView, context: RenderContext) -> StyledLine:

@@ -24,7 +24,7 @@ MAX_OPERATIONS = 20
 
 
 @dataclass(frozen=True, slots=True)
-class Candidate:
+class CandidateNode:
     """A node as a place for a service."""
 
     node: OverviewNode
@@ -42,7 +42,7 @@ class ServiceDetails:
     """Why a service or fence device runs where it does, and what it has done."""
 
     resources: tuple[Resource, ...]
-    candidates: tuple[Candidate, ...]
+    candidates: tuple[CandidateNode, ...]
     """The nodes on which the service is active come first."""
     settings: Mapping[str, Setting]
     """The meta attributes that affect the placement of the main resource."""
@@ -84,7 +84,8 @@ def service_details(
     for node in overview.nodes:
         name = node.pacemaker_name
         attributes = _attributes_about(_attributes(name, cib, inspection), used, resources)
-        candidates.append(Candidate(node, row.cells.get(node.name), scores.get(name), promotion.get(name), attributes))
+        cell = row.cells.get(node.name)
+        candidates.append(CandidateNode(node, cell, scores.get(name), promotion.get(name), attributes))
     candidates.sort(key=lambda candidate: candidate.cell is None or not candidate.cell.is_active)
     relations = [
         relation

@@ -58,7 +58,7 @@ def run_console(ground: Ground, directory: str) -> Iterator[tuple[str, bytes]]:
             session.wait_for(text)
             session.answer(*secret.value.decode(), "Enter")
         wait_until_idle(session)
-        for step in (1, 2, 3, 5, 6):
+        for step in (1, 2, 3, 5, 6, 0, "Enter"):  # Enter opens the details of a node
             session.press(str(step))
             wait_until_idle(session)
             session.read(lambda: False, 0.5)
