@@ -36,6 +36,7 @@ _SCRIPTS = {
     "fencing": "read the fencing setup on",
     "fetch-cib": "read the CIB on",
     "gap": "read earlier events from",
+    "logs": "read the logs of",
     "pacemaker": "read the resource state on",
     "proxmox-ha": "read the HA status on",
     "ring": "read the cluster state on",
