@@ -30,12 +30,18 @@ _MERGE_WINDOW = 1.0  # seconds within which the same command on another node joi
 _MERGE_DEPTH = 24  # number of recent entries that are candidates for merging
 
 _SCRIPTS = {
+    "action-errors": "read the errors of a failed action on",
     "evidence": "collected evidence from",
     "facts": "collected facts from",
+    "fencing": "read the fencing setup on",
+    "fetch-cib": "read the CIB on",
     "gap": "read earlier events from",
+    "logs": "read the logs of",
     "pacemaker": "read the resource state on",
+    "proxmox-ha": "read the HA status on",
     "ring": "read the cluster state on",
     "routes": "read the routes on",
+    "scheduler": "calculated the scores on",
     "snapshot": "compared the plan with",
 }
 """Maps the name of a read-only script to the summary that the log shows for it. Enter shows the full script."""
@@ -153,7 +159,7 @@ class ActivityLog:
         entry = self._merge_into_recent("command", merge_key, event.node, event.at)
         if entry is None:
             name = event.command.rpartition("sh -s ")[2].partition(" ")[0]
-            summary = _SCRIPTS.get(name, "") if event.script else ""
+            summary = _SCRIPTS.get(name, "") if "sh -s " in event.command else ""
             text = summary
             if not text:
                 text = "$ " + summarize_command(event.command)
@@ -207,7 +213,7 @@ def _render_line(entry: LogEntry, context: RenderContext, node_count: int, name_
     names = format_node_names(entry.nodes, node_count)
     if entry.is_summary:
         names = f"{node_count} nodes" if names == "all" else names
-        return StyledLine(f"{entry.text} {names}  ", _render_outcome(entry, context))
+        return StyledLine(faint(f"{entry.text} {names}  "), _render_outcome(entry, context))
     nodes = StyledLine(StyledLine(names).pad(name_width), "  ")
     if entry.kind == "command":
         return spread(StyledLine(nodes, entry.text), _render_outcome(entry, context), context.width)

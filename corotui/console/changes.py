@@ -12,11 +12,13 @@ from corotui.cluster.text import lines_of
 from corotui.console.gate import PlanDialog, plan_and_confirm
 from corotui.console.render.findings import remedy_title
 from corotui.console.session import Session
+from corotui.errors import UsageError
 from corotui.rollout.approval import Approved
 from corotui.rollout.model import Plan, Request, RolloutStatus
 from corotui.workflow.state import Step
 
 if TYPE_CHECKING:  # the console opens sooner without the planners
+    from corotui.rollout.actions.model import ActionPlan, ActionRequest
     from corotui.rollout.execute.forget import ForgetPlan
     from corotui.rollout.plan.recovery import RecoveryPlan
     from corotui.rollout.qdevice.plan import DeviceRequest, QdevicePlan
@@ -85,6 +87,21 @@ async def plan_request(console: Session, request: Request, *, move_resources: bo
         prepare = partial(plan_request, console, request, move_resources=True)
         on_move = partial(console.background.start, partial(plan_and_confirm, console, prepare))
     return PlanDialog(plan.title, plan, workflow.rollout.execute, (*plan.summary, *plan.warnings), on_move=on_move)
+
+
+async def plan_action(console: Session, request: ActionRequest) -> PlanDialog[ActionPlan]:
+    """Plan a standby, maintenance, move or cleanup. Raises UsageError with the reason if there is nothing to do."""
+    actions = console.workflow.actions
+    plan = await actions.plan(request)
+    if plan.is_empty:
+        raise UsageError(plan.result, changed="")
+
+    async def execute(approved: Approved[ActionPlan]) -> None:
+        outcome = await actions.execute(approved)
+        if not console.state.error:
+            console.show_message(outcome.what)
+
+    return PlanDialog(plan.title, plan, execute, (*plan.summary, *plan.warnings), commands=plan.commands)
 
 
 async def plan_device(console: Session, request: DeviceRequest) -> PlanDialog[QdevicePlan]:
@@ -159,17 +176,18 @@ async def fix(
     *,
     check_again: Callable[[], Awaitable[Sequence[Finding]]],
     on_fixed: Callable[[Sequence[Finding]], Awaitable[None]],
+    is_outdated: bool = False,
 ) -> None:
     """Ask the operator to confirm the fixes for the given findings, and run the fixes.
 
     `on_fixed` is awaited if all of them ran.
 
-    If the plan becomes out of date, `check_again` is called to get the current findings for a new plan.
+    If the findings or the plan are out of date, `check_again` is called to get the current findings for a new plan.
     """
     workflow = console.workflow
     wanted = {(finding.code, finding.node) for finding in findings}
     # A reload loads whatever file each node has now, so it must not rely on a diagnosis that may be old.
-    is_up_to_date = not _reloads(findings)
+    is_up_to_date = not is_outdated and not _reloads(findings)
 
     async def execute(approved: Approved[FixPlan]) -> None:
         outcome = await workflow.fixes.execute(approved)

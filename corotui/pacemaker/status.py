@@ -184,6 +184,8 @@ class Pacemaker:
     """Why the CIB could not be read although the status could. Dependencies and probes are then unknown."""
     lock_holder: LockHolder | None = None
     """The corotui process that is changing the queried node. Only root can see it."""
+    dc: str = ""
+    """The name of the designated controller."""
 
     @property
     def is_unread(self) -> bool:
@@ -232,6 +234,12 @@ class Pacemaker:
     def members(self) -> tuple[PacemakerNode, ...]:
         """The Pacemaker nodes that are also corosync members, which excludes remote nodes."""
         return tuple(node for node in self.nodes if not node.is_remote)
+
+    @property
+    def container_hosts(self) -> dict[str, str]:
+        """The host of each node that is the container of a bundle, or "" if the container is stopped."""
+        hosts = {item.name: next(iter(item.nodes), "") for item in self.resources if item.is_implicit}
+        return {node.name: hosts[node.host_resource] for node in self.nodes if node.host_resource in hosts}
 
     @property
     def is_healthy(self) -> bool:

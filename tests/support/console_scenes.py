@@ -9,6 +9,7 @@ from typing import Any
 from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, Connection, Event, Note, ProgressState
 from corotui.cluster.finding import Severity
 from corotui.console.dialogs.prompter import ConsolePrompter
+from corotui.console.navigation import ExtraPane
 from corotui.errors import WorkError
 from corotui.ring.history.legacy import legacy_event
 from corotui.ring.model import Ring
@@ -16,7 +17,7 @@ from corotui.rollout.overrides import Override, Refusal
 from corotui.workflow.state import NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states as states
 from tests.support import incident_samples as samples
-from tests.support import reviews
+from tests.support import overviews, reviews
 from tests.support.states import NAMES, NOW, facts
 
 FINGERPRINT = "SHA256:1hCwNQV9mXDvGZL5sRP3hHcu2zFQk2Q0eZqzT1pLbCE"
@@ -40,6 +41,8 @@ class Scene:
     """Events that the workflow reports before the keys are pressed."""
     question: Question | None = None
     """An ssh prompt that opens before the keys are pressed, or None."""
+    pane: ExtraPane | None = None
+    """The pane that is shown in place of the state's step."""
 
     @property
     def is_passive(self) -> bool:
@@ -159,14 +162,26 @@ PANES: tuple[Scene, ...] = (
     Scene("rollout-loading", states.rolling()),
     Scene("rollout-error", states.rolling(running=False, error="corosync -t refuses the file.")),
     Scene("rollout-lost", replace(_lost(states.planned()), interrupted="A rollout to 3 nodes")),
-    Scene("ring-empty", _without_ring(busy=False)),
-    Scene("ring-loading", _without_ring(busy=True)),
-    Scene("ring-normal", states.ring()),
-    Scene("ring-error", _ring_without_quorum()),
-    Scene("ring-lost", states.ring(healthy=False)),
-    Scene("ring-stale", states.ring(age=42)),
-    Scene("ring-qdevice", states.ring_with_device()),
-    Scene("ring-qdevice-silent", states.ring_with_device(votes=0)),
+    Scene("overview-empty", _without_ring(busy=False)),
+    Scene("overview-ring", states.ring()),
+    Scene("overview-ring-lost", states.ring(healthy=False)),
+    Scene("overview-ring-stale", states.ring(age=42)),
+    Scene("overview-normal", overviews.database()),
+    Scene("overview-failover", overviews.failover()),
+    Scene("overview-error", overviews.failed_group()),
+    Scene("overview-stale", overviews.database(age=42)),
+    Scene("overview-large", overviews.large()),
+    Scene("overview-proxmox", overviews.proxmox()),
+    Scene("details-service", overviews.failed_group(), ("down", "down", "down", "enter")),
+    Scene("details-node", overviews.failed_group(), ("enter",)),
+    Scene("ring-empty", _without_ring(busy=False), pane="ring"),
+    Scene("ring-loading", _without_ring(busy=True), pane="ring"),
+    Scene("ring-normal", states.ring(), pane="ring"),
+    Scene("ring-error", _ring_without_quorum(), pane="ring"),
+    Scene("ring-lost", states.ring(healthy=False), pane="ring"),
+    Scene("ring-stale", states.ring(age=42), pane="ring"),
+    Scene("ring-qdevice", states.ring_with_device(), pane="ring"),
+    Scene("ring-qdevice-silent", states.ring_with_device(votes=0), pane="ring"),
     Scene("review-normal", replace(states.ring(), review=reviews.review(reviews.cluster())), _REVIEW),
     Scene("review-weak", replace(states.ring(), review=reviews.review(reviews.weak_cluster())), _REVIEW),
     Scene("incidents-empty", replace(states.ring(), incidents=samples.report()), ("i",)),
@@ -207,6 +222,8 @@ DIALOGS: tuple[Scene, ...] = (
     Scene("dialog-add-node-error", states.fresh(), ("a", *"bad!", "enter")),
     Scene("dialog-type-network", states.network(), ("a", *"10.99.0.0/16")),
     Scene("dialog-add-qdevice", states.ring(), ("v",)),
+    Scene("dialog-move", overviews.database(), ("down", "down", "down", "m")),
+    Scene("dialog-maintenance", overviews.database(), ("M",)),
     Scene("dialog-quit", states.rolling(), ("q",)),
     Scene("dialog-difference", states.configured(), ("D",)),
     Scene(

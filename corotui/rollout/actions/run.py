@@ -1,0 +1,242 @@
+"""Runs the steps of an everyday action under supervision."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Coroutine
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from typing import TypeVar
+
+from corotui.cluster.events import ProgressState
+from corotui.errors import CommandError, CorotuiError, WorkError
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.commands import scenario_commands
+from corotui.pacemaker.scenario import Scenario
+from corotui.rollout.actions.model import APPLIED, RELEASE, ActionPlan, ActionStep, MaintenanceRequest
+from corotui.rollout.actions.result import ActionResult, describe_result, is_in_effect, repeated_failures
+from corotui.rollout.actions.subjects import constraint_subject
+from corotui.rollout.deviations import Deviation, DeviationKind
+from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.execute.settling import IDLE_LIMIT, Observation, observations_until_idle, observe_first
+from corotui.rollout.execute.supervision import Supervised, Supervisor
+from corotui.rollout.execute.verification import History, history_differences, newly_fenced, read_first_history
+from corotui.rollout.execute.waits import HaltedError
+from corotui.rollout.expectation import Difference, DifferenceKind, placement_differences
+from corotui.rollout.model import Outcome
+from corotui.ssh.fanout import StopRequest, attempts
+
+T = TypeVar("T")
+
+AGENT_LIMIT = 30.0
+"""How long an idle Pacemaker may differ from the plan, in seconds. Agents update their scores in their next monitor."""
+_PAUSE = 1.0
+_COMMAND_LIMIT = 120.0
+_QUERY_LIMIT = 45.0
+
+
+class ActionRun:
+    """One action in progress.
+
+    The caller holds the locks and ends the run in the journal, so an action can be one part of a longer change.
+    """
+
+    def __init__(self, plan: ActionPlan, steps: JournaledRun, stop: StopRequest) -> None:
+        assert plan.expected_ring is not None
+        self._plan = plan
+        self._steps = steps
+        self._stop = stop
+        watched = Supervised(plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="")
+        self._supervisor = Supervisor(watched, steps.shells, steps.report, stop)
+        self._result = ActionResult()
+        self._before = History()
+
+    @property
+    def has_changed(self) -> bool:
+        """True if a command may have changed Pacemaker's settings."""
+        return self._result.has_changed
+
+    @property
+    def needs_recovery(self) -> bool:
+        """True if a constraint may be left, or if it is unknown whether a command has run."""
+        return self._result.needs_recovery
+
+    async def run(self) -> Outcome:
+        """Run the steps, and compare the result with the plan. A failure does not skip the release of a move."""
+        supervisor = self._supervisor
+        if isinstance(self._plan.request, MaintenanceRequest):
+            await supervisor.expect_maintenance(None)
+        async with supervisor.watching():
+            cib = await self._check_cluster()
+            if cib is not None:
+                for step in self._plan.steps:
+                    await self._run_step(step, cib)
+            with suppress(HaltedError):
+                await self._wait("the state of the services", _QUERY_LIMIT, self._verify())
+        result = replace(
+            self._result,
+            deviations=tuple(supervisor.deviations),
+            is_disturbed=supervisor.is_disturbed,
+            outages=supervisor.downtime.latest if supervisor.is_disturbed else supervisor.downtime.ongoing,
+            state=None if supervisor.is_blind or supervisor.last is None else supervisor.last.state,
+            abandoned=supervisor.waits.abandoned,
+        )
+        return describe_result(self._plan, result)
+
+    @property
+    def _nodes(self) -> list[str]:
+        """The nodes that can run a command or a query, those without a known problem first."""
+        supervisor = self._supervisor
+        avoided = supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
+        planned = {node for node, _ in self._plan.commands}
+        return sorted(supervisor.assumed.pacemaker_names, key=lambda name: (name in avoided, name not in planned))
+
+    async def _wait(self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
+        """Wait for `work`. The next safe point of a move is its end, so only a second Ctrl+C ends its waits."""
+        return await self._supervisor.waits.wait(what, limit, work, is_patient=bool(self._plan.moved_resource))
+
+    async def _check_cluster(self) -> CibCopy | None:
+        """Return the current CIB, or None if the action must not begin."""
+        supervisor = self._supervisor
+        try:
+            await supervisor.waits.wait("the state of the resources", _QUERY_LIMIT, self._read_start())
+        except HaltedError:
+            return None
+        if supervisor.last is None:
+            supervisor.record([Deviation(DeviationKind.UNKNOWN)])
+            return None
+        return None if supervisor.is_disturbed or self._stop.requested else supervisor.last.cib
+
+    async def _read_start(self) -> None:
+        self._before = await read_first_history(self._supervisor.shells, self._nodes)
+        await self._supervisor.check_services()
+
+    async def _run_step(self, step: ActionStep, cib: CibCopy) -> None:
+        steps = self._steps
+        if step.name == RELEASE and not await self._may_release(step):
+            self._result.needs_recovery = True
+            return
+        steps.report_step(step.name, ProgressState.RUNNING)
+        try:
+            await self._run_commands(step, cib)
+        except CorotuiError as error:
+            is_unknown = not isinstance(error, CommandError)
+            self._result.errors += (error,)
+            self._result.needs_recovery = is_unknown or step.name == RELEASE
+            steps.report_step(step.name, ProgressState.FAILED, detail=error.what)
+            return
+        self._result.needs_recovery = bool(step.scenario.adds_constraints)
+        steps.journal.add_entries(steps.run_id, step.name, ProgressState.RUNNING, ("",), APPLIED)
+        await self._follow_pacemaker(step)
+
+    async def _may_release(self, step: ActionStep) -> bool:
+        """Wait until the constraints can be removed. False if the operator has ended a wait of the move.
+
+        A removal in the middle of a switchover makes Pacemaker switch back, because the former primary still has the
+        highest promotion score. With PAF, that promotion fails. The removal is then left to `recover`.
+        """
+        waits = self._supervisor.waits
+        if not self._result.errors and not waits.abandoned:
+            with suppress(HaltedError):
+                await self._wait("the placement to be stable", IDLE_LIMIT, self._until_stable(step))
+        return not waits.abandoned
+
+    async def _follow_pacemaker(self, step: ActionStep) -> None:
+        """Wait for Pacemaker's reaction to a step, and report the step's result."""
+        report = partial(self._steps.report_step, step.name)
+        try:
+            differences = await self._wait("Pacemaker to finish its actions", IDLE_LIMIT, self._until_idle(step))
+        except HaltedError:
+            report(ProgressState.DONE, detail="did not wait for Pacemaker")
+            return
+        if step.name == RELEASE and Difference(DifferenceKind.NO_EFFECT) in differences:
+            self._result.needs_recovery = True
+        if self._result.is_as_planned and differences:
+            self._result.differences = differences
+            report(ProgressState.FAILED, detail="the result differs from the plan")
+        elif Difference(DifferenceKind.UNVERIFIED) in differences:
+            report(ProgressState.FAILED, detail="Pacemaker is still busy or is not responding")
+        else:  # after an earlier failure, a step cannot reach its planned state
+            report(ProgressState.DONE, detail="Pacemaker is idle")
+
+    async def _run_commands(self, step: ActionStep, cib: CibCopy) -> None:
+        """Run the commands of a step. Only the removal of constraints is repeated on other nodes after an error."""
+        lines = list(scenario_commands(step.scenario, cib, self._before.node_time or time.time()))
+        nodes = self._nodes if step.name == RELEASE else self._nodes[:1]
+        failure: CorotuiError = WorkError("No node with Pacemaker is reachable", changed="")
+        for name in nodes:
+            try:
+                shell = self._supervisor.shells.shell(name)
+                self._result.has_changed = True
+                for line in lines:
+                    (await shell.run(line, privileged=True, timeout=_COMMAND_LIMIT)).expect()
+            except CorotuiError as error:
+                failure = error
+            else:
+                return
+        raise failure
+
+    async def _observe(self, scenario: Scenario) -> Observation | None:
+        return await observe_first(self._supervisor.shells, self._nodes, scenario)
+
+    async def _until_idle(self, step: ActionStep) -> tuple[Difference, ...]:
+        """Wait until two successive queries show an idle Pacemaker, and return how its state differs from the plan."""
+        supervisor = self._supervisor
+        differences: tuple[Difference, ...] = ()
+        idle_since = None
+        async for now in observations_until_idle(partial(self._observe, Scenario()), supervisor.waits, _PAUSE):
+            if now is None or now.is_busy or now.simulation.actions:
+                differences = (Difference(DifferenceKind.UNVERIFIED),)
+                idle_since = None
+                continue
+            failures = repeated_failures(step.scenario, now.cib)
+            differences = (*failures, *self._misplaced(step, now))
+            is_effective = is_in_effect(step.scenario, now.simulation.before, now.cib)
+            if not is_effective:
+                differences += (Difference(DifferenceKind.NO_EFFECT),)
+            if idle_since is None:
+                idle_since = time.monotonic()
+                continue
+            has_failed = bool(failures) or supervisor.is_disturbed or not self._result.is_as_planned
+            may_recover = bool(supervisor.downtime.unplanned) and not failures
+            if not differences or (has_failed and not may_recover) or time.monotonic() - idle_since >= AGENT_LIMIT:
+                break
+        return differences
+
+    def _misplaced(self, step: ActionStep, now: Observation) -> tuple[Difference, ...]:
+        if step.expectation is None:
+            return ()
+        return tuple(placement_differences(step.expectation, now.simulation.before))
+
+    async def _until_stable(self, step: ActionStep) -> None:
+        """Wait until the removal of the constraints would cause no unplanned interruption, or for IDLE_LIMIT."""
+        removal = Scenario(removes_constraints=step.scenario.removes_constraints)
+        async for _ in attempts(IDLE_LIMIT, _PAUSE):
+            now = await self._observe(removal)
+            if now is None or step.expectation is None or self._is_down(now):
+                return  # the removal may be what a service that is down needs
+            interrupts = any(action.interrupts for action in now.simulation.actions)
+            if not interrupts or not any(placement_differences(step.expectation, now.simulation.after)):
+                return
+
+    def _is_down(self, now: Observation) -> bool:
+        services = now.simulation.before.services
+        return any(constraint_subject(item) == self._plan.moved_resource and not item.is_working for item in services)
+
+    async def _verify(self) -> None:
+        """Query the final state, and add the failures, interruptions and fencings that the polls have missed."""
+        supervisor = self._supervisor
+        await supervisor.check_services()
+        expectation = self._plan.steps[-1].expectation
+        if not self._result.has_changed or supervisor.waits.abandoned or not self._before.node_time:
+            return
+        after = await read_first_history(supervisor.shells, self._nodes)
+        if supervisor.is_disturbed:
+            fenced = set(map(supervisor.assumed.own_name, newly_fenced(self._before, after)))
+            unplanned = sorted(fenced - supervisor.assumed.resets)
+            supervisor.record(Deviation(DeviationKind.FENCING, nodes=(name,)) for name in unplanned)
+        elif expectation is not None:
+            known = self._result.differences
+            found = history_differences(expectation, self._plan.impact, self._before, after, known)
+            self._result.differences = tuple(dict.fromkeys(found))
