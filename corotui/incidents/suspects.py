@@ -85,6 +85,8 @@ def changes_before(changes: Sequence[LoggedChange], symptom: ObservedSymptom) ->
 
 def _is_worth_listing(change: LoggedChange, symptom: ObservedSymptom) -> bool:
     """Files and units change all the time. They are listed only if they are close to the symptom in time and place."""
+    if change.during_corotui and _is_installation(change):
+        return False  # corotui installs dozens of packages, and its change is listed
     if change.kind not in (LoggedChangeKind.FILE, LoggedChangeKind.UNIT):
         return True
     is_near = change.at >= symptom.at - _JUST_BEFORE
@@ -130,9 +132,12 @@ def _may_be_cause(
 
 def _alters_node(change: LoggedChange) -> bool:
     """True for a change of what is installed on a node, other than the first installation."""
-    is_installation = change.kind is LoggedChangeKind.PACKAGE and change.detail.startswith("install")
     is_local = change.kind in _LOCAL_KINDS and change.kind is not LoggedChangeKind.UNIT
-    return is_local and not is_installation and not _is_for_cluster(change)
+    return is_local and not _is_installation(change) and not _is_for_cluster(change)
+
+
+def _is_installation(change: LoggedChange) -> bool:
+    return change.kind is LoggedChangeKind.PACKAGE and change.detail.startswith("install")
 
 
 def _is_for_cluster(change: LoggedChange) -> bool:

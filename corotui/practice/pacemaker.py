@@ -100,8 +100,8 @@ ConditionPathExists=!/etc/systemd/system/multi-user.target.wants/pacemaker.servi
 [Service]
 Environment=SYSTEMCTL_SKIP_SYSV=1
 StandardError=null
-ExecStart=/bin/sh -c 'until corosync-quorumtool -s | grep -q "^Quorate: *Yes" \\
-    && ! corosync-cmapctl nodelist.node.0.ring0_addr | grep -q 127.0.0.1; do sleep 1; done; \\
+ExecStart=/bin/sh -c 'until first=$$(corosync-cmapctl nodelist.node.0.) && ! echo "$$first" | grep -q 127.0.0.1 \\
+    && corosync-quorumtool -s | grep -q "^Quorate: *Yes"; do sleep 1; done; \\
     systemctl enable --now pacemaker; \\
     until crm_mon -1 | grep -q "partition with quorum"; do sleep 1; done; \\
     cibadmin --modify --allow-create --scope configuration --xml-file /usr/share/practice-resources.xml; \\

@@ -166,6 +166,12 @@ def test_stop_during_the_upgrade_of_a_package_is_not_planned() -> None:
     assert (incident.kind, incident.trigger.kind) == (IncidentKind.DAEMON_STOPPED, TriggerKind.PACKAGE)
 
 
+def test_packages_that_corotui_installs_are_listed_as_its_change() -> None:
+    packages = package_events("b", "2026-09-21 14:13:15 install xsltproc:amd64 <none> 1.1.35-1", UTC)
+    incident = with_records("-30 b corotui corotui change: begin, user ann", CUT_OFF, records=list(packages))
+    assert [change.kind for change in incident.changes] == [LoggedChangeKind.COROTUI]
+
+
 def test_restart_whose_start_fails_is_a_failure() -> None:
     failed = """
     1 b systemd Starting corosync.service - Corosync Cluster Engine...

@@ -193,9 +193,7 @@ def _log_requests(node: NodeEvidence, name: str, state: Pacemaker, cib: Cib) -> 
     now = round(node.now)
     for resource in sorted(state.resources, key=lambda resource: bool(resource.nodes)):
         if failure := failures.get(resource.name):
-            # Releases differ in whether they record the start or the end of an action.
-            since = failure.at - failure.seconds - failure.interval - 2
-            until = failure.at + failure.seconds + 2
+            since, until = failure.log_period
         elif resource.name in pending and resource.transitions:
             since = pending[resource.name].at
             until = now + 60

@@ -28,7 +28,7 @@ class Subjects:
     def node(self, word: str) -> PacemakerNode:
         """Return the node with this name in cluster.toml or in Pacemaker. Raises UsageError if there is none."""
         name = self.pacemaker_names.get(word, word)
-        containers = _container_hosts(self.state)
+        containers = self.state.container_hosts
         nodes = {node.name: node for node in self.state.nodes if node.name not in containers}
         if name not in nodes:
             raise _unknown("node", word, list(nodes))
@@ -79,24 +79,14 @@ def hosts_of(service: PacemakerService, state: Pacemaker) -> tuple[str, ...]:
     """Return the nodes on which a service runs or, if it is promotable, is promoted."""
     resource = leading_resource(service)
     nodes = resource.promoted if resource.needs_promotion else resource.working
-    hosts = _container_hosts(state)
+    hosts = state.container_hosts
     return tuple(sorted(hosts.get(node) or node for node in nodes))
 
 
 def instance_node(resource: Resource, host: str, state: Pacemaker) -> str:
     """Return the node of a resource's instance on a host, which in a bundle is a container; "" if there is none."""
-    hosts = _container_hosts(state)
+    hosts = state.container_hosts
     return next((node for node in resource.working if hosts.get(node, node) == host), "")
-
-
-def _container_hosts(state: Pacemaker) -> dict[str, str]:
-    """Return the host of each node that is the container of a bundle, or "" if the container is stopped."""
-    containers = {resource.name: resource for resource in state.resources if resource.is_implicit}
-    hosts = {}
-    for node in state.nodes:
-        if node.host_resource in containers:
-            hosts[node.name] = next(iter(containers[node.host_resource].nodes), "")
-    return hosts
 
 
 def _unknown(kind: str, word: str, known: list[str]) -> UsageError:
