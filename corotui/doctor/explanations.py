@@ -29,6 +29,8 @@ _VOLATILE = re.compile(r"^/(?:var/)?(?:run/(?!systemd)|tmp/|log/)|\.(?:pid|sock|
 _MAX_QUOTE = 200
 _MAX_LINES = 3
 _LINK_TIMEOUT = 30.0  # seconds after which corosync has noticed a change of the network
+_REACTION = 60.0  # seconds from a change of the CIB until the start that it causes has failed
+_SECOND_INSTANCES = ("resource-twice", "address-twice")
 _UNKNOWN_ONSET = 3600.0  # seconds in which a change may have caused a problem whose beginning is not known
 
 
@@ -154,6 +156,10 @@ def _symptom(finding: Finding, subject: FindingSubject, now: float) -> ObservedS
     symptom = replace(symptom, depends_on_files=subject.depends_on_files)
     if subject.daemon and not errors and (paths := _logged_paths(finding)):
         symptom = replace(symptom, errors=paths, depends_on_files=False)  # its other files are not in question
+    if finding.code in _SECOND_INSTANCES:
+        symptom = replace(symptom, configuration_period=0.0)  # Pacemaker did not start it
+    elif subject.runs_elsewhere:
+        symptom = replace(symptom, configuration_period=_REACTION)
     if subject.at is None:
         return replace(symptom, period=_UNKNOWN_ONSET)
     symptom = replace(symptom, at=subject.at + 1)

@@ -65,6 +65,8 @@ class FindingSubject:
     """True if it failed to start or to work, as opposed to being stopped, killed or not placed."""
     was_running: bool = False
     """True if a monitor has found the resource dead."""
+    runs_elsewhere: bool = False
+    """True if the failed resource works on another node, with the same configuration."""
     is_network: bool = False
     unfit_nodes: tuple[str, ...] = ()
     """The nodes from which the resource is banned on purpose. They need not have its software."""
@@ -157,6 +159,7 @@ def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: F
         suppliers=tuple(_suppliers(view, errors, resource, first.node)),
         at=first.at + first.seconds,
         was_running=first.task == "monitor",
+        runs_elsewhere=bool(resource.working),
         depends_on_files=first.task in ("start", PROBE),
         unfit_nodes=tuple(unfit),
         moving_paths=tuple(filter(None, mounts)),

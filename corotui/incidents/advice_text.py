@@ -72,7 +72,7 @@ _PREVENTION = {
         "stop for a failure."
     ),
     PreventionKind.SIMULATE_CHANGE: (
-        "Test changes with `crm_simulate` first. A new parameter restarts its resource and all that depend on it."
+        "Test changes with `crm_simulate` first. It shows which resources a change would stop, move or restart."
     ),
     PreventionKind.READ_LOG: "Find the cause first: run `corotui why` with the log of {node}, if it still exists.",
     PreventionKind.KEEP_JOURNAL: "Keep the journal of {node} across boots: set Storage=persistent in journald.conf.",

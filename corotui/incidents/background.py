@@ -19,7 +19,7 @@ from corotui.incidents.model import (
     Trigger,
     TriggerKind,
 )
-from corotui.incidents.suspects import ObservedSymptom, changes_before
+from corotui.incidents.suspects import MAX_FILE_AGE, ObservedSymptom, changes_before
 from corotui.logs.failure_logs import Quote, output_quotes, ranked
 from corotui.logs.kinds import LogKind
 from corotui.logs.last_errors import Gravity
@@ -137,16 +137,20 @@ def _symptom(
     if trigger.kind is TriggerKind.SCHEDULED:
         return replace(symptom, names=_reconfigured(changes, trigger, names), errors=(), worked_at=trigger.at - 10)
     if daemon := failed_daemon(incident):
-        has_failed = trigger.kind is TriggerKind.DAEMON_DIED or bool(errors)
+        has_failed = trigger.kind is TriggerKind.DAEMON_DIED or bool(errors) or incident.has_failed_to_restart
         names = (daemon, *_LIBRARIES.get(daemon, ())) if trigger.kind is TriggerKind.PACKAGE or has_failed else ()
         worked_at = -inf if errors else trigger.at - _UNNOTICED
-        return replace(symptom, names=names, worked_at=worked_at, depends_on_files=bool(errors))
+        depends_on_files = bool(errors) or incident.has_failed_to_restart
+        return replace(symptom, names=names, worked_at=worked_at, depends_on_files=depends_on_files)
     return replace(symptom, names=(trigger.subject,), errors=(), worked_at=trigger.at - _UNNOTICED)
 
 
 def _resource_symptom(index: EventIndex, trigger: Trigger, symptom: ObservedSymptom) -> ObservedSymptom:
     if trigger.action == "start":
-        return symptom
+        results = index.find((LogKind.OPERATION_RESULT,), trigger.at - MAX_FILE_AGE, trigger.at)
+        own = [event for event in results if (event.resource, event.target) == (trigger.subject, trigger.node)]
+        starts = [event.at for event in own if event.ok and event.action == "start"]
+        return replace(symptom, worked_at=max(starts, default=-inf))
     # A start before the beginning of the log may have succeeded after any earlier change.
     logged_since, _ = index.span(trigger.node) or (trigger.at, trigger.at)
     began, _ = failure_period(index, trigger)

@@ -20,7 +20,7 @@ _CHANGES = {
     LoggedChangeKind.FILE: "{subject} changed on {node}",
     LoggedChangeKind.UNIT: "systemd {detail} {subject} on {node}",
     LoggedChangeKind.DEPARTURE: "{node} left the cluster",
-    LoggedChangeKind.COROTUI: "corotui began a change for {user}",
+    LoggedChangeKind.COROTUI: "{user} began a change with corotui",
 }
 
 

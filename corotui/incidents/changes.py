@@ -126,7 +126,12 @@ def _departures(index: EventIndex) -> Iterator[LoggedChange]:
 
 def _attributes(index: EventIndex) -> Iterator[LoggedChange]:
     """Yield the changes of node attributes. A node that joins learns all values, which is no change."""
+    resources = {event.resource for event in index.find((LogKind.OPERATION_RESULT,))}
     for event in index.find((LogKind.NODE_ATTRIBUTE,)):
+        # An agent keeps its state in attributes that are named after the resource. Only the score decides anything.
+        prefix, _, name = event.unit.partition("-")
+        if prefix != "master" and name in resources:
+            continue
         if not index.find((LogKind.PACEMAKER_STARTED,), event.at - _BOOTING / 2, event.at, event.node):
             yield _change(LoggedChangeKind.ATTRIBUTE, event, event.detail, node=event.target, subject=event.unit)
 

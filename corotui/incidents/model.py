@@ -443,6 +443,12 @@ class Incident:
         return self.kind in _PLANNED_KINDS
 
     @property
+    def has_failed_to_restart(self) -> bool:
+        """True if a daemon was stopped on request, and its next start failed."""
+        is_request = self.trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE)
+        return is_request and self.kind is IncidentKind.DAEMON_FAILED
+
+    @property
     def is_orderly(self) -> bool:
         """True if something was stopped on request and nothing failed, whether or not the logs show who asked."""
         is_request = self.trigger.kind is TriggerKind.ADMINISTRATOR

@@ -19,12 +19,13 @@ from corotui.incidents.model import LoggedChange, LoggedChangeKind
 _RECENT = 600.0  # seconds before a symptom in which a change is listed
 _JUST_BEFORE = 120.0
 _MAX_LISTED = 5
-_MAX_FILE_AGE = 86400.0  # a daemon reads a broken file only at its next start
+MAX_FILE_AGE = 86400.0  # a daemon reads a broken file only at its next start
 _WORD = re.compile(r"[\w./@:+-]+")
 _REFERENCE = re.compile(r"(?<![\w.])(?:/[\w.@+-]+){2,}|\b\d{1,3}(?:\.\d{1,3}){3}\b|\b[a-z]+(?:-[a-z]+)+\b")
 _ADDRESS = re.compile(r"\d{1,3}(?:\.\d{1,3}){3}")
 _SUFFIX = re.compile(r"\.(?:service|mount|socket)(?:\.d)?$|(?<=\d)/\d{1,3}$|\.conf$")
 _CLUSTER_TOOL = re.compile(r"(?:^|/)(?:pcs|crm|crm_\w+|cibadmin|ha-manager) ")
+_PROMOTION_SCORE = re.compile(r"(?:set|removed) master-\S+")
 _COMMON_PATHS = frozenset({"/etc/passwd", "/etc/group", "/dev/null", "/usr/bin", "/var/lib", "/var/log", "/var/run"})
 _NETWORK_TOOLS = (
     *("nft", "nftables", "iptables", "netfilter-persistent", "ufw", "firewalld", "firewall-cmd", "ip", "tc", "ethtool"),
@@ -56,6 +57,8 @@ class ObservedSymptom:
     """The last time at which it is known to have worked. An earlier change is not the cause."""
     period: float = _RECENT
     """The seconds before it in which a change that names it is the cause."""
+    configuration_period: float = inf
+    """A shorter period for changes of Pacemaker's configuration."""
     depends_on_files: bool = True
     """False if a running program has ended. Only a file that its error names can explain that."""
     uses_network: bool = False
@@ -72,7 +75,7 @@ def references(texts: Iterable[str]) -> set[str]:
 
 def changes_before(changes: Sequence[LoggedChange], symptom: ObservedSymptom) -> tuple[LoggedChange, ...]:
     """Return the causes of a symptom and the other recent changes, oldest first. `changes` are in time order."""
-    first = bisect_left(changes, symptom.at - _MAX_FILE_AGE, key=TIME)
+    first = bisect_left(changes, symptom.at - MAX_FILE_AGE, key=TIME)
     earlier = changes[first : bisect_right(changes, symptom.at, key=TIME)]
     recent = [change for change in earlier if change.at >= symptom.at - _RECENT]
     causes = _causes(earlier, symptom)
@@ -87,6 +90,8 @@ def _is_worth_listing(change: LoggedChange, symptom: ObservedSymptom) -> bool:
     """Files and units change all the time. They are listed only if they are close to the symptom in time and place."""
     if change.during_corotui and _is_installation(change):
         return False  # corotui installs dozens of packages, and its change is listed
+    if change.kind is LoggedChangeKind.CONFIGURATION and _PROMOTION_SCORE.fullmatch(change.detail):
+        return False  # agents adjust it all the time
     if change.kind not in (LoggedChangeKind.FILE, LoggedChangeKind.UNIT):
         return True
     is_near = change.at >= symptom.at - _JUST_BEFORE
@@ -123,6 +128,11 @@ def _may_be_cause(
         return change.node in symptom.nodes
     if change.at < symptom.at - symptom.period:
         return False
+    if change.kind is LoggedChangeKind.CONFIGURATION:
+        if change.at < symptom.at - symptom.configuration_period:
+            return False
+        if change.subject and change.subject not in symptom.names:
+            names = symptom.names  # configuring the address or file that an error names does not take it away
     if symptom.uses_network and _is_named(change, _NETWORK_TOOLS, symptom.nodes) and not is_file:
         return change.kind is not LoggedChangeKind.CONFIGURATION
     if change.kind is LoggedChangeKind.UNIT and not (symptom.is_running and change.detail == "stopped"):

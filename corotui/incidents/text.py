@@ -174,13 +174,8 @@ def _promotion_text(promotion: Promotion) -> str:
 def cause_text(incident: Incident) -> str:
     """Describe the trigger, and the change that led to it."""
     trigger = incident.trigger
-    outcome = "Its next start failed." if _has_failed_to_restart(incident) else ""
+    outcome = "Its next start failed." if incident.has_failed_to_restart else ""
     return " ".join(filter(None, (trigger_text(trigger), outcome, causes_text(incident.changes, trigger.at))))
-
-
-def _has_failed_to_restart(incident: Incident) -> bool:
-    is_request = incident.trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE)
-    return is_request and incident.kind is IncidentKind.DAEMON_FAILED
 
 
 def trigger_text(trigger: Trigger) -> str:
@@ -207,7 +202,7 @@ def trigger_text(trigger: Trigger) -> str:
 def short_cause(incident: Incident) -> str:
     """Return the cause in a few words, for a list of incidents."""
     trigger = incident.trigger
-    if _has_failed_to_restart(incident):
+    if incident.has_failed_to_restart:
         return "failed to start after a stop"
     user = "corotui" if _is_by_corotui(trigger) else trigger.user
     if trigger.kind is TriggerKind.ADMINISTRATOR and not incident.is_orderly:

@@ -83,7 +83,7 @@ def resource_errors(lines: Sequence[str], *, is_unit: bool) -> list[Quote]:
     Of equally severe messages, the program's own come before those of its agent, systemd and the kernel.
     """
     journal, kernel = _journal_lines(lines)
-    own = _unit_quotes(_last_run(journal)) if is_unit else _agent_quotes(journal)
+    own = _unit_quotes(_last_run(journal)) if is_unit else [*_program_quotes(journal), *_agent_quotes(journal)]
     return ranked((*_file_quotes(lines), *own, *_kernel_quotes(kernel)))
 
 
@@ -115,7 +115,10 @@ def output_quotes(output: str, line: ParsedLine | None = None) -> Iterator[Quote
     """Yield the lines that a failed action has printed. Pacemaker joins them with a literal \\n."""
     for text in output.split("\\n"):
         if not text.startswith(("INFO", "DEBUG")):
-            yield Quote(without_decoration(text), JOURNAL, max(gravity(text), Gravity.AFTERMATH), line)
+            rating = max(gravity(text), Gravity.AFTERMATH)
+            if text.rstrip().endswith("..."):  # Pacemaker has cut it off
+                rating = min(rating, Gravity.WARNING)
+            yield Quote(without_decoration(text), JOURNAL, rating, line)
 
 
 def ranked(quotes: Iterable[Quote]) -> list[Quote]:
@@ -182,6 +185,14 @@ def _unit_quotes(run: Sequence[ParsedLine]) -> list[Quote]:
     endings = [(line, kind) for line in run if (kind := _unit_ending(line))]
     endings.sort(key=lambda ending: ending[1] is LogKind.UNIT_SUCCEEDED)
     return quotes + [Quote(line.text, JOURNAL, _UNIT_ENDINGS[kind], line) for line, kind in endings]
+
+
+def _program_quotes(lines: Sequence[ParsedLine]) -> Iterator[Quote]:
+    """Yield the errors of the programs that an agent has started. An agent's own tag has the form AGENT(RESOURCE)."""
+    for line in lines:
+        is_own = not line.program.startswith(DAEMON_TAGS["pacemaker"]) and "(" not in line.program
+        if is_own and not _is_from_systemd(line) and gravity(line.text) >= Gravity.ERROR:
+            yield Quote(without_decoration(line.text), JOURNAL, gravity(line.text), line)
 
 
 def _agent_quotes(lines: Sequence[ParsedLine]) -> Iterator[Quote]:

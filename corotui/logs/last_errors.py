@@ -38,9 +38,10 @@ _NAMES = "|".join(_LEVELS)
 _LEVEL = re.compile(rf"(?i).{{0,100}}?(?:(?<![\w./-])({_NAMES}):|\[(?:\w*:)?({_NAMES})\])")
 _BARE_LEVEL = re.compile(rf"(?:{_NAMES.upper()})(?= )")
 _TIME = re.compile(r"[\[(]?(?:\d+:[A-Z] )?(?:[A-Za-z]{3} |[\d/.-]+[ T_]+){0,4}\d?\d:\d\d:\d\d[\d.,:+Z-]*(?: \d{4})?")
+_CHUNK = re.compile(r"^\[\d+(?:-\d+)?\] ")  # PostgreSQL numbers the lines that it sends to syslog
 _DECORATION = re.compile(
     rf"(?i)(?:[\s\]):#*-]+|[A-Z]{{3,4}} (?=\[)|\[(?:(?:\w*:)?(?:{_NAMES})|\d+|pid [^\]]*)\]|\d+#\d+:|\d+ (?=\[)"
-    rf"|(?:{_NAMES}):)+"
+    rf"|(?:{_NAMES}|log):)+"
 )
 # strerror(3) and gai_strerror(3)
 _SYSTEM_ERROR = re.compile(
@@ -93,7 +94,7 @@ def gravity(message: str) -> Gravity:
 
 def without_decoration(message: str) -> str:
     """Return a message without the time, process ID and level at its beginning."""
-    text = message.strip()
+    text = _CHUNK.sub("", message.strip())
     if time := _TIME.match(text):
         text = text[time.end() :]
     if decoration := _DECORATION.match(text):

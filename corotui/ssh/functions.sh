@@ -392,6 +392,21 @@ daemon_log() {
     kernel_log "$1" "$2"
 }
 
+# program_log SINCE UNTIL AGENT: print the problems that were sent to syslog by the programs that an agent's script
+# names. Anyone can use any tag, so a line must come from Pacemaker's unit or from the user of that name.
+program_log() {
+    local tag user
+    journal_between 3000 "$1" "$2" _TRANSPORT=syslog | awk '{ sub(/[[:].*/, "", $3); print $3 }' |
+        grep -E '^[A-Za-z][A-Za-z0-9_.-]{2,}$' | grep -vE '^(pacemaker|corosync|crm|attrd|systemd|sudo|runuser|root)' |
+        sort -u | head -n 20 | while IFS= read -r tag; do
+        [ "$tag" != "$3" ] && grep -qswF -e "$tag" /usr/lib/ocf/resource.d/*/"$3" || continue
+        user=$(id -u "$tag" 2>/dev/null) || user=0
+        journal_between 300 "$1" "$2" "SYSLOG_IDENTIFIER=$tag" _SYSTEMD_UNIT=pacemaker.service \
+            + "SYSLOG_IDENTIFIER=$tag" "_UID=$user" |
+            grep -iE 'error|fatal|panic|fail|could not|cannot|denied|invalid|unrecognized' | tail -n 20
+    done
+}
+
 # resource_log SINCE UNTIL RESOURCE UNIT NAME PATHS: print the lines of a resource's unit or else its agent, the kernel's,
 # and those of the log files that PATHS (one per line) lead to or that have NAME in their path below /var/log.
 resource_log() {
@@ -402,6 +417,7 @@ resource_log() {
         # Agents log through `logger`, which often exits before journald has found its unit.
         journal_between 3000 "$1" "$2" _SYSTEMD_UNIT=pacemaker.service + _UID=0 _TRANSPORT=syslog |
             grep -F -e "($3)" -e "($3:" -e " $3_" -e " $3 " -e " $5[" -e " $5:" | grep -v ' sudo\[' | tail -n 40
+        program_log "$1" "$2" "$5"
     fi
     kernel_log "$1" "$2"
     {

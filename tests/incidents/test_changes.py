@@ -14,7 +14,7 @@ from corotui.incidents.json_form import report_document
 from corotui.incidents.model import Confidence, Incident, IncidentKind, LoggedChangeKind, PreventionKind, TriggerKind
 from corotui.incidents.suspects import refers_to
 from corotui.logs.kinds import LogKind
-from corotui.logs.model import LogEvent
+from corotui.logs.model import LogEvent, LogLine
 from corotui.logs.recognize import message_event
 from tests.support.incident_logs import START, log_set, only_incident
 
@@ -266,3 +266,40 @@ def test_loss_of_quorum_after_a_reload_is_no_failure_of_a_node() -> None:
     incident = only_incident(added, nodes="a")
     assert incident.trigger.kind is TriggerKind.VOTES_CHANGED
     assert with_incidents([], [incident], START) == ()
+
+
+START_FAILS = """
+0 b controld Requesting local execution of start operation for wiki on b
+1 b controld Result of start operation for wiki on b: error
+"""
+
+
+@pytest.mark.parametrize(("seconds", "expected"), [(-310, []), (-200, [(LoggedChangeKind.CONFIGURATION, "c")])])
+def test_change_before_a_successful_start_does_not_explain_a_failed_one(seconds: int, expected: list) -> None:
+    change = update(seconds, f"+  {NVPAIR.format('nic')}:  @value=eth1")
+    assert causes(only_incident(change, RUNNING, START_FAILS)) == expected
+
+
+def test_other_resource_that_has_the_address_in_the_error_is_not_the_cause() -> None:
+    own = update(-50, f"+  {NVPAIR.format('nic')}:  @value=eth1")
+    other = update(-20, f"+  {NVPAIR.format('ip').replace('wiki', 'vip')}:  @value=10.0.0.9")
+    error = "0.5 b anything(wiki) ERROR: cannot connect to 10.0.0.9"
+    incident = only_incident(own, other, error, START_FAILS)
+    assert [change.subject for change in incident.changes if change.is_cause] == ["wiki"]
+
+
+def test_attributes_that_an_agent_keeps_for_itself_are_not_listed() -> None:
+    score = (
+        "+  /cib/configuration/nodes/node[@id='2']/instance_attributes[@id='n']/nvpair[@id='n-master-wiki']:  @value=9"
+    )
+    attribute = "-9 abc pacemaker-attrd Setting lsn_location-wiki[a]: 1 -> 2"
+    assert only_incident(RUNNING, attribute, update(-8, score, "crm_attribute"), MONITOR_FAILS).changes == ()
+
+
+def test_file_of_a_daemon_explains_its_failed_restart_without_an_error() -> None:
+    failed = """
+    1 b systemd Starting corosync.service - Corosync Cluster Engine...
+    1.1 b systemd corosync.service: Main process exited, code=exited, status=1/FAILURE
+    """
+    edit = LogEvent(LogKind.FILE_CHANGED, LogLine(START - 3, "b", "stat", ""), detail="/etc/default/corosync")
+    assert causes(with_records(STOPPED, failed, records=[edit])) == [(LoggedChangeKind.FILE, "b")]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.logs.failure_logs import KERNEL_LOG, daemon_errors, resource_errors
+from corotui.logs.failure_logs import KERNEL_LOG, daemon_errors, output_quotes, ranked, resource_errors
 from corotui.logs.last_errors import Gravity, gravity, without_decoration
 from corotui.ssh.remote_script import with_functions
 
@@ -126,3 +126,20 @@ def test_log_file_without_times_is_read_only_if_it_ends_in_the_period(tmp_path: 
     now = time.time()
     assert file_lines(path, now - 10, now + 10) == ["it broke"]
     assert file_lines(path, now - 100, now - 90) == []
+
+
+def test_program_that_an_agent_has_started_outranks_the_agent() -> None:
+    lines = journal(
+        "01 pgsqlms(db)[5]: ERROR: Instance failed to start",
+        "01 postgres[7]: [6-1] 2026-03-07 09:08:01.5 UTC [7] LOG:  invalid connection type",
+        "01 pacemaker-controld[2]: notice: Result of start operation for db on a: error",
+    )
+    assert [quote.text for quote in resource_errors(lines, is_unit=False)] == [
+        "invalid connection type",
+        "Instance failed to start",
+    ]
+
+
+def test_line_that_pacemaker_has_cut_off_ranks_below_a_complete_one() -> None:
+    quotes = ranked(output_quotes('LOG:  unrecognized parameter "x"\\nFATAL:  configuration fi...'))
+    assert quotes[0].text == 'unrecognized parameter "x"'
