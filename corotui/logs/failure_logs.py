@@ -32,6 +32,8 @@ DAEMON_TAGS = {
 """The beginnings of the syslog tags of each unit's programs. The first is the main program."""
 _AGENT_OUTPUT = re.compile(AGENT_OUTPUT)
 _AGENT_LEVEL = re.compile(r"(?:[\d/_:,. -]{19,})?(?:ERROR|CRIT|CRITICAL|WARNING|ocf-exit-reason):")
+_CHANGE_OF_STATE = re.compile(r": +terminating |is (?:shutting down|starting up)")
+"""A server reports as an error each worker and client that its own stop or start turns away."""
 _UNIT_ENDINGS = {
     LogKind.UNIT_OBSTACLE: Gravity.ERROR,
     LogKind.UNIT_KILLED: Gravity.WARNING,
@@ -191,7 +193,8 @@ def _program_quotes(lines: Sequence[ParsedLine]) -> Iterator[Quote]:
     """Yield the errors of the programs that an agent has started. An agent's own tag has the form AGENT(RESOURCE)."""
     for line in lines:
         is_own = not line.program.startswith(DAEMON_TAGS["pacemaker"]) and "(" not in line.program
-        if is_own and not _is_from_systemd(line) and gravity(line.text) >= Gravity.ERROR:
+        is_own = is_own and not _is_from_systemd(line)
+        if is_own and gravity(line.text) >= Gravity.ERROR and not _CHANGE_OF_STATE.search(line.text):
             yield Quote(without_decoration(line.text), JOURNAL, gravity(line.text), line)
 
 
@@ -210,7 +213,7 @@ def _daemon_quote(line: ParsedLine) -> Quote:
         rating = Gravity.NONE
     elif line.program.startswith(("pacemaker", *PACEMAKER_PROGRAMS)) and "emerg:" not in line.text:
         event = diagnostic_event("pacemakerd", line.text)
-        if event is not None and event.kind in _CONSEQUENCES:
+        if (event is not None and event.kind in _CONSEQUENCES) or _kind(line) is LogKind.FENCED_WHILE_RUNNING:
             rating = min(rating, Gravity.AFTERMATH)
     elif _kind(line) not in (None, LogKind.COROSYNC_FAILED, LogKind.COROSYNC_KILLED):
         rating = min(rating, Gravity.AFTERMATH)  # an event of the membership, such as "A processor failed"

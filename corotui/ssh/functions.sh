@@ -396,7 +396,7 @@ daemon_log() {
 # names. Anyone can use any tag, so a line must come from Pacemaker's unit or from the user of that name.
 program_log() {
     local tag user
-    journal_between 3000 "$1" "$2" _TRANSPORT=syslog | awk '{ sub(/[[:].*/, "", $3); print $3 }' |
+    journal_between 3000 "$1" "$2" _TRANSPORT=syslog | cut -d ' ' -f 3 | cut -d '[' -f 1 | tr -d : |
         grep -E '^[A-Za-z][A-Za-z0-9_.-]{2,}$' | grep -vE '^(pacemaker|corosync|crm|attrd|systemd|sudo|runuser|root)' |
         sort -u | head -n 20 | while IFS= read -r tag; do
         [ "$tag" != "$3" ] && grep -qswF -e "$tag" /usr/lib/ocf/resource.d/*/"$3" || continue

@@ -130,6 +130,7 @@ def test_log_file_without_times_is_read_only_if_it_ends_in_the_period(tmp_path: 
 
 def test_program_that_an_agent_has_started_outranks_the_agent() -> None:
     lines = journal(
+        "00 postgres[3]: [5-1] FATAL:  terminating walreceiver process due to administrator command",
         "01 pgsqlms(db)[5]: ERROR: Instance failed to start",
         "01 postgres[7]: [6-1] 2026-03-07 09:08:01.5 UTC [7] LOG:  invalid connection type",
         "01 pacemaker-controld[2]: notice: Result of start operation for db on a: error",
@@ -143,3 +144,11 @@ def test_program_that_an_agent_has_started_outranks_the_agent() -> None:
 def test_line_that_pacemaker_has_cut_off_ranks_below_a_complete_one() -> None:
     quotes = ranked(output_quotes('LOG:  unrecognized parameter "x"\\nFATAL:  configuration fi...'))
     assert quotes[0].text == 'unrecognized parameter "x"'
+
+
+def test_notice_of_the_nodes_own_fencing_is_no_error_to_correct() -> None:
+    lines = journal(
+        "01 pacemaker-controld[2]: crit: We were allegedly just fenced by b for b!",
+        "02 systemd[1]: corosync.service: Main process exited, code=exited, status=255/EXCEPTION",
+    )
+    assert daemon_errors(lines, "corosync") == []
