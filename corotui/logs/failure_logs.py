@@ -53,6 +53,7 @@ _CONSEQUENCES = (
     LogKind.COROSYNC_DISCONNECTED,
     LogKind.RESOURCES_LEFT_RUNNING,
 )
+_MIN_FRAGMENT = 30  # characters below which the beginning of a message says nothing
 _LEAD = 10.0  # seconds by which an error may precede the end of a daemon
 
 
@@ -119,7 +120,8 @@ def output_quotes(output: str, line: ParsedLine | None = None) -> Iterator[Quote
         if not text.startswith(("INFO", "DEBUG")):
             rating = max(gravity(text), Gravity.AFTERMATH)
             if text.rstrip().endswith("..."):  # Pacemaker has cut it off
-                rating = min(rating, Gravity.WARNING)
+                is_fragment = len(without_decoration(text)) < _MIN_FRAGMENT
+                rating = min(rating, Gravity.AFTERMATH if is_fragment else Gravity.WARNING)
             yield Quote(without_decoration(text), JOURNAL, rating, line)
 
 

@@ -143,7 +143,7 @@ def test_program_that_an_agent_has_started_outranks_the_agent() -> None:
 
 def test_line_that_pacemaker_has_cut_off_ranks_below_a_complete_one() -> None:
     quotes = ranked(output_quotes('LOG:  unrecognized parameter "x"\\nFATAL:  configuration fi...'))
-    assert quotes[0].text == 'unrecognized parameter "x"'
+    assert [quote.text for quote in quotes] == ['unrecognized parameter "x"']
 
 
 def test_notice_of_the_nodes_own_fencing_is_no_error_to_correct() -> None:
