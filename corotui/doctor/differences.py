@@ -53,7 +53,10 @@ def find_differences(node: NodeEvidence, peers: Sequence[NodeEvidence]) -> list[
         kind, _, name = key.partition(" ")
         if len(values) == 1 and own.get(key) not in values and kind in _KIND_ORDER:
             found.append(ProfileDifference(kind, name, own.get(key), *values))
-    found.sort(key=lambda difference: _KIND_ORDER.index(difference.kind))
+    # A missing package explains its missing files, and a missing file its missing settings.
+    found.sort(key=lambda item: (item.kind != "package" or item.own is not None, _KIND_ORDER.index(item.kind)))
+    lacking = {item.path for item in found if item.kind == "mode" and item.own is None}
+    found = [item for item in found if item.kind != "setting" or item.path not in lacking]
     settings = {item.path for item in found if item.kind == "setting"}
     absent = {item.path for item in found if item.kind == "mode" and None in (item.own, item.others)}
     implied = {("content", path) for path in settings | absent} | {("mode", path) for path in settings & absent}

@@ -66,6 +66,15 @@ async def test_difference_that_concerns_the_daemon_is_in_the_headline(stopped: d
     assert "COROSYNC_OPTIONS" in finding.what
 
 
+async def test_missing_file_is_reported_instead_of_its_settings(stopped: dict[str, RecordedNode]) -> None:
+    path = "/etc/default/corosync"
+    set_profiles(stopped, f"mode {path}", *[f"-rw- root\nsetting {path} COROSYNC_OPTIONS\t-f"] * 3)
+    stopped["node3"].survey["profile"] = (0, "package other\t1")
+    [finding] = await findings(stopped)
+    assert path in finding.what
+    assert "COROSYNC_OPTIONS" not in str(finding)
+
+
 async def test_other_difference_is_only_evidence(stopped: dict[str, RecordedNode]) -> None:
     set_profiles(stopped, "sysctl net.core.rmem_max", "9000", "9000", "100")
     [finding] = await findings(stopped)

@@ -1,16 +1,21 @@
-"""A few rounds of tests/bench/disturbed_changes.py, on replicated PostgreSQL and Pacemaker 2.1."""
+"""A few rounds of tests/bench/disturbed_changes.py, and a diagnosis, on replicated PostgreSQL and Pacemaker 2.1."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import Path
 from typing import Any
 
 import pytest
 
+from corotui.practice.lifecycle import cluster_toml, load_running
+from tests.support.nodes.cli_runner import corotui, documents
 from tests.support.nodes.database_testbed import Change, DatabaseTestbed
 from tests.support.nodes.disturbances import Disturbance, References, Round, run_round
+from tests.support.nodes.postgresql import output_of, wait_until
+from tests.support.nodes.ring_setup import inside
 
 pytestmark = pytest.mark.nodes
 
@@ -48,3 +53,21 @@ def test_rolling_restart_halts_and_the_database_recovers(
     assert len({node for _, node in observed.takedowns}) == 1
     assert not observed.violations()
     assert (done["down_services"], observed.was_down_at_end) == ([], False)
+
+
+def test_doctor_quotes_what_postgresql_has_sent_to_syslog(testbed: DatabaseTestbed, tmp_path: Path) -> None:
+    testbed.prepare()
+    practice = testbed.practice
+    standby = testbed.database.standbys()[0]
+    directory = tmp_path / "db"
+    directory.mkdir()
+    (directory / "cluster.toml").write_text(cluster_toml(load_running(practice.name)))
+    hba = "/etc/postgresql/practice_hba.conf"
+    inside(practice, standby, f"mv {hba} {hba}.old; kill -INT $(head -1 /var/lib/postgresql/data/postmaster.pid)")
+    try:
+        wait_until(lambda: "pgsqld_start_0" in output_of(practice, standby, "crm_mon --output-as=xml"), "a failure")
+        findings = documents(corotui("doctor", directory, "--json"))[-1]["findings"]
+    finally:
+        inside(practice, standby, f"mv {hba}.old {hba}")
+    [finding] = [item for item in findings if item["place"] == "pgsqld"]
+    assert hba in finding["evidence"][0]["text"]
