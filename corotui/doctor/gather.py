@@ -35,7 +35,14 @@ from corotui.ring.qdevice import parse_report as parse_qdevice
 from corotui.ring.query import fetch_report, named_views, unreachable_view
 from corotui.ssh.connections import wait_until_done_or_late
 from corotui.ssh.fanout import Shells, all_or_first_error, on_nodes
-from corotui.ssh.remote_script import MISSING_SECTION, RECENT_LOG, FramedScript, OutputSection, describe_limits
+from corotui.ssh.remote_script import (
+    JOURNAL_RESPONDS,
+    MISSING_SECTION,
+    RECENT_LOG,
+    FramedScript,
+    OutputSection,
+    describe_limits,
+)
 from corotui.ssh.shell import Shell
 
 Sleep = Callable[[float], Awaitable[object]]
@@ -290,9 +297,11 @@ logs() { log_of "$logfile" /var/log/corosync/corosync.log /var/log/cluster/coros
 
 SCRIPT = FramedScript(
     LOG_FUNCTIONS
+    + JOURNAL_RESPONDS
     + r"""
 # Read 30 minutes if corosync is running. Otherwise read 30 days, to include the last start attempt.
 journal() {
+    [ ! -d /run/systemd/system ] || journal_responds || return 125
     most_lines=150 age=2592000000
     [ -z "$corosync_pids" ] || age=1800000
     recent_log $age short-iso | tail -n 150
@@ -301,6 +310,7 @@ journal() {
 # notices separate its runs.
 stack_log() {
     [ -d /run/systemd/system ] || return 127
+    journal_responds || return 125
     users="_UID=0 _UID=$(id -u hacluster || echo 0)"
     levels='PRIORITY=0 PRIORITY=1 PRIORITY=2 PRIORITY=3 PRIORITY=4' tags=
     for tag in pacemakerd pacemaker-attrd pacemaker-based pacemaker-controld pacemaker-execd pacemaker-fenced sbd \

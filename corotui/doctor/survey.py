@@ -7,16 +7,26 @@ import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from corotui.cluster.phrasing import format_list
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import lines_of, one_line
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.gather import log_lines
 from corotui.doctor.symptoms import FindingSubject
+from corotui.errors import CommandTimeoutError
 from corotui.logs.failure_logs import DAEMON_TAGS
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, read_script
+from corotui.ssh.remote_script import (
+    JOURNAL_RESPONDS,
+    MISSING_SECTION,
+    FramedScript,
+    OutputSection,
+    read_script,
+)
 
-SCRIPT = FramedScript(read_script("corotui.doctor", "survey.sh"), name="survey", seconds=20.0)
+SCRIPT = FramedScript(JOURNAL_RESPONDS + read_script("corotui.doctor", "survey.sh"), name="survey", seconds=20.0)
+_QUERY = "the query of files and packages"
+_NOT_COMPARED = "so the node was not compared with the other nodes"
 _MAX_WORDS = 100
 _MAX_ENTRIES = 2000
 
@@ -27,9 +37,17 @@ async def survey(
     """Return the evidence with the survey of each node that responds. A node that fails keeps its evidence."""
     words = list(dict.fromkeys(word for subject in subjects for word in _arguments(subject)))[:_MAX_WORDS]
     wanted = shells.for_nodes(node.name for node in nodes if node.reachable and node.facts.root and not node.is_slow)
-    answers = (await on_nodes(wanted, lambda shell: SCRIPT.run(shell, *words))).ok
+    answers = await on_nodes(wanted, lambda shell: SCRIPT.run(shell, *words))
     key = secrets.token_bytes(16)
-    return tuple(with_survey(node, answers[node.name], key) if node.name in answers else node for node in nodes)
+
+    def completed(node: NodeEvidence) -> NodeEvidence:
+        if node.name in answers.ok:
+            return with_survey(node, answers.ok[node.name], key)
+        if isinstance(answers.errors.get(node.name), CommandTimeoutError):
+            return replace(node, hung=(*node.hung, f"{_QUERY} timed out, {_NOT_COMPARED}"))
+        return node
+
+    return tuple(map(completed, nodes))
 
 
 def _arguments(subject: FindingSubject) -> Iterator[str]:
@@ -60,4 +78,19 @@ def with_survey(node: NodeEvidence, sections: Mapping[str, OutputSection], key: 
             value = redact(f"{name.rpartition(' ')[2]}={value}").partition("=")[2]
         if separator:
             profile[one_line(name, limit=300)] = one_line(value, limit=200)
-    return replace(node, daemon_logs={name: lines for name, lines in logs.items() if lines}, profile=profile)
+    return replace(
+        node,
+        daemon_logs={name: lines for name, lines in logs.items() if lines},
+        profile=profile,
+        hung=tuple(dict.fromkeys((*node.hung, *_timeouts(sections)))),
+    )
+
+
+def _timeouts(sections: Mapping[str, OutputSection]) -> Iterator[str]:
+    """Yield a message if tools timed out. At the script's own timeout, the section's label is listed as the tool."""
+    hung = dict.fromkeys(tool for section in sections.values() for tool in section.hung_tools)
+    if not hung:
+        return
+    tools = [tool for tool in hung if tool.strip("`") not in sections]
+    message = f"{format_list(tools or [_QUERY])} timed out"
+    yield message if sections.get("profile", MISSING_SECTION).is_complete else f"{message}, {_NOT_COMPARED}"

@@ -19,6 +19,7 @@ last_run() {
     local last
     [ -d /run/systemd/system ] || return 127
     case $(limit 3 systemctl is-active "$1") in active | reloading) return 125 ;; esac
+    journal_responds || return 125
     last=$(limit 5 journalctl -q -n 1 -o export "UNIT=$1.service" _PID=1 | sed -n 's/^__REALTIME_TIMESTAMP=//p')
     [ -n "$last" ] || return 125
     last=${last%??????}
@@ -86,6 +87,8 @@ packages() {
 
 profile() {
     local facts needed read user program
+    # An incomplete profile is not used, so do not wait for each later call of a find that hangs.
+    limit 3 find /etc -maxdepth 0 >/dev/null || [ $? != 124 ] || return 124
     facts=$(unit_facts) || return
     printf '%s\n' "$facts" | grep '^unit '
     needed=$(printf '%s\n' "$facts" | sed -n 's/^needs program \(.*\) .*/\1/p')

@@ -7,6 +7,9 @@ most=$2
 shift 2
 tags=$*
 part() { printf '\n%s %s\n' "$mark" "$*"; }
+# `limit` reports a timeout on descriptor 3, in the middle of the current section.
+exec 3>&1
+frames=3
 part clock "$(date '+%s %z')" "$(id -u)"
 part cib-settings
 cib_settings
@@ -78,8 +81,14 @@ read_journal() (
     limit 100 journalctl --no-pager -o "$form" --since="-${age}s" $matches 2>/dev/null || echo failed >&4
 )
 
-read_files=yes
+read_files=yes has_journal=
 if [ -d /run/systemd/system ] && command -v journalctl >/dev/null; then
+    # The queries below may take minutes in a large journal. This one is slow only if journalctl hangs.
+    part journal-check
+    limit 10 journalctl -q --no-pager -n 1 >/dev/null 2>&1
+    if [ $? = 124 ]; then part failed; else has_journal=yes; fi
+fi
+if [ -n "$has_journal" ]; then
     part boots
     # Some versions ignore --utc in this listing.
     boots=$(export TZ=UTC; limit 60 journalctl --list-boots --no-pager 2>/dev/null)
@@ -113,9 +122,10 @@ if [ -d /run/systemd/system ] && command -v journalctl >/dev/null; then
 fi
 
 if [ -n "$read_files" ]; then
-    cd /var/log && for file in $(find syslog* messages* auth.log* secure* pacemaker.log* pacemaker/pacemaker.log* \
-        corosync/corosync.log* cluster/corosync.log* -prune -type f -mmin "-$((age / 60 + 1))" 2>/dev/null); do
-        [ -r "$file" ] || continue
+    oldest=$(($(date +%s) - age - 60))
+    cd /var/log && for file in syslog* messages* auth.log* secure* pacemaker.log* pacemaker/pacemaker.log* \
+        corosync/corosync.log* cluster/corosync.log*; do
+        [ -f "$file" ] && [ ! -L "$file" ] && [ -r "$file" ] && [ "$(date +%s -r "$file")" -gt "$oldest" ] || continue
         part file "/var/log/$file"
         case $file in pacemaker* | */corosync*) kind=daemon ;; *) kind=syslog ;; esac
         case $file in
@@ -128,6 +138,14 @@ if [ -n "$read_files" ]; then
     done
 fi
 
+part nodes
+grep -E '^[[:space:]]*(node[[:space:]]*\{|(name|nodeid|ring0_addr):)' /etc/corosync/corosync.conf 2>/dev/null
+part history
+# Without --verbose, only the latest successful fencing is printed.
+[ -z "$(daemon_pids pacemakerd)" ] || limit 5 stonith_admin --history '*' --verbose --output-as=xml 2>/dev/null
+
+# The remaining sections are optional. They come last and have short timeouts, so that they cannot cost the logs.
+
 # The CIB manager logs the changes of the configuration only to its file.
 if [ -z "$read_files" ]; then
     part cib-log
@@ -139,14 +157,15 @@ fi
 
 part packages
 {
-    cat /var/log/dpkg.log.1 /var/log/dpkg.log | grep -aE '^.{19} (install|upgrade|remove|purge) ' | tail -n 1000
-    [ -z "$(find /var/lib/rpm/ -mmin "-$((age / 60 + 1))" -type f)" ] ||
-        limit 10 rpm -qa --qf '%{INSTALLTIME} %{NAME} %{VERSION}-%{RELEASE}\n' | sort -n | tail -n 1000
+    limit 3 cat /var/log/dpkg.log.1 /var/log/dpkg.log | grep -aE '^.{19} (install|upgrade|remove|purge) ' |
+        tail -n 1000
+    [ ! -d /var/lib/rpm ] || [ -z "$(limit 2 find /var/lib/rpm/ -mmin "-$((age / 60 + 1))" -type f)" ] ||
+        limit 5 rpm -qa --qf '%{INSTALLTIME} %{NAME} %{VERSION}-%{RELEASE}\n' | sort -n | tail -n 1000
 } 2>/dev/null
 
 # /etc/pve can hang. The other files that are left out are rewritten by the system.
 part changed-files
-limit 5 find /etc /usr/lib/ocf /usr/local/bin /usr/local/sbin /usr/sbin/fence_* -xdev -path /etc/pve -prune \
+limit 3 find /etc /usr/lib/ocf /usr/local/bin /usr/local/sbin /usr/sbin/fence_* -xdev -path /etc/pve -prune \
     -o -cmin "-$((age / 60 + 1))" -printf '%C@ %y %p\n' 2>/dev/null |
     grep -avE ' /etc(/(ld.so.cache|adjtime|mtab|lvm/.*|\..*|.*[-~]|.*\.sw.))?$' | sort -rn | head -n 500
 
@@ -162,14 +181,10 @@ own_client() {
 # corotui's own logins are not an operator's. They come from this address, and have no terminal.
 part logins
 {
-    newest_entries 3000 limit 5 journalctl -q --no-pager -o short-iso --since="-${age}s" _UID=0 _COMM=sshd \
-        _COMM=sshd-session | grep -F ': Accepted ' | grep -vF " from $(own_client) " | tail -n 200
-    limit 3 last -w -n 100 --time-format iso
+    [ -z "$has_journal" ] || newest_entries 3000 limit 3 journalctl -q --no-pager -o short-iso --since="-${age}s" \
+        _UID=0 _COMM=sshd _COMM=sshd-session |
+        grep -F ': Accepted ' | grep -vF " from $(own_client) " | tail -n 200
+    limit 2 last -w -n 100 --time-format iso
 } 2>/dev/null
 
-part nodes
-grep -E '^[[:space:]]*(node[[:space:]]*\{|(name|nodeid|ring0_addr):)' /etc/corosync/corosync.conf 2>/dev/null
-part history
-# Without --verbose, only the latest successful fencing is printed.
-[ -z "$(daemon_pids pacemakerd)" ] || limit 5 stonith_admin --history '*' --verbose --output-as=xml 2>/dev/null
 part end

@@ -6,7 +6,7 @@ import os.path
 from collections.abc import Iterator
 
 from corotui.cluster.phrasing import format_datetime, format_list
-from corotui.incidents.model import IncidentReport
+from corotui.incidents.model import IncidentReport, OptionalRecord, UnreadRecord
 from corotui.logs.model import GapKind, LogGap, NodeLogs
 
 _GAPS = {
@@ -27,6 +27,13 @@ _GAPS = {
         "Use the original log, or export it with `journalctl -o short-iso-precise`"
     ),
 }
+_RECORDS = {
+    OptionalRecord.FENCE_HISTORY: "the fencing history",
+    OptionalRecord.CONFIGURATION: "the changes of Pacemaker's configuration",
+    OptionalRecord.PACKAGES: "the package changes",
+    OptionalRecord.FILES: "the changed files",
+    OptionalRecord.LOGINS: "the logins",
+}
 _OF_FILE = (GapKind.CUT_LINES, GapKind.NOT_UNDERSTOOD)
 """Gaps that all nodes in a file share. They are reported once, as a warning."""
 
@@ -38,6 +45,7 @@ def coverage_text(report: IncidentReport) -> list[str]:
     common = os.path.commonprefix(names) if len(names) > 1 else ""  # noqa: RUF071 - cut at a slash below
     folder = common[: common.rfind("/") + 1]
     by_node = [sentence for logs in report.nodes for sentence in _node_coverage(logs, folder)]
+    by_node += [f"{item.node}: {unread_text(item)}" for item in report.unread]
     return [f"In {folder}", *by_node, *general] if folder else [*by_node, *general]
 
 
@@ -58,6 +66,17 @@ def gap_text(gap: LogGap) -> str:
     """Describe one gap."""
     text = _GAPS[gap.kind].format(detail=gap.detail)
     return f"Warning: {text}." if gap.kind in _OF_FILE else text
+
+
+def unread_text(unread: UnreadRecord) -> str:
+    """Describe an optional record that is missing."""
+    return f"{_RECORDS[unread.record]} could not be read, because {unread.tool or 'the query'} timed out"
+
+
+def unreadable_nodes(report: IncidentReport) -> dict[str, LogGap]:
+    """Return the nodes that did not deliver their logs or their journal, each with the reason."""
+    kinds = (GapKind.UNREACHABLE, GapKind.UNREADABLE, GapKind.NO_LOG)
+    return {logs.node: gap for logs in report.nodes for gap in reversed(logs.gaps) if gap.kind in kinds}
 
 
 def has_unread_lines(report: IncidentReport) -> bool:

@@ -32,6 +32,7 @@ def report_document(report: IncidentReport, incidents: Sequence[Incident], selec
         "incidents": [_incident_document(incident, report) for incident in incidents],
         "logs": to_json_form(report.nodes),
         "gaps": to_json_form(report.gaps),
+        "unread": to_json_form(report.unread),
         "node_names": to_json_form(report.node_names),
         "clock_offsets": {offset.node: offset.seconds for offset in report.clock_offsets},
         "clocks": to_json_form(report.clock_offsets),

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Final
 
@@ -18,7 +18,7 @@ from corotui.incidents.analysis import analyse_index
 from corotui.incidents.change_records import file_events, login_events, package_events
 from corotui.incidents.index import EventIndex
 from corotui.incidents.live_errors import with_last_errors
-from corotui.incidents.model import IncidentReport
+from corotui.incidents.model import IncidentReport, OptionalRecord, UnreadRecord
 from corotui.logs.assemble import assemble, scan_text
 from corotui.logs.dating import LogClock, RawLog
 from corotui.logs.fence_history import missing_from, parse_fence_history
@@ -27,7 +27,7 @@ from corotui.logs.messages import OWN_ATTRIBUTES
 from corotui.logs.model import JOURNAL, Boot, GapKind, LogEvent, LogGap, LogLine, LogSet, LogSource, NodeLogs
 from corotui.logs.parser import KEY_PHRASES, PROGRAMS, parse_events
 from corotui.pacemaker.cib_secrets import remember_secrets
-from corotui.ssh.fanout import Shells, on_nodes
+from corotui.ssh.fanout import Shells, StopRequest, cancel_on_stop, on_nodes
 from corotui.ssh.remote_script import CHECK_SH, new_sentinel, read_script, sentinel_line, with_functions
 from corotui.ssh.shell import Shell
 
@@ -35,6 +35,8 @@ MAX_LINES: Final = 100_000
 """The maximum number of relevant lines from one log. The newest lines are kept."""
 _MAX_BYTES = 64 << 20
 _TIMEOUT = 180.0
+_FIRST_NOTICE = 3.0  # seconds after which the nodes that have not responded are reported
+_NEXT_NOTICE = 20.0
 _MARGIN = 3600  # seconds that are read before the period, to find the beginning of an incident
 _PHRASES = (*KEY_PHRASES, "Journal started")  # in a container, the latter is the first line of a boot
 _SCRIPT = read_script("corotui.incidents", "collect.sh")
@@ -52,18 +54,36 @@ class NodeEvents:
     history: Sequence[LogEvent] = ()
     names: tuple[tuple[int, str], ...] = ()
     changes: Sequence[LogEvent] = ()
+    unread: tuple[UnreadRecord, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class SlowNodePolicy:
+    """What to do about nodes that take long to deliver their logs."""
+
+    on_waiting: Callable[[Sequence[str]], None] = lambda _: None
+    """Receives the nodes that have not responded, after a few seconds and then at intervals."""
+    give_up: StopRequest = field(default_factory=StopRequest)
+    """Ends the wait. The result has the logs of the nodes that have responded."""
 
 
 async def find_incidents(
-    shells: Shells, since: float, names: Mapping[int, str], *, timeout: float | None = None, reads_errors: bool = True
+    shells: Shells,
+    since: float,
+    names: Mapping[int, str],
+    *,
+    timeout: float | None = None,
+    reads_errors: bool = True,
+    slow_nodes: SlowNodePolicy | None = None,
 ) -> IncidentReport:
     """Return the incidents on the nodes since a time. Raises the errors of `collect_logs`.
 
     `reads_errors` adds a query for each of the latest failures, for the errors that preceded it.
     """
-    logs = await collect_logs(shells, since, names, timeout=timeout)
-    index = await asyncio.to_thread(EventIndex, logs)
+    nodes = await _collect_nodes(shells, since, timeout, Purpose.WORK, slow_nodes or SlowNodePolicy())
+    index = await asyncio.to_thread(EventIndex, _log_set(nodes, names))
     report = await asyncio.to_thread(analyse_index, index, since)
+    report = replace(report, unread=tuple(item for node in nodes for item in node.unread))
     return await with_last_errors(shells, index, report) if reads_errors else report
 
 
@@ -80,8 +100,43 @@ async def collect_logs(
     A node that fails is reported as a gap. Raises the nodes' errors if no node responds, and WorkError if no node has a
     readable log.
     """
+    return _log_set(await _collect_nodes(shells, since, timeout, purpose, SlowNodePolicy()), names or {})
+
+
+async def _collect_nodes(
+    shells: Shells, since: float, timeout: float | None, purpose: Purpose, slow_nodes: SlowNodePolicy
+) -> list[NodeEvents]:
     age = max(0, int(time.time() - since)) + _MARGIN
-    results = await on_nodes(shells, lambda shell: _collect(shell, age, timeout or _TIMEOUT, purpose))
+    pending = list(shells.ok)
+
+    async def attempt(shell: Shell) -> NodeEvents | CorotuiError:
+        """Return an error as a value, because asyncio logs the exception of a task whose caller was cancelled."""
+        try:
+            return await _collect(shell, age, timeout or _TIMEOUT, purpose)
+        except CorotuiError as error:
+            return error
+
+    async def collect(shell: Shell) -> NodeEvents:
+        late = WorkError("the node did not deliver its logs in time", node=shell.node, changed="")
+        try:
+            result = await cancel_on_stop(attempt(shell), slow_nodes.give_up, stopped=late)
+        finally:
+            pending.remove(shell.node)
+        if isinstance(result, CorotuiError):
+            raise result
+        return result
+
+    async def report_waiting() -> None:
+        await asyncio.sleep(_FIRST_NOTICE)
+        while pending:
+            slow_nodes.on_waiting(tuple(pending))
+            await asyncio.sleep(_NEXT_NOTICE)
+
+    reporting = asyncio.create_task(report_waiting())
+    try:
+        results = await on_nodes(shells, collect)
+    finally:
+        reporting.cancel()
     if not results.ok:
         results.raise_all()
     nodes = [
@@ -96,11 +151,15 @@ async def collect_logs(
             changed="",
             next_step="Log in as root, with sudo, or as a member of the group systemd-journal.",
         )
+    return nodes
+
+
+def _log_set(nodes: Sequence[NodeEvents], names: Mapping[int, str]) -> LogSet:
     events = [event for node in nodes for event in node.events]
     events += missing_from(events, (event for node in nodes for event in node.history))
     known = {node_id: name for node in nodes for node_id, name in node.names}
     changes = tuple(event for node in nodes for event in node.changes)
-    return LogSet(tuple(events), tuple(node.logs for node in nodes), {**known, **(names or {})}, changes=changes)
+    return LogSet(tuple(events), tuple(node.logs for node in nodes), {**known, **names}, changes=changes)
 
 
 async def _collect(shell: Shell, age: int, seconds: float, purpose: Purpose) -> NodeEvents:
@@ -132,10 +191,7 @@ async def _collect(shell: Shell, age: int, seconds: float, purpose: Purpose) -> 
 
 def parse_output(node: str, output: bytes, sentinel: str, age: int) -> NodeEvents:
     """Return what the output of collect.sh reports. Raises WorkError if the script did not run."""
-    sections: dict[str, bytes] = {}
-    for section in output.split(f"\n{sentinel} ".encode())[1:]:
-        title, _, body = section.partition(b"\n")
-        sections[title.decode(errors="replace")] = body
+    sections, hung = _split(output, sentinel)
     header = re.fullmatch(r"clock (\d{1,11}) ([+-][01]\d[0-5]\d) (\d+)", next(iter(sections), ""))
     if header is None:
         raise WorkError("the node's sh did not run the script.", node=node, changed="", next_step=CHECK_SH)
@@ -164,7 +220,35 @@ def parse_output(node: str, output: bytes, sentinel: str, age: int) -> NodeEvent
         [event for event in parse_fence_history(node, _text(sections, "history")) if event.at >= now - age],
         tuple(_node_names(_text(sections, "nodes"))),
         [event for event in _changes(node, sections, clock) if now - age <= event.at <= now],
+        tuple(_unread_records(node, sections, hung)),
     )
+
+
+def _split(output: bytes, sentinel: str) -> tuple[dict[str, bytes], dict[str, str]]:
+    """Return the body of each section, and the tool that timed out in it, if any."""
+    sections: dict[str, bytes] = {}
+    hung = {}
+    current = ""
+    for section in output.split(f"\n{sentinel} ".encode())[1:]:
+        heading, _, body = section.partition(b"\n")
+        title = heading.decode(errors="replace")
+        if title.startswith("hung ") and current:
+            hung[current] = one_line(title.split(" ")[1], limit=60)
+            sections[current] += body
+        else:
+            current = title
+            sections[title] = body
+    return sections, hung
+
+
+def _unread_records(node: str, sections: Mapping[str, bytes], hung: Mapping[str, str]) -> Iterator[UnreadRecord]:
+    is_cut = "end" not in sections
+    last = list(sections)[-1]
+    for record in OptionalRecord:
+        # Without its own section, the configuration's changes are in the log files.
+        is_missing = record not in sections and record is not OptionalRecord.CONFIGURATION
+        if record in hung or (is_cut and (is_missing or record == last)):
+            yield UnreadRecord(node, record, hung.get(record, ""))
 
 
 def _changes(node: str, sections: Mapping[str, bytes], clock: LogClock) -> Iterator[LogEvent]:
@@ -198,6 +282,8 @@ def _gaps(sections: Mapping[str, bytes], *, is_root: bool) -> Iterator[LogGap]:
         yield LogGap(GapKind.NO_PRIVILEGES)
     for title, body in sections.items():
         is_cut = "end" not in sections and title == list(sections)[-1]
+        if title in tuple(OptionalRecord):
+            continue
         if is_cut or body.count(b"\n") >= MAX_LINES:
             yield LogGap(GapKind.TRUNCATED, title.removeprefix("file "))
     if "failed" in sections:

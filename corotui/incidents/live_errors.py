@@ -23,12 +23,20 @@ from corotui.logs.kinds import LogKind
 from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.resource_config import ResourceConfig
 from corotui.ssh.fanout import Shells
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript
+from corotui.ssh.remote_script import JOURNAL_RESPONDS, MISSING_SECTION, FramedScript
 
 _SCRIPT = FramedScript(
-    'shift\ncase $1 in daemon_log) section lines "$@" ;; resource_log) section lines "$@" ;; esac\n',
+    JOURNAL_RESPONDS
+    + """\
+read_lines() {
+    journal_responds
+    case $1 in daemon_log | resource_log) "$@" ;; esac
+}
+shift
+section lines read_lines "$@"
+""",
     name="last-errors",
-    seconds=30.0,
+    seconds=15.0,
 )
 _MAX_INCIDENTS = 10
 _LEAD = 60  # seconds before the end of a daemon

@@ -455,6 +455,26 @@ class Incident:
         return self.planned or (is_request and self.kind in (IncidentKind.DAEMON_STOPPED, IncidentKind.ORDERLY_REBOOT))
 
 
+class OptionalRecord(StrEnum):
+    """What is collected besides the logs. The values are the sections of collect.sh, and appear in JSON output."""
+
+    FENCE_HISTORY = "history"
+    CONFIGURATION = "cib-log"
+    PACKAGES = "packages"
+    FILES = "changed-files"
+    LOGINS = "logins"
+
+
+@dataclass(frozen=True, slots=True)
+class UnreadRecord:
+    """An optional record that was not read completely because of a timeout. The node's logs are not affected."""
+
+    node: str
+    record: OptionalRecord
+    tool: str = ""
+    """The tool that timed out, or "" if the time for the whole node was used up."""
+
+
 @dataclass(frozen=True, slots=True)
 class IncidentReport:
     """The incidents in a set of logs, and which logs were read."""
@@ -471,3 +491,4 @@ class IncidentReport:
     link_failures: tuple[LinkFailures, ...] = ()
     changes: tuple[LoggedChange, ...] = ()
     """All changes in the logs, oldest first."""
+    unread: tuple[UnreadRecord, ...] = ()

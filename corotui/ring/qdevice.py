@@ -205,6 +205,7 @@ device_unit() {
 device_certificate() { limit 5 certutil -L -d /etc/corosync/qdevice/net/nssdb -n "$1" 2>&1 | head -n 12; }
 device_log() {
     [ -d /run/systemd/system ] || return 127
+    [ "$journal_state" != hung ] || return 125
     limit 5 journalctl -q --no-pager -o short-iso --since -30min _SYSTEMD_UNIT=corosync-qdevice.service | tail -n 80
 }
 # Every distribution that ships corosync has bash, which can open a TCP connection. Without bash the test is skipped.

@@ -152,6 +152,22 @@ The script also fails unless the same corosync daemon is running before and afte
 user on the node could forge the response.
 """
 
+JOURNAL_RESPONDS = """\
+journal_state=
+journal_responds() {
+    if [ -z "$journal_state" ]; then
+        journal_state=ok
+        limit 5 journalctl -q --no-pager -n 1 >/dev/null || [ $? != 124 ] || journal_state=hung
+        [ "$journal_state" = ok ] || journal_between() { :; }
+    fi
+    [ "$journal_state" = ok ]
+}
+"""
+"""A shell function that fails if journalctl hangs, so that a script waits for it only once.
+
+Call it outside of pipelines. After a timeout, `daemon_log` and `resource_log` skip the journal.
+"""
+
 RECENT_LOG = RemoteScript('shift\nrecent_log "$@" | tail -n 1000\n', timeout=15.0, name="journal")
 """A script that prints recent log messages from and about corosync. Usage: `journal MS FORM [UNTIL]`.
 
@@ -319,6 +335,9 @@ def describe_limits(sections: Mapping[str, OutputSection]) -> tuple[tuple[str, .
     hung = dict.fromkeys(
         tool for name, section in sections.items() if section.timed_out for tool in section.hung_tools or (f"`{name}`",)
     )
+    # If a tool has used up the script's time, the section that was running at the end is not to blame.
+    labels = {f"`{name}`" for name in sections}
+    hung = dict.fromkeys(tool for tool in hung if tool not in labels) or hung
     truncated = [(name, section.limit) for name, section in sections.items() if section.limit is not None]
     return (
         (f"{format_list(list(hung))} timed out",) if hung else (),

@@ -23,7 +23,8 @@ from corotui.doctor.incident_findings import RECENT, missing_logs, unread_logs, 
 from corotui.doctor.past_events import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
 from corotui.doctor.report import Bundle, PastChange
 from corotui.errors import CorotuiError, WorkError, is_known_error, known_errors
-from corotui.incidents.live import find_incidents
+from corotui.incidents.coverage_text import gap_text, unread_text, unreadable_nodes
+from corotui.incidents.live import SlowNodePolicy, find_incidents
 from corotui.incidents.model import Incident, IncidentReport, LoggedChange
 from corotui.ring import query as ring_query
 from corotui.ring.expected import names_from_conf
@@ -55,6 +56,8 @@ _LOG_TIMEOUT = 20.0
 """Seconds for which the search for incidents may run on a node, and may outlast the diagnosis."""
 _LOG_GRACE = 8.0
 """Seconds for which the search may delay a diagnosis that has found an error."""
+_ANALYSIS_GRACE = 3.0
+"""Further seconds for analyzing the logs of the nodes that have responded."""
 _MAX_INCIDENTS = 30
 """The maximum number of incidents in a report."""
 _MAX_EVENTS = 500
@@ -104,10 +107,11 @@ class Doctor(Operations):
             self._preliminary = ""
             shells = await self.shells.opening()
             has_result = asyncio.Event()
+            slow_nodes = SlowNodePolicy()
 
             async def search() -> IncidentReport:
                 await has_result.wait()
-                return await self._find_incidents(shells, time.time() - period, _LOG_TIMEOUT)
+                return await self._find_incidents(shells, time.time() - period, _LOG_TIMEOUT, slow_nodes)
 
             reading = asyncio.create_task(search())
             try:
@@ -119,6 +123,8 @@ class Doctor(Operations):
                     self._report_preliminary(first)
                 has_error = any(finding.severity is Severity.ERROR for finding in findings)
                 await asyncio.wait([reading], timeout=_LOG_GRACE if is_urgent and has_error else _LOG_TIMEOUT)
+                slow_nodes.give_up.request()
+                await asyncio.wait([reading], timeout=_ANALYSIS_GRACE)
                 self._use_incidents(reading)
             finally:
                 reading.cancel()
@@ -143,22 +149,30 @@ class Doctor(Operations):
     def _use_incidents(self, reading: asyncio.Task[IncidentReport]) -> None:
         """Keep the incidents that were found, and report which logs could not be read."""
         reachable = [node.name for node in self.state.evidence if node.reachable]
-        read: list[str] = []
         failure = reading.exception() if reading.done() else None
         if failure is not None and not is_known_error(failure):
             raise failure
-        if reading.done() and failure is None:
-            self.incidents = reading.result().incidents
-            self.changes = reading.result().changes
-            read = [logs.node for logs in reading.result().nodes if logs.sources]
+        report = reading.result() if reading.done() and failure is None else IncidentReport((), ())
+        self.incidents = report.incidents
+        self.changes = report.changes
+        read = [logs.node for logs in report.nodes if logs.sources]
         if unread := [name for name in reachable if name not in read]:
             what = f"The logs of {format_list(unread, most=8)} were not searched for incidents."
-            self.store.report(Note(text=f"{what} Run `corotui why` to search them."))
+            if not any(node.hung for node in self.state.evidence if node.name in unread):
+                what += " Run `corotui why` to search them."
+            self.store.report(Note(text=what))
+        for name, gap in unreadable_nodes(report).items():
+            if name in read:
+                self.store.report(Note(text=f"{gap_text(gap)}, so incidents may be missing.", node=name))
+        for item in report.unread:
+            self.store.report(Note(text=f"{unread_text(item)}.", node=item.node))
 
-    async def _find_incidents(self, shells: Shells, since: float, seconds: float | None = None) -> IncidentReport:
+    async def _find_incidents(
+        self, shells: Shells, since: float, seconds: float | None = None, slow_nodes: SlowNodePolicy | None = None
+    ) -> IncidentReport:
         """Return the incidents since a time. `seconds` limits the command on each node."""
         names = names_from_conf(self.state.conf, self.state.cluster.nodes)
-        return await find_incidents(shells, since, names, timeout=seconds, reads_errors=False)
+        return await find_incidents(shells, since, names, timeout=seconds, reads_errors=False, slow_nodes=slow_nodes)
 
     async def _examine(self, shells: Shells, on_early: Callable[[], None] = lambda: None) -> Examination:
         def show(found: Examination) -> None:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
-from corotui.incidents.live import find_incidents
+from corotui.cluster.events import Note
+from corotui.cluster.phrasing import format_list
+from corotui.incidents.live import SlowNodePolicy, find_incidents
 from corotui.incidents.model import IncidentReport
 from corotui.ring.expected import names_from_conf
 from corotui.workflow.node_shells import NodeShells
@@ -24,6 +27,10 @@ class Incidents(Operations):
         """
         async with self.store.busy("reading the nodes' logs"):
             names = names_from_conf(self.state.conf, self.state.cluster.nodes)
-            report = await find_incidents(await self.shells.opening(), since, names)
+            slow_nodes = SlowNodePolicy(on_waiting=self._report_waiting)
+            report = await find_incidents(await self.shells.opening(), since, names, slow_nodes=slow_nodes)
             self.store.update(incidents=report)
             return report
+
+    def _report_waiting(self, nodes: Sequence[str]) -> None:
+        self.store.report(Note(text=f"Waiting for the logs of {format_list(nodes, most=8)}."))

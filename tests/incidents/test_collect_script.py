@@ -12,6 +12,7 @@ import pytest
 
 from corotui.incidents import live
 from corotui.incidents.live import NodeEvents, parse_output
+from corotui.incidents.model import OptionalRecord, UnreadRecord
 from corotui.logs.fence_history import missing_from
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import GapKind
@@ -163,3 +164,47 @@ def test_present_and_earlier_passwords_of_the_cib_are_removed_from_events(machin
     assert ages(found, LogKind.FENCE_DECIDED) == [10]
     assert "Zq7" not in repr(found)
     assert "Jx3" not in repr(found)
+
+
+def collect_with_hanging(machine: Machine, tool: str) -> NodeEvents:
+    """Collect with a tool that hangs. The stand-in for timeout(1) ends it immediately, and counts the waits."""
+    scripts = {
+        tool: 'echo unlimited >>"${0%/*}/waits"',
+        "timeout": f'shift 3\n[ "$1" = {tool} ] || exec "$@"\necho limited >>"${{0%/*}}/waits"\nexit 137',
+    }
+    for name, text in scripts.items():
+        (machine.root / name).write_text(f"#!/bin/sh\n{text}\n")
+        (machine.root / name).chmod(0o755)
+    machine.write("entries", [], "")
+    (machine.root / "journal/id/system.journal").unlink()
+    machine.write("messages", [(600, FENCING)])
+    found = machine.collect()
+    assert "unlimited" not in (machine.root / "waits").read_text()
+    assert ages(found, LogKind.FENCE_DECIDED) == [10]
+    return found
+
+
+@pytest.mark.parametrize(
+    ("tool", "record"),
+    [("find", OptionalRecord.FILES), ("last", OptionalRecord.LOGINS), ("stonith_admin", OptionalRecord.FENCE_HISTORY)],
+)
+def test_hanging_optional_tool_is_reported_and_costs_no_log(
+    machine: Machine, tool: str, record: OptionalRecord
+) -> None:
+    found = collect_with_hanging(machine, tool)
+    assert UnreadRecord("a", record, tool) in found.unread
+    assert [gap.kind for gap in found.logs.gaps] == [GapKind.VOLATILE_JOURNAL]
+
+
+def test_hanging_journalctl_is_awaited_once_and_the_files_are_read(machine: Machine) -> None:
+    found = collect_with_hanging(machine, "journalctl")
+    assert (machine.root / "waits").read_text().split() == ["limited"]
+    assert [gap.kind for gap in found.logs.gaps] == [GapKind.UNREADABLE]
+
+
+def test_output_that_ends_in_an_optional_section_has_complete_logs(machine: Machine) -> None:
+    machine.write("entries", [(600, FENCING)], "")
+    output, sentinel = machine.output()
+    found = parse_output("a", output.partition(f"\n{sentinel} logins".encode())[0], sentinel, AGE)
+    assert found.logs.gaps == ()
+    assert [item.record for item in found.unread] == [OptionalRecord.FILES, OptionalRecord.LOGINS]

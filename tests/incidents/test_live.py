@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
+from collections.abc import Sequence
 
 import pytest
 
 from corotui.errors import AuthenticationError, NodeUnreachableError, WorkError
+from corotui.incidents import live
 from corotui.incidents.analysis import analyse
-from corotui.incidents.live import collect_logs
+from corotui.incidents.live import SlowNodePolicy, collect_logs, find_incidents
 from corotui.incidents.model import IncidentKind, PreventionKind
 from corotui.logs.model import GapKind, LogSet
-from corotui.ssh.fanout import Shells
+from corotui.ssh.fanout import Shells, StopRequest
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of
 
 NOW = 1_790_000_000  # 2026-09-21 14:13:20 UTC
@@ -85,3 +88,23 @@ async def test_fence_history_replaces_a_lost_log() -> None:
     assert (incident.kind, incident.nodes, incident.start) == (IncidentKind.FENCED, ("b",), NOW - 799.5)
     assert [(fencing.decided_by, fencing.executed_by) for fencing in incident.fencings] == [("a", "c")]
     assert PreventionKind.KEEP_JOURNAL in {prevention.kind for prevention in incident.prevention}
+
+
+async def test_slow_node_is_reported_and_does_not_cost_the_logs_of_the_others(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def hang(*_args: object, **_options: object) -> None:
+        await asyncio.Event().wait()
+
+    def give_up(nodes: Sequence[str]) -> None:
+        if list(nodes) == ["b"]:
+            stop.request()
+
+    stop = StopRequest()
+    slow = node("b", {})
+    monkeypatch.setattr(slow, "run", hang)
+    monkeypatch.setattr(live, "_FIRST_NOTICE", 0.01)
+    monkeypatch.setattr(live, "_NEXT_NOTICE", 0.01)
+    shells = Shells({"a": node("a", {"boots": BOOTS}), "b": slow})
+    async with asyncio.timeout(20):
+        report = await find_incidents(shells, time.time() - 86400, {}, slow_nodes=SlowNodePolicy(give_up, stop))
+    assert [bool(logs.sources) for logs in report.nodes] == [True, False]
+    assert [gap.kind for gap in report.nodes[1].gaps] == [GapKind.UNREACHABLE]

@@ -8,12 +8,16 @@ verify() { [ -z "$pacemaker_pids" ] || limit 15 crm_verify --live-check -V 2>&1 
 fence_devices() { [ -n "$pacemaker_pids" ] && [ -z "$silent" ] && limit 10 stonith_admin --list "$1"; }
 
 fencer_log() {
+    journal_responds || return 125
     newest_entries 300 journal --since=-30min -p notice _SYSTEMD_UNIT=pacemaker.service |
         grep -E 'fenced|stonith-ng' | tail -n 40
 }
 
 # failure_log RESOURCE "SINCE UNTIL" UNIT NAME PATHS
-failure_log() { resource_log $2 "$1" "$3" "$4" "$5"; }
+failure_log() {
+    journal_responds
+    resource_log $2 "$1" "$3" "$4" "$5"
+}
 
 # active_units UNITS: print "UNIT STATE-AT-BOOT" for each of the units (one per line) that is active.
 active_units() (
@@ -64,6 +68,7 @@ daemons() {
         [ -e "$path" ] || continue
         [ -w "$path" ] && can_write $(stat -L -c '%U %G %A' "$path") || echo "unwritable $path"
     done
+    journal_responds || return 0
     # Only the last run of the service counts. An earlier run may have failed for a reason that is gone.
     run=$(limit 5 systemctl show pacemaker -p InvocationID | sed 's/.*=//')
     [ -n "$run" ] || run=$(limit 8 journalctl -q -b -n 1 -o export _SYSTEMD_UNIT=pacemaker.service |

@@ -31,11 +31,13 @@ from corotui.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem
 from corotui.pacemaker.values import listed_devices
 from corotui.ring.query import query_pacemaker_and_cib
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, text_of
+from corotui.ssh.remote_script import JOURNAL_RESPONDS, FramedScript, OutputSection, read_script, text_of
 from corotui.ssh.shell import Shell
 from corotui.stack.values import parse_assignments
 
-SCRIPT = FramedScript(read_script("corotui.doctor.pacemaker", "details.sh"), name="pacemaker-details", seconds=45.0)
+SCRIPT = FramedScript(
+    JOURNAL_RESPONDS + read_script("corotui.doctor.pacemaker", "details.sh"), name="pacemaker-details", seconds=45.0
+)
 
 _SETTLING_INTERVAL = 2.0  # seconds between two queries while Pacemaker is busy
 _MAX_QUERIES = 3
