@@ -69,3 +69,33 @@ async def test_stopped_resource_is_not_reported_if_corosync_has_a_fault(nodes: N
 def test_errors_during_a_requested_stop_are_not_its_reason(last_lines: list[str], has_reason: bool) -> None:
     log = tuple(f"2026-12-26T18:00:00+0000 node1 pacemakerd[7]: {text}" for text in last_lines)
     assert (logged_reason(PacemakerHost(unit={"Result": "success"}, log=log)) is not None) == has_reason
+
+
+START_LIMIT = [
+    "pacemaker.service: Failed with result 'resources'.",
+    "Failed to start pacemaker.service - Pacemaker High Availability Cluster Manager.",
+    "pacemaker.service: Scheduled restart job, restart counter is at 6.",
+    "pacemaker.service: Start request repeated too quickly.",
+    "pacemaker.service: Failed with result 'resources'.",
+    "Failed to start pacemaker.service - Pacemaker High Availability Cluster Manager.",
+]
+
+
+@pytest.mark.parametrize(
+    ("state", "result", "last_lines", "has_reason"),
+    [
+        ("failed", "resources", START_LIMIT, True),
+        ("activating", "resources", START_LIMIT[:3], True),
+        ("failed", "start-limit-hit", [], True),
+        ("inactive", "success", START_LIMIT, True),  # after reset-failed
+        ("inactive", "success", ["Stopping pacemaker.service...", *START_LIMIT[:2]], True),
+        ("inactive", "success", [*START_LIMIT, "Started pacemaker.service.", "Stopping pacemaker.service..."], False),
+        ("inactive", "success", [], False),
+    ],
+)
+def test_failed_start_is_a_reason_in_every_state_of_the_unit(
+    state: str, result: str, last_lines: list[str], has_reason: bool
+) -> None:
+    log = tuple(f"2026-12-26T18:00:00+0000 node1 systemd[1]: {text}" for text in last_lines)
+    host = PacemakerHost(unit={"ActiveState": state, "Result": result}, log=log)
+    assert (logged_reason(host) is not None) == has_reason

@@ -28,6 +28,7 @@ _JOIN_TIME = 45  # seconds; the first election of a DC takes 20 s
 _REJOIN_TIME = 25  # seconds; a node normally joins an elected DC in a few seconds
 _MAX_QUOTE = 200  # characters
 _LEVEL = re.compile(r"^\s*(crit|error|warning|notice|emerg): ")
+_START_FAILED = "Failed to start "  # systemd's last line about a start job that failed
 _RESTORE_NAME = "Restore the previous node name in corosync.conf, or restart Pacemaker on all nodes simultaneously."
 _COROSYNC_LOST = ("it lost its connection to corosync", "Start Pacemaker again.")
 _KNOWN_ERRORS = {
@@ -132,7 +133,15 @@ def logged_reason(host: PacemakerHost) -> DaemonReason | None:
     failed = [quote.text for quote in from_systemd if unit_kind(quote.text) is not LogKind.UNIT_SUCCEEDED] + severe
     if failed and host.uptime is None:
         return DaemonReason(f"its service failed ({_quote(failed[0])})", advice, may_be_over=True)
+    if host.uptime is None and _has_failed(host):  # systemd's retries have displaced the error; the survey finds it
+        return DaemonReason("its service failed", advice, may_be_over=True)
     return None
+
+
+def _has_failed(host: PacemakerHost) -> bool:
+    """True if the service's last start or run failed, also between two retries and after `systemctl reset-failed`."""
+    has_result = host.unit.get("Result", "success") != "success"
+    return has_result or any(message_of(line).startswith(_START_FAILED) for line in host.log[-1:])
 
 
 def _kind_of(message: str) -> LogKind | None:
@@ -155,7 +164,7 @@ def _was_stopped(host: PacemakerHost) -> bool:
         event = message_event("systemd", message_of(line))
         if event is not None and event.kind in (LogKind.UNIT_STARTING, LogKind.UNIT_STARTED, LogKind.UNIT_STOPPING):
             last_job = event.kind
-    return last_job is LogKind.UNIT_STOPPING and host.unit.get("Result") == "success"
+    return last_job is LogKind.UNIT_STOPPING and host.unit.get("Result") == "success" and not _has_failed(host)
 
 
 def _quote(message: str) -> str:
