@@ -80,11 +80,17 @@ def archived_findings(incidents: Sequence[Incident]) -> list[Finding]:
 
 def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> tuple[Finding, ...]:
     """Return the findings, explained by the incidents, with a recent incident after the current problems."""
-    explained = [_explained(finding, incidents) for finding in findings]
     recent = [incident for incident in incidents if _is_failure(incident) and incident.end >= now - RECENT]
     recent = [incident for incident in recent if not any(_is_reported(incident, finding) for finding in findings)]
     if not recent:
-        return tuple(explained)
+        return tuple(_explained(finding, incidents) for finding in findings)
+    main = _main_incident(recent)
+    explained = []
+    for finding in findings:
+        if finding.code != RECENTLY_LOST or _last_loss(finding, incidents) is not main:
+            explained.append(_explained(finding, incidents))
+        elif finding.severity is not Severity.INFO:  # repeated losses are a problem of their own
+            explained.append(finding)
     current = [index for index, finding in enumerate(explained, 1) if _is_current_problem(finding)]
     explained.insert(max(current, default=0), _recent_finding(recent))
     return tuple(explained)
@@ -104,9 +110,14 @@ def _is_current_problem(finding: Finding) -> bool:
     return finding.severity in (Severity.ERROR, Severity.WARNING) and finding.code != RECENTLY_LOST
 
 
+def _main_incident(recent: Sequence[Incident]) -> Incident:
+    """Return the latest incident. A later minor incident does not hide a fencing."""
+    return next((incident for incident in reversed(recent) if incident.kind in _RESETS), recent[-1])
+
+
 def _recent_finding(recent: Sequence[Incident]) -> Finding:
-    """Return the finding for the latest incident. A later minor incident does not hide a fencing."""
-    main = next((incident for incident in reversed(recent) if incident.kind in _RESETS), recent[-1])
+    """Return the finding for the main incident, which also lists the others."""
+    main = _main_incident(recent)
     others = [incident for incident in reversed(recent) if incident is not main]
     lines = [
         f"also at {format_clock(other.result_at)}: {headline(other)} ({short_cause(other)})"
@@ -120,8 +131,7 @@ def _recent_finding(recent: Sequence[Incident]) -> Finding:
 
 def _explained(finding: Finding, incidents: Sequence[Incident]) -> Finding:
     if finding.code == RECENTLY_LOST and finding.node:
-        losses = [incident for incident in incidents if _has_lost_token(incident)]
-        loss = _latest(losses, finding.node)
+        loss = _last_loss(finding, incidents)
         return replace(finding, why=trigger_text(loss.trigger)) if loss else finding
     if finding.code != "daemon-stopped":
         return finding
@@ -129,6 +139,10 @@ def _explained(finding: Finding, incidents: Sequence[Incident]) -> Finding:
     latest = {node: found for node in nodes if (found := _latest(incidents, node))}
     reasons = dict.fromkeys(text for node, incident in latest.items() for text in _why_stopped(node, incident))
     return replace(finding, why=" ".join(filter(None, (*reasons, finding.why))))
+
+
+def _last_loss(finding: Finding, incidents: Sequence[Incident]) -> Incident | None:
+    return _latest([incident for incident in incidents if _has_lost_token(incident)], finding.node or "")
 
 
 def _has_lost_token(incident: Incident) -> bool:

@@ -6,6 +6,7 @@ import gzip
 import io
 import json
 import tarfile
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -31,6 +32,15 @@ def test_recent_fencing_is_a_warning_after_the_errors_and_explains_the_stop() ->
     assert short_cause(incident) in stopped.why
     assert (warning.code, warning.severity, warning.node) == ("incident", Severity.WARNING, "b")
     assert note == NOTE
+
+
+def test_lost_node_is_reported_once_unless_it_is_lost_repeatedly() -> None:
+    incident = only_incident(LOST_FIRST)
+    lost = Finding(Severity.INFO, "lost-lately", "The node dropped out.", node=incident.nodes[0])
+    assert [finding.code for finding in with_incidents([lost], [incident], START + 200)] == ["incident"]
+    repeated = replace(lost, severity=Severity.WARNING)
+    assert with_incidents([repeated], [incident], START + 200)[1:] == (repeated,)
+    assert with_incidents([lost], [], START + 200) == (lost,)
 
 
 def test_old_incident_is_not_mentioned() -> None:

@@ -141,8 +141,11 @@ def _listing(
         if unread:
             yield f"The logs of {format_list(unread)} are missing, so the answer is incomplete."
         return
-    yield f"{format_count(len(report.incidents), 'incident')}{scope}:"
     relevant = [item for item in report.incidents if lists_planned or not item.planned or item is selected]
+    listed = [incident for incident in relevant[:-_MAX_LISTED] if incident is selected]
+    listed += relevant[-_MAX_LISTED:]
+    part = f", {len(listed)} listed" if len(listed) < len(report.incidents) else ""
+    yield f"{format_count(len(report.incidents), 'incident')}{scope}{part}:"
     if folded := [item for item in report.incidents if item.planned and item is not selected and not lists_planned]:
         outages = sum(any(downtime.resource for downtime in item.downtimes) for item in folded)
         with_outage = f", {outages} with an outage" if outages else ""
@@ -150,8 +153,6 @@ def _listing(
     hidden = [incident for incident in relevant[:-_MAX_LISTED] if incident is not selected]
     if hidden:
         yield f"  ({format_count(len(hidden), 'earlier incident')} not listed; --json lists all)"
-    listed = [incident for incident in relevant[:-_MAX_LISTED] if incident is selected]
-    listed += relevant[-_MAX_LISTED:]
     width = max((len(text.headline(incident)) for incident in listed), default=0)
     for incident in listed:
         marker = ">" if incident is selected else " "
