@@ -652,6 +652,8 @@ class Outcome:
     """How Pacemaker's resources differ from the plan after a change that was otherwise successful."""
     prevented_actions: tuple[Action, ...] = ()
     """The unplanned actions that Pacemaker would take, and because of which maintenance mode is still on."""
+    failed_pacemakers: tuple[str, ...] = ()
+    """The nodes in `problems` on which corosync is running and only the start of Pacemaker failed."""
     deviations: tuple[Deviation, ...] = ()
     """What happened in the cluster during the change, although the plan did not announce it."""
     down_services: tuple[ServiceDowntime, ...] = ()

@@ -35,8 +35,8 @@ from corotui.rollout.history.journal import Journal
 from corotui.rollout.outside_changes import read_baseline
 from corotui.ssh.fanout import Shells
 from corotui.workflow.access import with_access_last
-from corotui.workflow.failed_fixes import read_failed_fixes, record_failed_fix, without_failed_fixes
-from corotui.workflow.fix_result import new_symptoms, still_present
+from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes, record_failed_fix, without_failed_fixes
+from corotui.workflow.fix_result import new_symptoms, still_present, unsolved
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.missed_changes import missed_change_findings
 from corotui.workflow.node_shells import NodeShells
@@ -82,6 +82,7 @@ class Doctor(Operations):
     offers_failed_fixes: bool = field(default=False, init=False)
     """True if the operator has asked for a fix by name, so that an earlier failure does not withdraw it."""
     _preliminary: str = field(default="", init=False)
+    _unread_nodes: frozenset[str] = field(default=frozenset(), init=False)
 
     async def diagnose(self, at: float | None = None) -> None:
         """Gather evidence on all nodes and store the findings in `state.doctor`, most likely cause first.
@@ -141,9 +142,11 @@ class Doctor(Operations):
         if found.context is not None:
             findings = with_changes(found.context, findings, self.changes)
         findings = with_incidents(findings, self.incidents, time.time())
+        forget_solved(self.directory, findings, [node.name for node in found.nodes if not node.reachable])
         if not self.offers_failed_fixes:
             offset = max((node.clock_offset for node in found.nodes), default=0.0)
-            findings = without_failed_fixes(findings, read_failed_fixes(self.directory), self.changes, offset)
+            failures = read_failed_fixes(self.directory)
+            findings = without_failed_fixes(findings, failures, self.changes, offset, self._unread_nodes)
         self.store.update(doctor=findings)
 
     def _use_incidents(self, reading: asyncio.Task[IncidentReport]) -> None:
@@ -161,6 +164,7 @@ class Doctor(Operations):
             if not any(node.hung for node in self.state.evidence if node.name in unread):
                 what += " Run `corotui why` to search them."
             self.store.report(Note(text=what))
+        self._unread_nodes = frozenset((*unread, *unreadable_nodes(report), *(item.node for item in report.unread)))
         for name, gap in unreadable_nodes(report).items():
             if name in read:
                 self.store.report(Note(text=f"{gap_text(gap)}, so incidents may be missing.", node=name))
@@ -258,7 +262,7 @@ class Doctor(Operations):
                 await asyncio.sleep(_VERIFY_INTERVAL)
             if remaining:
                 what = f"The fix ran, but the problem remains: {remaining[0].what}"
-                record_failed_fix(self.directory, fixed, what)
+                record_failed_fix(self.directory, unsolved(fixed, after), what)
                 self._show_with_logs(after, found)
             elif problems:
                 what = f"The fix ran, but the cluster is not healthy: {problems[0].what}"

@@ -18,6 +18,11 @@ def still_present(fixed: Sequence[Finding], after: Sequence[Finding]) -> list[Fi
     ]
 
 
+def unsolved(fixed: Sequence[Finding], after: Sequence[Finding]) -> list[Finding]:
+    """Return those of the fixed findings that are still reported."""
+    return [old for old in fixed if any(_is_same(old, finding) for finding in after)]
+
+
 def new_symptoms(before: Sequence[Finding], after: Sequence[Finding]) -> list[Finding]:
     """Return the errors and the failed links that have appeared since the fix, often in place of the fixed finding."""
     return [

@@ -38,7 +38,7 @@ from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
 from corotui.workflow.builds import Builds
 from corotui.workflow.edit import Edit
-from corotui.workflow.failed_fixes import record_failed_fix
+from corotui.workflow.failed_fixes import record_failed_fix, record_failed_rollout
 from corotui.workflow.fix_impact import changes_settings, predict_remedies
 from corotui.workflow.fix_plan import (
     FixKind,
@@ -181,7 +181,7 @@ class Fixes(Operations):
                 record_failed_fix(self.directory, fixed, errors[0].what)
             raise
         if fixed and outcome.status in (RolloutStatus.FAILED, RolloutStatus.UNDONE):
-            record_failed_fix(self.directory, fixed, outcome.what)
+            record_failed_rollout(self.directory, fixed, outcome)
         return outcome
 
     async def _execute(self, approved: Approved[FixPlan], *, refresh: bool) -> Outcome:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
 from corotui.directory import Directory
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.examine import examine
@@ -18,9 +18,16 @@ from corotui.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent, LogLine
 from corotui.ring.model import NodeView
+from corotui.rollout.model import Outcome, RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection
-from corotui.workflow.failed_fixes import read_failed_fixes, record_failed_fix, without_failed_fixes
+from corotui.workflow.failed_fixes import (
+    forget_solved,
+    read_failed_fixes,
+    record_failed_fix,
+    record_failed_rollout,
+    without_failed_fixes,
+)
 from tests.support.pacemaker_replay import about, diagnose, load, replay
 from tests.support.recorded_evidence import (
     CLUSTER,
@@ -169,4 +176,46 @@ def test_failed_fix_is_withdrawn_until_something_changes(tmp_path: Path) -> None
 def test_damaged_record_of_failed_fixes_is_ignored(tmp_path: Path, content: bytes) -> None:
     directory = Directory.create(tmp_path / "db", "db")
     (directory.state_dir / "failed-fixes.json").write_bytes(content)
+    assert read_failed_fixes(directory) == []
+
+
+def test_failed_start_of_pacemaker_withdraws_only_that_step(tmp_path: Path) -> None:
+    directory = Directory.create(tmp_path / "db", "db")
+    outcome = Outcome(RolloutStatus.FAILED, "Failed.", problems={"a": "no site.env"}, failed_pacemakers=("a",))
+    record_failed_rollout(directory, [STOPPED], outcome)
+    start = Remedy("start Pacemaker on a and enable it", "a", pacemaker_change=PacemakerChange.START)
+    pacemaker = replace(STOPPED, code="pacemaker-stopped", remedies=(start,))
+    offered, withdrawn = without_failed_fixes([STOPPED, pacemaker], read_failed_fixes(directory), (), 0.0)
+    assert offered == STOPPED
+    assert withdrawn.chosen_remedies == ()
+    assert "no site.env" in withdrawn.remedies[0].manual
+
+
+def test_failed_rollout_is_recorded_only_for_the_node_that_failed(tmp_path: Path) -> None:
+    directory = Directory.create(tmp_path / "db", "db")
+    other = replace(STOPPED, node="b", remedies=(Remedy("start corosync on b", "b", starts_corosync=True),))
+    record_failed_rollout(directory, [STOPPED, other], Outcome(RolloutStatus.FAILED, "Failed.", problems={"b": "bad"}))
+    assert [(failure.node, failure.error) for failure in read_failed_fixes(directory)] == [("b", "bad.")]
+
+
+def test_failed_fix_is_forgotten_when_a_diagnosis_sees_the_problem_gone(tmp_path: Path) -> None:
+    directory = Directory.create(tmp_path / "db", "db")
+    record_failed_fix(directory, [STOPPED], "The start failed.")
+    forget_solved(directory, [STOPPED], unreachable=())
+    forget_solved(directory, [], unreachable=("a",))
+    assert len(read_failed_fixes(directory)) == 1
+    forget_solved(directory, [], unreachable=("b",))
+    assert read_failed_fixes(directory) == []
+
+
+def test_failed_fix_expires_sooner_if_corrections_cannot_be_seen(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    directory = Directory.create(tmp_path / "db", "db")
+    record_failed_fix(directory, [STOPPED], "The start failed.")
+    [failure] = read_failed_fixes(directory)
+    earlier = [replace(failure, at=failure.at - 480)]
+    assert without_failed_fixes([STOPPED], earlier, (), 0.0, unread=("b",)) != (STOPPED,)
+    assert without_failed_fixes([STOPPED], earlier, (), 0.0, unread=("a",)) == (STOPPED,)
+    monkeypatch.setattr(time, "time", lambda: failure.at + 3601)
     assert read_failed_fixes(directory) == []

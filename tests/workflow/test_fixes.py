@@ -38,6 +38,7 @@ from corotui.stack.resets import Reset, ResetReason
 from corotui.stack.risks import StackRisk
 from corotui.stack.sbd import Sbd
 from corotui.workflow import fix_impact
+from corotui.workflow.failed_fixes import read_failed_fixes
 from corotui.workflow.fix_plan import FixPlan, combined_impact
 from corotui.workflow.workflow import Workflow
 from tests.support import stacks
@@ -338,6 +339,22 @@ async def test_fix_does_not_start_pacemaker_if_corosync_fails_on_a_node_that_it_
     assert outcome.status is RolloutStatus.FAILED
     assert [machine.running for machine in running.values()] == [True, True, False]
     assert not any(machine.runs_pacemaker for machine in running.values())
+
+
+async def test_fix_whose_pacemaker_fails_records_that_step_with_its_error(running: Machines) -> None:
+    await stop(running, "node2")
+    machine = running["node2"]
+    systemctl = (machine.root / "bin/systemctl").read_text()
+    machine.install("systemctl", f'[ "$*" != "start pacemaker" ] || exit 1\n{systemctl}')
+    error = "pacemaker.service: Failed to load environment files: No such file or directory"
+    machine.install("journalctl", f"echo '2026-03-07T09:08:07+00:00 node2 systemd[1]: {error}'")
+    workflow = workflow_on(running)
+    outcome = await fixed(workflow, findings_of(start("node2"), start_pacemaker("node2")))
+    assert (outcome.status, outcome.failed_pacemakers) == (RolloutStatus.FAILED, ("node2",))
+    assert "node2" not in outcome.what.partition("Completed")[2]
+    [failure] = read_failed_fixes(workflow.directory)
+    assert (failure.node, failure.starts_pacemaker) == ("node2", True)
+    assert error in failure.error
 
 
 async def test_fix_starts_only_pacemaker(running: Machines) -> None:

@@ -115,7 +115,8 @@ async def end_failed_start(run: RolloutRun, results: NodeResults[str]) -> Outcom
     errors = results.errors
     change = run.plan.service_change
     names = ", ".join(errors)
-    logs = await _failure_logs(run, errors)
+    pacemakers = tuple(name for name, error in errors.items() if isinstance(error, service.PacemakerStartError))
+    logs = await _failure_logs(run, [name for name in errors if name not in pacemakers])
     problems = {name: error.what for name, error in errors.items()}
     for name, lines in logs.items():
         if lines:
@@ -125,13 +126,15 @@ async def end_failed_start(run: RolloutRun, results: NodeResults[str]) -> Outcom
         f"corosync failed to apply the new configuration on {names}.",
         problems=problems,
         generation=run.generation,
+        failed_pacemakers=pacemakers,
     )
     if change is not None:
         run.end(RunState.FAILED)
         # Keep the saved packages on nodes where corosync is down. The operator may need to install them manually.
         ring = await query_cluster(run)
         await delete_saved_packages(run, [view.name for view in ring.nodes if view.running])
-        done = ", ".join(name for name in change.nodes if name in run.finished_nodes(START)) or "none"
+        completed = run.finished_nodes(START) - errors.keys()  # Pacemaker starts after that step
+        done = ", ".join(name for name in change.nodes if name in completed) or "none"
         what = f"{change.title} failed on {names}. Completed nodes: {done}."
         return replace(failed, what=what, next_step=RUN_DOCTOR)
     failed = await _with_diagnosis(run, failed)

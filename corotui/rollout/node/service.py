@@ -11,12 +11,13 @@ from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_DIR, CONF_PATH
 from corotui.errors import CorotuiError, WorkError
 from corotui.facts import daemons
+from corotui.logs.failure_logs import daemon_errors
 from corotui.logs.kinds import LogKind
 from corotui.logs.recognize import lines_of_kind
 from corotui.ring import tools
 from corotui.rollout.model import STARTS, STOPS, NodePlan, ServiceAction
 from corotui.ssh.fanout import attempts
-from corotui.ssh.remote_script import RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript, text_of
+from corotui.ssh.remote_script import JOURNAL_RESPONDS, RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript, text_of
 from corotui.ssh.shell import Shell
 from corotui.stack import query as stack_query
 from corotui.stack.model import NodeStack
@@ -63,7 +64,12 @@ the node in standby beforehand."""
 
 _START_PACEMAKER = RemoteScript(
     f"""\
-if [ -d /run/systemd/system ]; then systemctl start pacemaker; else service pacemaker start; fi </dev/null >&2 || exit 1
+{JOURNAL_RESPONDS}
+if [ -d /run/systemd/system ]; then systemctl start pacemaker; else service pacemaker start; fi </dev/null >&2 || {{
+  now=$(date +%s)
+  ! journal_responds || daemon_log $((now - 60)) $((now + 2)) pacemaker pacemakerd
+  exit 1
+}}
 i=0
 while [ $i -lt "$1" ]; do
   if [ -n "$(daemon_pids pacemakerd)" ] && {HAS_REJOINED}; then exit 0; fi
@@ -74,7 +80,10 @@ exit 2
 """,
     timeout=START_LIMIT + 60,
 )
-"""Script that starts Pacemaker and waits up to the given seconds for the node to rejoin. Exits with 2 on timeout."""
+"""Script that starts Pacemaker and waits up to the given seconds for the node to rejoin. Exits with 2 on timeout.
+
+If the start fails, it prints Pacemaker's log of the last minute and exits with 1.
+"""
 
 
 _RUNS_PACEMAKER = RemoteScript('[ -n "$(daemon_pids pacemakerd)" ]\n', name="runs-pacemaker", reuse_shell=True)
@@ -154,16 +163,22 @@ async def require_no_lockspaces(_: NodePlan, shell: Shell) -> None:
         )
 
 
+class PacemakerStartError(WorkError):
+    """Pacemaker did not start or rejoin on a node on which corosync is running."""
+
+
 async def start_pacemaker(node: NodePlan, shell: Shell) -> None:
-    """Start Pacemaker and wait until the node has rejoined, possibly in standby. Raises WorkError on failure."""
+    """Start Pacemaker and wait until the node has rejoined, possibly in standby. Raises PacemakerStartError."""
     timeout = _START_PACEMAKER.timeout + node.start_delay  # systemd starts Pacemaker only after sbd's delay
     result = await _START_PACEMAKER.run(shell, str(int(START_LIMIT)), timeout=timeout)
     if not result.ok:
         if result.exit_code == 1:
             what = f"Pacemaker did not start (`{node.service_manager.command('start', 'pacemaker')}`)"
+            if errors := daemon_errors(lines_of(result.text), "pacemaker"):
+                what += f'. The last error was "{excerpt(errors[0].text.rstrip(". "), 200)}"'
         else:
             what = f"The node did not rejoin Pacemaker within {START_LIMIT:g} s"
-        raise WorkError(what, node=shell.node, changed="corosync is running on the node.")
+        raise PacemakerStartError(what, node=shell.node, changed="corosync is running on the node.")
 
 
 LIMIT = 120.0
