@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 
-from corotui.practice.lifecycle import cluster_toml, load_running
 from tests.support.nodes.cli_runner import corotui, documents
 from tests.support.nodes.database_testbed import Change, DatabaseTestbed
 from tests.support.nodes.disturbances import Disturbance, References, Round, run_round
@@ -59,9 +58,7 @@ def test_doctor_quotes_what_postgresql_has_sent_to_syslog(testbed: DatabaseTestb
     testbed.prepare()
     practice = testbed.practice
     standby = testbed.database.standbys()[0]
-    directory = tmp_path / "db"
-    directory.mkdir()
-    (directory / "cluster.toml").write_text(cluster_toml(load_running(practice.name)))
+    directory = testbed.new_directory(tmp_path / "db", testbed.database.nodes)
     hba = "/etc/postgresql/practice_hba.conf"
     inside(practice, standby, f"mv {hba} {hba}.old; kill -INT $(head -1 /var/lib/postgresql/data/postmaster.pid)")
     try:
@@ -69,5 +66,5 @@ def test_doctor_quotes_what_postgresql_has_sent_to_syslog(testbed: DatabaseTestb
         findings = documents(corotui("doctor", directory, "--json"))[-1]["findings"]
     finally:
         inside(practice, standby, f"mv {hba}.old {hba}")
-    [finding] = [item for item in findings if item["place"] == "pgsqld"]
-    assert hba in finding["evidence"][0]["text"]
+    assert findings[0]["code"] == "resource-failed", findings
+    assert hba in findings[0]["evidence"][0]["text"], findings

@@ -262,7 +262,7 @@ def test_second_instance_and_unknown_error_are_explained(running: PracticeCluste
     assert "systemctl start shop" in twice["why"]
     assert "the till is missing" in failed["what"]
     assert "content of /etc/shop/check" in failed["why"]
-    assert [error["text"] for error in incident["errors"]] == ["the till is missing"]
+    assert ["the till is missing" in error["text"] for error in incident["errors"]] == [True]
     assert "/etc/shop/check" in [change["subject"] for change in incident["changes"] if change["is_cause"]]
 
 

@@ -121,7 +121,7 @@ class DatabaseTestbed:
         `order` is the order of the nodes in cluster.toml, which a rolling restart follows.
         """
         folder = Path(mkdtemp(prefix=f"{change}-", dir=self._folder))
-        directory = self._new_directory(folder / "db", order or self.database.nodes)
+        directory = self.new_directory(folder / "db", order or self.database.nodes)
         words = [sys.executable, "-m", "corotui", *self._arguments(change, directory, target), "--yes", "--json"]
         # A dry run fills the bytecode cache of each checkout, so that their start times can be compared.
         environment = os.environ | {
@@ -146,7 +146,7 @@ class DatabaseTestbed:
         elif process.returncode == 0:
             self._files = output_of(self.practice, self.database.nodes[0], _FILES)
 
-    def _new_directory(self, directory: Path, order: Sequence[str]) -> Path:
+    def new_directory(self, directory: Path, order: Sequence[str]) -> Path:
         """Create a cluster directory with the nodes' corosync.conf and an empty journal."""
         shutil.copytree(self.practice.directory, directory)
         record = replace(load_running(self._name), nodes=tuple(self.practice.node(name) for name in order))
