@@ -51,7 +51,8 @@ def with_probe_states(state: Pacemaker, history: History, copy: CibCopy | None) 
             unreported = set(settled) - set(resource.nodes) - {operation.node for operation in operations}
             missing |= {node for node in unreported if (resource.name, node) in copy.history.found_active}
             unprobed |= missing
-            may_be_hidden = not missing.issubset(state.banned_nodes(resource))
+            # A ban does not stop an unmanaged resource.
+            may_be_hidden = not missing.issubset(state.banned_nodes(resource) if resource.managed else ())
         else:
             # A node that has just rejoined has no history. The same is true of a node that never ran a resource.
             may_have_rejoined = bool(silent) and not resource.managed and not resource.nodes and not was_stopped

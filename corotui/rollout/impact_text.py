@@ -176,7 +176,7 @@ def _describe_outcome(service: ServiceImpact, impact: Impact, nodes: Sequence[st
         case ServiceEffect.ALREADY_DOWN:
             return "{} will still be down."
         case ServiceEffect.KEEPS_RUNNING:
-            return "{} will keep running."
+            return "{} will stay available."
 
 
 def describe_rollback(rollback: Rollback) -> str:

@@ -10,12 +10,13 @@ import pytest
 from corotui.console.app import load_workflow
 from corotui.console.keymap.reader import read_keymap
 from corotui.console.keys import default_key
-from corotui.console.render.grid import GridItem
+from corotui.console.render.grid import GridItem, render_cell
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext
 from corotui.directory import Directory
 from corotui.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.pacemaker.inspection import Inspection
+from corotui.ring.overview.grid import GridCell
 from corotui.rollout.actions.model import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
 from corotui.workflow.state import Step
 from tests.support import console_states, overviews
@@ -162,3 +163,17 @@ def test_existing_keys_file_is_not_changed_by_the_new_default_keys(tmp_path: Pat
     own = keymap.screen_keys["ring"]
     assert [default_key(key, own) for key in ("m", "f2", "f3", "S")] == ["", "E", "f3", "S"]
     assert default_key("m", keymap.global_keys["ring"]) == "l"
+
+
+async def test_overview_is_current_as_soon_as_it_is_shown_again() -> None:
+    async with console(overviews.database()) as ui:
+        await ui.press("6")
+        await ui.become(overviews.failover())
+        ui.session.show_extra_pane(None)
+        await ui.app.screen.show_current_pane()
+        rows = [row.line.plain for row in ui.pane.row_list.rows]  # before the layout and the first frame
+    assert any("promoting" in row for row in rows)
+
+
+def test_fail_count_above_infinity_is_infinite() -> None:
+    assert render_cell(GridCell(fail_count=1_000_001)).plain.endswith("INF×")

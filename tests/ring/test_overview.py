@@ -10,12 +10,13 @@ import pytest
 
 from corotui.cluster.finding import Severity
 from corotui.pacemaker.cib_history import OperationResult
-from corotui.pacemaker.cib_xml import parse_cib
+from corotui.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.pacemaker.fencing import CoverageKind
 from corotui.pacemaker.inspection import make_inspection
 from corotui.pacemaker.scheduler import PlannedAction, SchedulerOutput, parse_scheduler
 from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.pacemaker.status_inference import with_probe_states
 from corotui.pacemaker.status_xml import parse_status
 from corotui.ring.overview.details import node_details, service_details
 from corotui.ring.overview.grid import GridCell, InstanceState, RowKind
@@ -167,3 +168,35 @@ def test_proxmox_guests_are_up_only_while_the_manager_is_active(text, code, now,
     ring = replace(overviews.proxmox().ring, ha=ha)
     assert [row.state for row in make_overview(ring).rows] == (states or [])
     assert (TroubleKind.SERVICES_UNREAD in kinds(ring)) is (states in (None, [ServiceState.UNKNOWN]))
+
+
+def test_standby_in_maintenance_cannot_take_over() -> None:
+    nodes = (*NODES[:2], replace(NODES[2], maintenance=True))
+    assert make_overview(overviews.with_services(DB, nodes=nodes).ring).rows[0].successors == ("node1",)
+
+
+def test_fence_device_that_is_merely_stopped_does_not_displace_the_services() -> None:
+    ring = overviews.with_services(DB, replace(overviews.POWER, nodes=())).ring
+    assert [row.name for row in make_overview(ring).rows] == ["pgsql", "ipmi"]
+
+
+def test_lost_node_shows_no_ban() -> None:
+    ring = overviews.failed_group().ring
+    lost = replace(with_pacemaker(console_states.ring(healthy=False).ring, ring.pacemaker), cib=ring.cib)
+    [row] = [row for row in make_overview(lost).rows if row.name == "web"]
+    assert sorted(row.cells) == ["node1", "node2"]
+
+
+@pytest.mark.parametrize(("is_managed", "expected"), [(False, ServiceState.UNKNOWN), (True, ServiceState.DOWN)])
+def test_unmanaged_resource_may_run_on_a_banned_node_until_it_is_probed(is_managed: bool, expected) -> None:
+    """A node that has just rejoined lacks its attributes, so a rule on pingd bans it."""
+    operation = '<lrm><lrm_resources><lrm_resource id="{}"><lrm_rsc_op operation="monitor" interval="0" call-id="1" '
+    operation += 'rc-code="7" op-status="0"/></lrm_resource></lrm_resources></lrm>'
+    probed = {"node1": "pg-vip", "node2": "pg-vip", "node3": "ping"}
+    status = "".join(
+        f'<node_state uname="{node}">{operation.format(name)}</node_state>' for node, name in probed.items()
+    )
+    copy = CibCopy(f"<cib><configuration/><status>{status}</status></cib>".encode())
+    resource = replace(VIP, nodes=(), managed=is_managed)
+    state = overviews.with_services(resource, bans={"pg-vip": ("node3",)}).ring.pacemaker
+    assert with_probe_states(state, {}, copy).services[0].state is expected

@@ -9,6 +9,7 @@ from typing import ClassVar
 
 from textual.app import ComposeResult
 from textual.containers import Horizontal, Vertical
+from textual.geometry import Size
 
 from corotui.cluster.finding import Finding
 from corotui.cluster.phrasing import format_clock, format_wait
@@ -63,6 +64,7 @@ class StepPane(ConsolePart, Vertical):
         self.row_list = RowList()
         """The list of rows under the title."""
         self._details = RowList(focusable=False)
+        self._last_size = Size()
 
     def compose(self) -> ComposeResult:
         yield self.title_line
@@ -124,9 +126,15 @@ class StepPane(ConsolePart, Vertical):
         return ()
 
     @property
+    def last_size(self) -> Size:
+        """The size, or else that before the pane was hidden, so that its first frame afterwards is not outdated."""
+        self._last_size = self.size or self._last_size
+        return self._last_size
+
+    @property
     def is_split(self) -> bool:
         """True if the pane shows the details of the selected item beside the rows."""
-        return self.has_details and self.size.width >= WIDE
+        return self.has_details and self.last_size.width >= WIDE
 
     def on_row_list_moved(self) -> None:
         if self.is_split:
@@ -137,8 +145,8 @@ class StepPane(ConsolePart, Vertical):
 
     def update_content(self) -> None:
         """Render the pane's title and rows for the current workflow state and pane size."""
-        if self.display and self.size:  # the size is unknown before the first layout
-            width = self.size.width
+        if self.display and self.last_size:  # the size is unknown before the first layout
+            width = self.last_size.width
             is_split = self.is_split
             context = self.style_context.render_context(width - 2)  # without cursor and scrollbar
             self.title_line.show(StyledLine(" ", self._render_title(self.state, context)))
@@ -146,7 +154,7 @@ class StepPane(ConsolePart, Vertical):
             half = replace(context, width=width // 2 - 2)
             self.row_list.set_rows(self.render_rows(self.state, half if is_split else context))
             if is_split:
-                details = self.render_details(self.state, half)[: self.size.height]
+                details = self.render_details(self.state, half)[: self.last_size.height]
                 self._details.set_rows([Row(row.line) for row in details])
 
     def _render_title(self, state: WorkflowState, context: RenderContext) -> StyledLine:

@@ -104,7 +104,7 @@ class IncidentsPane(QueryPane):
         top = int(self.row_list.scroll_y)
         is_in_timeline = top < len(rows) and isinstance(rows[top].about, TimelineEntry)
         if self.incident is not None and is_in_timeline:
-            self._column_names.show(StyledLine(" ", timeline_heading(self.incident, self.size.width - 2)))
+            self._column_names.show(StyledLine(" ", timeline_heading(self.incident, self.last_size.width - 2)))
         else:
             self._column_names.show(StyledLine())
 

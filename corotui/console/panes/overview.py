@@ -69,7 +69,7 @@ class OverviewPane(ClusterPane):
 
     @property
     def _is_tall(self) -> bool:
-        return self.size.height >= _TALL
+        return self.last_size.height >= _TALL
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         ring = state.ring
@@ -116,9 +116,9 @@ class OverviewPane(ClusterPane):
         self._update_below()
 
     def _update_below(self) -> None:
-        if not (self.display and self.size):
+        if not (self.display and self.last_size):
             return
-        width, height = self.size
+        width, height = self.last_size
         has_preview = self._is_tall and width >= WIDE
         least = height * 2 // 5 if has_preview else min(_MIN_EVENTS_HEIGHT, 2 + len(self.state.ring_events))
         below = max(least, height - len(self.row_list.rows) - 2) if height >= _MIN_HEIGHT else 0
@@ -146,7 +146,10 @@ class OverviewPane(ClusterPane):
         selected = self.selected
         node = selected if isinstance(selected, str) else ""
         actions = action_keys(self.console, selected)
-        return (*actions, self._fold_key(), *self.corosync_keys(state, node), self.discover_key())
+        # Beside a list of services, a bare "start" would seem to mean the selected service.
+        labels = {"R": "restart nodes", "s": "stop node", "t": "start nodes"}
+        corosync = [replace(key, label=labels.get(key.key, key.label)) for key in self.corosync_keys(state, node)]
+        return (*actions, self._fold_key(), *corosync, self.discover_key())
 
     def _fold_key(self) -> KeyBinding:
         selected = self.selected

@@ -99,7 +99,7 @@ def render_cell(cell: GridCell | None, width: int = _MAX_CELL) -> StyledLine:
 
 
 def _short_score(score: int) -> str:
-    return format_score(score).replace("INFINITY", "INF") if abs(score) >= INFINITY else str(score)
+    return format_score(max(-INFINITY, min(score, INFINITY))).replace("INFINITY", "INF")
 
 
 @dataclass(frozen=True, slots=True)

@@ -131,7 +131,8 @@ def grid_rows(ring: Ring, nodes: Sequence[OverviewNode]) -> tuple[GridRow, ...]:
 
 def _urgency(row: GridRow) -> tuple[bool, bool, int, bool]:
     is_device = row.kind is RowKind.FENCE_DEVICE
-    return not row.needs_attention, is_device, _STATE_ORDER.index(row.state), row.kind is not RowKind.PROMOTABLE
+    is_urgent = bool(row.failures) if is_device else row.needs_attention  # a stopped device can still fence
+    return not is_urgent, is_device, _STATE_ORDER.index(row.state), row.kind is not RowKind.PROMOTABLE
 
 
 def _guest_row(guest: HaGuest, nodes: Sequence[OverviewNode], *, is_current: bool) -> GridRow:
@@ -158,6 +159,7 @@ class _Grid:
             if host in self._columns:
                 self._columns[container] = self._columns[host]
         self._silent = {node.name for node in nodes if node.condition in _SILENT}
+        self._frozen = {node.name for node in nodes if node.condition is NodeCondition.MAINTENANCE}
         self._blocked = [action for action in scheduler.actions if action.is_blocked] if scheduler else []
         self._shutdowns = scheduler.blocked_shutdowns if scheduler else {}
         self._failures: dict[str, list[Failure]] = {}
@@ -221,7 +223,7 @@ class _Grid:
         name = service.main.name
         ranked = sorted(self._standbys.get(name, ()), key=lambda node: -(self._cib.promotion_score(name, node) or 0))
         standbys = [self._columns.get(node, node) for node in ranked]
-        return tuple(node for node in standbys if node not in self._silent) or None
+        return tuple(node for node in standbys if node not in self._silent | self._frozen) or None
 
     def _cells(self, resource: Resource) -> dict[str, GridCell]:
         """Return the cells by column. If several instances share a column, the most significant one is shown."""
@@ -232,6 +234,8 @@ class _Grid:
             column = self._columns.get(node)
             if column is None:
                 continue
+            if column in self._silent and node not in resource.nodes and node not in fail_counts:
+                continue  # a lost node has no attributes, so rules ban it
             if node in resource.nodes:
                 cell = self._active_cell(resource, node)
             elif node in bans:
