@@ -27,9 +27,12 @@ from corotui.facts.model import NodeFacts, from_json
 from corotui.network import findings as network
 from corotui.network.probe_report import report_probe
 from corotui.network.probing.observations import Observations, PairObservation
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.scheduler import SchedulerOutput
 from corotui.ring.history.legacy import with_error_reason
 from corotui.ring.membership import merge_views
 from corotui.ring.model import NodeView
+from corotui.ring.proxmox_ha import HaStatus
 from corotui.ring.qdevice import find_qdevice_faults
 from corotui.ring.resources import with_pacemaker
 from corotui.rollout.members import MemberRequest
@@ -163,6 +166,10 @@ def _decode(hint: Any, value: Any) -> Any:
     return frozenset(items) if origin is frozenset else items
 
 
+_LATE_IMPORTS = {kind.__name__: kind for kind in (Cib, HaStatus, SchedulerOutput)}
+"""The field types that `Ring` imports only for the type checker."""
+
+
 def _decode_class(kind: Any, value: Any) -> Any:
     if kind is NodeFacts:
         return from_json(value)
@@ -173,7 +180,7 @@ def _decode_class(kind: Any, value: Any) -> Any:
     if not is_dataclass(kind):
         return kind(value)
     value = _UPGRADES.get(kind, dict)(value)
-    hints = get_type_hints(kind)
+    hints = get_type_hints(kind, localns=_LATE_IMPORTS)
     names = [field.name for field in fields(kind) if field.init and field.name in value]
     decoded = kind(**{name: _decode(hints[name], value[name]) for name in names})
     return with_error_reason(decoded) if kind is NodeView else decoded
