@@ -168,11 +168,18 @@ def _last_run(lines: Sequence[ParsedLine]) -> list[ParsedLine]:
             # The new process can log before systemd does.
             early = list(takewhile(lambda last: last.program.startswith("("), reversed(runs[-1])))
             del runs[-1][len(runs[-1]) - len(early) :]
-            runs.append(early[::-1])
+            runs.append([*_undecided(runs[-1], _time(line)), *reversed(early)])
         else:
             runs[-1].append(line)
     ended = [run for run in runs if any(_unit_ending(line) for line in run)]
     return (ended or runs)[-1]
+
+
+def _undecided(run: Sequence[ParsedLine], next_start: float) -> list[ParsedLine]:
+    """Return the last lines of a run that may also belong to the next run, because they directly precede its start."""
+    last = list(takewhile(lambda line: not _is_from_systemd(line) and next_start - _time(line) <= 1, reversed(run)))
+    old_pids = {line.pid for line in run[: len(run) - len(last)]}
+    return [line for line in reversed(last) if line.pid not in old_pids]
 
 
 def _unit_ending(line: ParsedLine) -> LogKind | None:

@@ -407,12 +407,27 @@ program_log() {
     done
 }
 
+# unit_log SINCE UNTIL UNIT: print the lines of a unit. journald does not find the unit of a process that has already
+# exited, so a line without a unit counts if it has the tag of one of the unit's commands, and is from its user or root.
+unit_log() {
+    local settings tags user pids
+    settings=$(limit 3 systemctl show -p User -p SyslogIdentifier -p ExecCondition -p ExecStartPre -p ExecStart \
+        -p ExecStartPost -p ExecStop -p ExecStopPost -- "$3" 2>/dev/null)
+    tags=$(printf '%s\n' "$settings" | sed -n -e 's/^SyslogIdentifier=//p' -e 's/^Exec[A-Za-z]*={ path=\([^ ]*\) .*/\1/p' |
+        sed -n 's,.*/,,; s/^[A-Za-z0-9_.@-]\{1,\}$/SYSLOG_IDENTIFIER=&/p')
+    user=$(id -u -- "$(printf '%s\n' "$settings" | sed -n 's/^User=//p')" 2>/dev/null) || user=0
+    pids=
+    [ -z "$tags" ] || pids=$(journal_between 300 "$1" "$2" -o json $tags _UID=0 "_UID=$user" |
+        sed -n '/"_SYSTEMD_UNIT" *:/!s/.*"_PID" *: *"\([0-9]*\)".*/_PID=\1/p' | sort -u)
+    journal_between 60 "$1" "$2" "_SYSTEMD_UNIT=$3" + "UNIT=$3" _UID=0 ${pids:++ $pids $tags}
+}
+
 # resource_log SINCE UNTIL RESOURCE UNIT NAME PATHS: print the lines of a resource's unit or else its agent, the kernel's,
 # and those of the log files that PATHS (one per line) lead to or that have NAME in their path below /var/log.
 resource_log() {
     local path
     if [ -n "$4" ]; then
-        journal_between 60 "$1" "$2" "_SYSTEMD_UNIT=$4" + "UNIT=$4" _UID=0
+        unit_log "$1" "$2" "$4"
     else
         # Agents log through `logger`, which often exits before journald has found its unit.
         journal_between 3000 "$1" "$2" _SYSTEMD_UNIT=pacemaker.service + _UID=0 _TRANSPORT=syslog |

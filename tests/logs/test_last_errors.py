@@ -152,3 +152,13 @@ def test_notice_of_the_nodes_own_fencing_is_no_error_to_correct() -> None:
         "02 systemd[1]: corosync.service: Main process exited, code=exited, status=255/EXCEPTION",
     )
     assert daemon_errors(lines, "corosync") == []
+
+
+@pytest.mark.parametrize(("second", "is_found"), [("05", True), ("01", False)])
+def test_line_of_a_script_belongs_to_the_start_that_directly_follows_it(second: str, is_found: bool) -> None:
+    lines = journal(
+        f"{second} shop-check[7]: cannot read /etc/shop.conf",
+        "05 systemd[1]: Starting shop.service...",
+        "05 systemd[1]: shop.service: Control process exited, code=exited, status=1/FAILURE",
+    )
+    assert (resource_errors(lines, is_unit=True)[0].text == "cannot read /etc/shop.conf") is is_found
