@@ -115,6 +115,10 @@ class Failure:
     """The name of the failed action, such as start, monitor or reboot."""
     reason: str
     """The failure reason that the agent reported."""
+    call: str = field(default="", compare=False)
+    """The call ID, which distinguishes repeated failures of a resource action."""
+    at: float | None = field(default=None, compare=False)
+    """When the resource action failed, in Unix seconds by the local clock."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,6 +32,9 @@ class HistoryOperation:
     """When the operation ran, in Unix seconds by the local clock."""
     seconds: float
     """The duration of the operation."""
+    call: str = ""
+    """The call ID. All results of a recurring monitor have the same one."""
+    exit_code: str = ""
 
 
 History = dict[str, list[HistoryOperation]]
@@ -56,6 +59,8 @@ def read_history(root: ET.Element, now: float) -> History:
                     succeeded=element.get("rc") == "0",
                     at=now - (node_time - at) if node_time and at else None,
                     seconds=int(duration[1]) / 1000 if duration else 0.0,
+                    call=attribute_of(element, "call"),
+                    exit_code=attribute_of(element, "rc"),
                 )
                 operations.append(operation)
     return history

@@ -11,18 +11,21 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from xml.etree import ElementTree as ET
 
+from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.redaction import redact
-from corotui.cluster.text import parse_int
+from corotui.cluster.text import one_line, parse_int
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.redundancy import with_redundancy
 from corotui.pacemaker.service_names import with_service_names
 from corotui.pacemaker.status import Ban, Failure, Pacemaker, PacemakerNode, PacemakerStatus, Ticket
 from corotui.pacemaker.status_inference import with_dependencies, with_probe_states
-from corotui.pacemaker.status_resources import read_history, read_resources
+from corotui.pacemaker.status_resources import History, read_history, read_resources
 from corotui.pacemaker.values import attribute_of, flag_of, parse_score, parse_xml, resource_id
 
 # An operation key is RESOURCE_ACTION_INTERVAL. These are the actions that contain an underscore themselves.
 _ACTION_SUFFIX = re.compile(r"_(migrate_to|migrate_from|last_failure|(pre|post)_notify_[a-z]+|[a-z-]+)_\d+$")
+_ENTITIES = {"&quot;": '"', "&apos;": "'", "&lt;": "<", "&gt;": ">", "&amp;": "&"}
+_ENTITY = re.compile("|".join(_ENTITIES))
 
 
 def parse_status(text: bytes | str, now: float, copy: CibCopy | None = None) -> Pacemaker | None:
@@ -50,7 +53,7 @@ def parse_status(text: bytes | str, now: float, copy: CibCopy | None = None) -> 
         fences=flag_of(options, "stonith-enabled") or flag_of(options, "fencing-enabled"),
         nodes=tuple(_node(element) for element in root.iterfind("nodes/node")),
         resources=tuple(read_resources(root, history)),
-        failures=tuple(_failure(element) for element in root.iterfind("failures/failure")),
+        failures=tuple(_failure(element, history) for element in root.iterfind("failures/failure")),
         fence_failures=tuple(_fence_failure(event) for event in fence_events if event.get("status") == "failed"),
         pending_fencing=tuple(
             attribute_of(event, "target") for event in fence_events if event.get("status") == "pending"
@@ -86,14 +89,29 @@ def _node(element: ET.Element) -> PacemakerNode:
     )
 
 
-def _failure(element: ET.Element) -> Failure:
+def _failure(element: ET.Element, history: History) -> Failure:
     key = attribute_of(element, "op_key") or attribute_of(element, "id")
+    resource = resource_id(_ACTION_SUFFIX.sub("", key))
+    node = attribute_of(element, "node")
+    call = attribute_of(element, "call")
+    result = node, call, attribute_of(element, "exitcode")
+    times = [
+        item.at for item in history.get(resource, ()) if item.at and (item.node, item.call, item.exit_code) == result
+    ]
     return Failure(
-        resource_id(_ACTION_SUFFIX.sub("", key)),
-        attribute_of(element, "node"),
+        resource,
+        node,
         attribute_of(element, "task"),
-        redact(attribute_of(element, "exitreason")) or attribute_of(element, "exitstatus"),
+        _exit_reason(element) or attribute_of(element, "exitstatus"),
+        call,
+        max(times, default=None),
     )
+
+
+def _exit_reason(failure: ET.Element) -> str:
+    """Pacemaker 2.1 escapes the exit reason twice."""
+    text = _ENTITY.sub(lambda entity: _ENTITIES[entity[0]], failure.get("exitreason", ""))
+    return redact(one_line(text, limit=MAX_NAME))
 
 
 def _fence_failure(event: ET.Element) -> Failure:

@@ -45,6 +45,7 @@ class EventKind(StrEnum):
     PACKET_LOSS_NORMAL = "packet-loss-normal"
     RETRANSMITS_HIGH = "retransmits-high"
     RETRANSMITS_NORMAL = "retransmits-normal"
+    RESOURCE_FAILED = "resource-failed"
     RESOURCE_STARTED = "resource-started"
     RESOURCE_STOPPED = "resource-stopped"
     RESOURCE_MOVED = "resource-moved"
@@ -149,11 +150,11 @@ class EventFields:
     title: str | None = None
     """The human-readable title of an operation."""
     error: str | None = None
-    """The node's error message."""
+    """The node's error message, or the exit reason of a failed resource action."""
     until: float | None = None
     """When monitoring resumed, in Unix seconds."""
     action: str | None = None
-    """The fencing action, such as "reboot" or "off"."""
+    """The fencing action, such as "reboot" or "off", or the failed resource action, such as "monitor"."""
     fenced_by: str | None = None
     """The node that executed the fencing."""
     requested_by: str | None = None

@@ -45,6 +45,7 @@ _TEXTS: Mapping[EventKind, str] = {
     EventKind.PACKET_LOSS_NORMAL: "packet loss on {link} is back to normal",
     EventKind.RETRANSMITS_HIGH: "the retransmit rate is high",
     EventKind.RETRANSMITS_NORMAL: "the retransmit rate is back to normal",
+    EventKind.RESOURCE_FAILED: "{resource} failed on {node}",
     EventKind.RESOURCE_STARTED: "{resource} started on {node}",
     EventKind.RESOURCE_STOPPED: "{resource} stopped",
     EventKind.RESOURCE_MOVED: "{resource} moved to {node}",
@@ -135,6 +136,8 @@ def _detail(kind: EventKind, fields: EventFields) -> str:
             return f"from {_names(fields.peers)}"
         case EventKind.LINK_UP if fields.seconds is not None:
             return f"down for {format_duration(fields.seconds)}"
+        case EventKind.RESOURCE_FAILED:
+            return ": ".join(filter(None, (fields.action, fields.error)))
         # An outage begins before Pacemaker notices it, for example by token + consensus if a node fails.
         case EventKind.RESOURCE_STARTED | EventKind.RESOURCE_MOVED if fields.seconds is not None:
             return f"down for at least {format_duration(fields.seconds)}"

@@ -13,6 +13,7 @@ from math import inf
 
 from corotui.cluster.finding import Severity
 from corotui.conf.semantic_diff import diff_maps
+from corotui.pacemaker.status import Pacemaker
 from corotui.ring.event_kinds import EventFields, EventKind
 from corotui.ring.links import LinkTracker, MetricTracker, RingTimers, ring_timers
 from corotui.ring.member_events import SETTLING, MemberTracker
@@ -265,13 +266,18 @@ class ChangeTracker:
         self.due = inf
         """The next time at which a delayed event may need to be reported, even if no node reports a change."""
 
-    def update(self, ring: Ring, at: float) -> tuple[RingEvent, ...]:
-        """Return the events since the previous state, causes before effects. The first state produces no events."""
+    def update(self, ring: Ring, at: float, *, latest: Pacemaker | None = None) -> tuple[RingEvent, ...]:
+        """Return the events since the previous state, causes before effects. The first state produces no events.
+
+        `latest` is Pacemaker's newest state, if `ring` has the last settled one. Its modes and failures are reported
+        without delay.
+        """
+        causes = self._resources.observe(latest)
         views = ring.nodes
         self._members.observe(views)
         if self._debounce and (settles_at := self._members.settles_at(views, at)) is not None:
             self.due = settles_at
-            return ()
+            return tuple(causes)
         timers = ring_timers(views) if self._debounce else RingTimers()
         events = self._members.update(views, at)
         members = self._members.joined_at
@@ -290,14 +296,14 @@ class ChangeTracker:
             self._reloaded_at = at
         events += reloads
         events += self._reformed(at, timers)
-        events += self._resources.update(ring.pacemaker, self._lost_at)
+        events += self._resources.update(ring.pacemaker, self._lost_at, latest)
         if self._debounce:
             events += self._metrics.update(views, members, at)
             events += self._late_token.update(views, max(self._explained_at, self._reloaded_at), at, timers)
         self.due = self._links.due
         if self._members.reformed is not None:
             self.due = min(self.due, self._members.reformed.at + 2 * SETTLING)
-        return tuple(events)
+        return (*causes, *events)
 
     def update_membership(self, views: tuple[NodeView, ...], at: float) -> list[RingEvent]:
         """Return only the membership events, for a cluster state too short-lived to evaluate its links and nodes."""

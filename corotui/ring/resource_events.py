@@ -9,27 +9,73 @@ from math import inf
 from corotui.cluster.finding import Severity
 from corotui.pacemaker.resource import PendingAction, Resource
 from corotui.pacemaker.services import PacemakerService, ServiceState
-from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus
+from corotui.pacemaker.status import Failure, Origin, Pacemaker, PacemakerStatus
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind
 from corotui.ring.model import RingEvent
 
 _CLOCK_RESOLUTION = 1.0  # crm_mon prints whole seconds
+_TIME_ERROR = 2 * _CLOCK_RESOLUTION  # the most by which two queries disagree on the time of one action
 
 
 class ResourceTracker:
-    """Compares each resource with its last settled state, and reports the changes."""
+    """Reports modes and failures when they are first seen, and the changes of resources when they have settled."""
 
     def __init__(self) -> None:
         self._before: Pacemaker | None = None
         self._settled: dict[str, Resource] = {}
         self._stopped_at: dict[str, float] = {}  # when a resource lost its last instance; infinite if unknown
         self._demoted_at: dict[str, float] = {}  # when a resource lost its last promoted instance
+        self._observed: Pacemaker | None = None
+        self._failures: dict[tuple[str, str], list[Failure]] = {}  # the last known ones, by resource and node
+        self._unrecovered: dict[str, dict[str, float]] = {}  # the time of the last new failure, by resource and node
+        self._cause_at = -inf  # the time of the last event that `observe` returned
 
-    def update(self, state: Pacemaker | None, lost_at: float | None) -> list[RingEvent]:
-        """Return the events since the previous state. `lost_at` is when the cluster last lost a member."""
+    def observe(self, state: Pacemaker | None) -> list[RingEvent]:
+        """Return the events for changed modes and new failed actions. The state may be in transition."""
+        if state is None or state.standing is not PacemakerStatus.KNOWN or state is self._observed:
+            return []
+        before = self._observed
+        self._observed = state
+        failures = self._new_failures(state)
+        if before is None:
+            return []
+        changed = sorted(state.origins.keys() ^ before.origins.keys())
+        events = [_mode_event(setting, state.origins.get(setting), state.taken_at) for setting in changed]
+        for failure in failures:
+            at = min(failure.at or inf, state.taken_at)
+            self._unrecovered.setdefault(failure.resource, {})[failure.node] = at
+            fields = EventFields(resource=failure.resource, action=failure.task, error=failure.reason or None)
+            events.append(RingEvent(at, EventKind.RESOURCE_FAILED, Severity.WARNING, failure.node, fields))
+        self._cause_at = max((event.at for event in events), default=self._cause_at)
+        return sorted(events, key=lambda event: event.at)
+
+    def update(
+        self, state: Pacemaker | None, lost_at: float | None, latest: Pacemaker | None = None
+    ) -> list[RingEvent]:
+        """Return the events since the previous settled state.
+
+        `lost_at` is when the cluster last lost a member. `latest` is the newest state, if that is not `state`.
+        """
+        cause_at = self._cause_at
+        causes = self.observe(latest or state)
+        effects = [_not_before(event, cause_at) for event in self._settle(state, lost_at)]
+        return sorted([*causes, *effects], key=lambda event: event.at)
+
+    def _new_failures(self, state: Pacemaker) -> list[Failure]:
+        """Return the failures that are listed for the first time. Those of a node may be missing while it is away."""
+        listed: dict[tuple[str, str], list[Failure]] = {}
+        new = []
+        for failure in state.failures:
+            key = failure.resource, failure.node
+            listed.setdefault(key, []).append(failure)
+            if not any(_is_same_failure(failure, known) for known in self._failures.get(key, ())):
+                new.append(failure)
+        self._failures.update(listed)
+        return new
+
+    def _settle(self, state: Pacemaker | None, lost_at: float | None) -> list[RingEvent]:
         if state is None or state.standing is not PacemakerStatus.KNOWN or state == self._before:
             return []
-        before = self._before or state
         self._before = state
         events: list[RingEvent] = []
         settled: dict[str, Resource] = {}
@@ -38,14 +84,34 @@ class ResourceTracker:
             resource = reported if old is None else _without_leftovers(old, reported)
             if _is_settled(resource):
                 settled[resource.name] = resource
-                changes = self._changes(old or resource, resource, state.taken_at, lost_at)
-                events += [_rated(event, state.service_of(resource)) for event in changes]
+                changes = list(self._changes(old or resource, resource, state.taken_at, lost_at))
+                recoveries = self._recoveries(old or resource, resource, state.taken_at)
+                if changes:
+                    self._unrecovered.pop(resource.name, None)
+                events += [_rated(event, state.service_of(resource)) for event in changes or recoveries]
             elif old is not None:
                 settled[resource.name] = old
         self._settled = settled
-        changed = sorted(state.origins.keys() ^ before.origins.keys())
-        events += [_mode_event(setting, state.origins.get(setting), state.taken_at) for setting in changed]
-        return sorted(events, key=lambda event: event.at)
+        return events
+
+    def _recoveries(self, old: Resource, new: Resource, at: float) -> list[RingEvent]:
+        """Return the events for a failed resource or primary that works again on the same node."""
+        events = []
+        unrecovered = self._unrecovered.get(new.name, {})
+        for node, failed_at in list(unrecovered.items()):
+            is_recovering = node in new.failed_on or node in new.transitions
+            if at < failed_at or is_recovering:
+                continue
+            del unrecovered[node]
+            if node not in new.working or not _has_new_action(old, new, node):
+                continue
+            recovered_at = max(new.changes[node], failed_at)
+            fields = EventFields(resource=new.name, seconds=recovered_at - failed_at)
+            if node in new.promoted:
+                events.append(RingEvent(recovered_at, EventKind.RESOURCE_PROMOTED, Severity.INFO, node, fields))
+            elif not new.is_clone:
+                events.append(RingEvent(recovered_at, EventKind.RESOURCE_STARTED, Severity.INFO, node, fields))
+        return events
 
     def _changes(self, old: Resource, new: Resource, at: float, lost_at: float | None) -> Iterator[RingEvent]:
         """Yield the events of one resource. A clone counts as running while any of its instances is running."""
@@ -89,6 +155,18 @@ class ResourceTracker:
         if old.nodes:
             return RingEvent(started, EventKind.RESOURCE_MOVED, Severity.WARNING, target, fields)
         return RingEvent(started, EventKind.RESOURCE_STARTED, Severity.INFO, target, fields)
+
+
+def _is_same_failure(failure: Failure, known: Failure) -> bool:
+    """A monitor keeps its call ID if it fails again without a restart, and call IDs begin again after a reboot."""
+    if (failure.task, failure.call) != (known.task, known.call):
+        return False
+    return failure.at is None or known.at is None or abs(failure.at - known.at) <= _TIME_ERROR
+
+
+def _not_before(event: RingEvent, cause_at: float) -> RingEvent:
+    """Return the event with the time of a reported cause, if only the rounding of times may put it earlier."""
+    return replace(event, at=cause_at) if 0 < cause_at - event.at <= _TIME_ERROR else event
 
 
 def _rated(event: RingEvent, service: PacemakerService) -> RingEvent:

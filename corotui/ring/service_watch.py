@@ -42,7 +42,7 @@ class ServiceWatch:
         self._ha: HaStatus | None = None
         self._duration = 0.0  # seconds that the last query took
         self.settled: Pacemaker | None = None
-        """The state from which events are derived. It skips the steps of a short transition, so a move is one event."""
+        """The state that placement events use. It skips the steps of a short transition, so a move is one event."""
 
     def signal(self, node: str) -> None:
         """Request a query, because Pacemaker is working on a node."""

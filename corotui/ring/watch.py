@@ -62,7 +62,8 @@ async def watch(
                     poller.result()
             ring = state.merged(expected)
             yield ring
-            for event in changes.update(replace(ring, pacemaker=state.services.settled), time.time()):
+            settled = replace(ring, pacemaker=state.services.settled)
+            for event in changes.update(settled, time.time(), latest=ring.pacemaker):
                 yield event
             await state.wait_for_change(min(interval, max(0.05, changes.due - time.time())))
     finally:

@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Any
 
 from corotui.pacemaker.resource import Resource
-from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus
+from corotui.pacemaker.status import Failure, Origin, Pacemaker, PacemakerStatus
 from corotui.ring.events import ChangeTracker
 from corotui.ring.history.store import changes_in_gap
 from corotui.ring.model import DeviceView, Ring, RingEvent
@@ -128,6 +128,9 @@ def _pacemaker() -> Iterator[Scenario]:
 
     yield "moved", between(running("node1"), running("node2", changes={"node1": 8.0, "node2": 30.0}), running("node3"))
     yield "resource failed", between(running("node1"), running(), running("node1"))
+    healthy = running("node1")
+    recovered = replace(healthy.pacemaker, failures=(Failure("db", "node1", "monitor", "not running"),))
+    yield "action failed", between(healthy, replace(healthy, pacemaker=recovered))
     yield "resource disabled", between(running("node1"), running(is_off=True))
     primaries = (running("node1", "node2", is_clone=True, promoted=(node,)) for node in ("node1", "node2"))
     yield "promoted", between(*primaries)
