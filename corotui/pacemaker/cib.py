@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from corotui.pacemaker.resource_config import AgentAction, Dependency, Location, ResourceConfig
+from corotui.pacemaker.resource_config import ActionOrder, AgentAction, Dependency, Location, ResourceConfig
 from corotui.pacemaker.values import PROMOTION_SCORE, parse_score, resource_id
 
 REMOTE_AGENT = "ocf:pacemaker:remote"
@@ -144,6 +144,8 @@ class Cib:
     """The stopped node to which `shutdown-lock` binds a resource, by resource."""
     booth_tickets: tuple[str, ...] = ()
     """The tickets that booth manages."""
+    orders: tuple[ActionOrder, ...] = ()
+    """All order constraints, including the optional ones and those that order a stop or a demotion."""
 
     @property
     def relies_on_watchdog(self) -> bool:

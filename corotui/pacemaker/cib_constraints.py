@@ -9,7 +9,7 @@ from xml.etree import ElementTree as ET
 
 from corotui.cluster.text import one_line
 from corotui.pacemaker.cib import TicketRule
-from corotui.pacemaker.resource_config import Dependency, DependencyKind, Location
+from corotui.pacemaker.resource_config import ActionOrder, Dependency, DependencyKind, Location, LocationRule
 from corotui.pacemaker.values import (
     INFINITY,
     PROMOTED_ROLES,
@@ -65,7 +65,9 @@ def read_tickets(root: ET.Element, aliases: Aliases) -> Iterator[TicketRule]:
 
 def read_locations(root: ET.Element, aliases: Aliases) -> Iterator[Location]:
     """Yield the location constraints. A constraint for a resource set is yielded once for each member."""
+    definitions = {rule.get("id"): rule for rule in root.iterfind("configuration//rule[@id]")}
     for element in root.iterfind("configuration/constraints/rsc_location"):
+        rules = tuple(_rule(definitions.get(rule.get("id-ref"), rule), element) for rule in element.iterfind("rule"))
         used = [attribute_of(part, key) for part in element.iter() for key in ("attribute", "score-attribute")]
         for resource in _subjects(element, aliases):
             yield Location(
@@ -80,7 +82,17 @@ def read_locations(root: ET.Element, aliases: Aliases) -> Iterator[Location]:
                 is_probed=element.get("resource-discovery") != "never",
                 has_date=element.find(".//date_expression") is not None,
                 is_recurring=any("years" not in part.attrib for part in element.iter("date_spec")),
+                rules=rules,
             )
+
+
+def _rule(rule: ET.Element, constraint: ET.Element) -> LocationRule:
+    return LocationRule(
+        one_line(_condition(rule), limit=_MAX_RULE),
+        parse_score(rule.get("score", "")),
+        attribute_of(rule, "score-attribute"),
+        for_promotion=_is_promoted(rule, "role") or _is_promoted(constraint, "role"),
+    )
 
 
 def _condition(element: ET.Element, depth: int = 0) -> str:
@@ -97,6 +109,36 @@ def _condition(element: ET.Element, depth: int = 0) -> str:
         return element.get("id-ref", "…")
     text = f" {element.get('boolean-op', 'and')} ".join(_condition(child, depth + 1) for child in element)
     return f"({text})" if depth else text
+
+
+def read_orders(root: ET.Element, aliases: Aliases) -> Iterator[ActionOrder]:
+    """Yield each pair of actions that an order constraint relates."""
+    for element in root.iterfind("configuration/constraints/rsc_order"):
+        name = attribute_of(element, "id")
+        kind = attribute_of(element, "kind") or ("Optional" if element.get("score") == "0" else "Mandatory")
+        for (first, first_action), (then, then_action) in _ordered_actions(element):
+            for earlier, later in product(aliases.get(first, [first])[:_MAX_SET], aliases.get(then, [then])[:_MAX_SET]):
+                yield ActionOrder(name, earlier, first_action, later, then_action, kind)
+
+
+def _ordered_actions(constraint: ET.Element) -> Iterator[tuple[tuple[str, str], tuple[str, str]]]:
+    """Yield the earlier and the later action of each pair, both as a resource and the name of its action."""
+    sets = constraint.findall("resource_set")
+    if not sets:
+        first_action = attribute_of(constraint, "first-action") or "start"
+        then_action = attribute_of(constraint, "then-action") or first_action
+        yield (attribute_of(constraint, "first"), first_action), (attribute_of(constraint, "then"), then_action)
+    previous: list[tuple[str, str]] = []
+    for element in sets:
+        action = attribute_of(element, "action") or "start"
+        members = [(attribute_of(member, "id"), action) for member in element.iterfind("resource_ref")][:_MAX_SET]
+        if parse_boolean(element.get("sequential"), default=True):
+            yield from product(previous, members[:1])
+            yield from pairwise(members)
+            previous = members[-1:]
+        else:
+            yield from product(previous, members)
+            previous = members
 
 
 def read_dependencies(root: ET.Element, aliases: Aliases) -> Iterator[Dependency]:

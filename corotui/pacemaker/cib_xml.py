@@ -15,7 +15,7 @@ from xml.etree import ElementTree as ET
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import parse_int
 from corotui.pacemaker.cib import REMOTE_AGENT, Cib, FencingLevel
-from corotui.pacemaker.cib_constraints import read_aliases, read_dependencies, read_locations, read_tickets
+from corotui.pacemaker.cib_constraints import read_aliases, read_dependencies, read_locations, read_orders, read_tickets
 from corotui.pacemaker.cib_history import (
     FAIL_COUNT,
     AgentOperation,
@@ -155,6 +155,7 @@ def _read_cib(root: ET.Element, history: CibHistory, now: float) -> Cib:
         probes_everywhere=_probes_everywhere(root, options),
         dependencies=tuple(relation for relation in relations if relation.is_mandatory),
         preferences=tuple(relation for relation in relations if not relation.is_mandatory),
+        orders=tuple(read_orders(root, aliases)),
         node_parameters=_node_parameters(others, nodes),
         attributes={node: _placement_attributes(values, in_rules) for node, values in attributes.items()},
         permanent_attributes={node: tuple(values) for node, values in permanent.items()},

@@ -132,6 +132,17 @@ def fence_coverage(
     return Coverage(CoverageKind.NONE, gap=CoverageGap.NO_DEVICE)
 
 
+def device_coverage(cib: Cib, device: FenceDevice, target: str, status: Pacemaker | None) -> Coverage:
+    """Return the nodes that can fence the target with one device, or the reason why none can."""
+    executors = [name for name in cib.node_names.values() if name != target] or [""]
+    nodes, gap = _users(cib, status, device, target, executors, {})
+    if gap is None and device.name in failing_devices(status):
+        gap = CoverageGap.DEVICE_FAILED
+    if gap is not None:
+        return Coverage(CoverageKind.NONE, gap=gap, gap_devices=(device.name,))
+    return Coverage(CoverageKind.DEVICE, (device,), tuple(nodes))
+
+
 def _users(
     cib: Cib,
     status: Pacemaker | None,

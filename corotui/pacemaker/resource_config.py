@@ -37,6 +37,17 @@ class ExitCode(IntEnum):
 
 
 @dataclass(frozen=True, slots=True)
+class LocationRule:
+    """One rule of a location constraint."""
+
+    condition: str
+    score: int = 0
+    score_attribute: str = ""
+    """The node attribute whose value is the score, if the rule has no fixed score."""
+    for_promotion: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Location:
     """A location constraint."""
 
@@ -60,6 +71,8 @@ class Location:
     """True if a rule depends on the date or the time of day."""
     is_recurring: bool = False
     """True if that rule is a schedule, such as business hours, and not a period that ends."""
+    rules: tuple[LocationRule, ...] = ()
+    """The parts of `rule`, each with its score."""
 
     @property
     def is_from_command(self) -> bool:
@@ -91,6 +104,19 @@ class Dependency:
     """True if the relation applies only to the promotion of `dependent`."""
     is_mandatory: bool = True
     """False for a colocation with a finite, positive score."""
+
+
+@dataclass(frozen=True, slots=True)
+class ActionOrder:
+    """Two actions that an order constraint relates, as configured. Unlike a `Dependency`, it may be of any kind."""
+
+    name: str
+    first: str
+    first_action: str
+    then: str
+    then_action: str
+    kind: str = "Mandatory"
+    """Mandatory, Optional or Serialize."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.pacemaker.cib import Cib, FenceDevice, FencingLevel
 from corotui.pacemaker.redundancy import with_redundancy
 from corotui.pacemaker.resource import PendingAction, Resource
-from corotui.pacemaker.resource_config import AgentAction, Dependency, DependencyKind, Location
+from corotui.pacemaker.resource_config import AgentAction, Dependency, DependencyKind, Location, LocationRule
 from corotui.pacemaker.status import Ban, Failure, Pacemaker, PacemakerNode, PacemakerStatus
 from corotui.pacemaker.values import INFINITY
 from corotui.ring.event_kinds import EventFields, EventKind
@@ -69,6 +69,7 @@ def failover() -> WorkflowState:
 
 def failed_group() -> WorkflowState:
     """Return the database and a group that has failed on node1, is banned from node2, and lacks pingd on node3."""
+    rule = LocationRule("pingd lt 1", -INFINITY)
     group = {"parents": ("web",), "service": "web"}
     base = scores(1000, 1001, -1000)
     cib = replace(
@@ -76,7 +77,7 @@ def failed_group() -> WorkflowState:
         attributes={**base.attributes, "node3": {**base.attributes["node3"], "pingd": "0"}},
         locations=(
             Location("cli-ban-web-on-node2", "web", "node2", -INFINITY),
-            Location("web-needs-network", "web", rule="pingd lt 1", attributes=("pingd",)),
+            Location("web-needs-network", "web", rule=rule.condition, attributes=("pingd",), rules=(rule,)),
         ),
         levels=(FencingLevel(1, ("ipmi",), "node1"),),
         fail_counts={"nginx": {"node1": 3}},

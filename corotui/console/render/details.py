@@ -13,7 +13,7 @@ from corotui.console.render.table import Column, render_table
 from corotui.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.pacemaker.fencing import Coverage, CoverageGap, CoverageKind
 from corotui.pacemaker.inspection import Inspection
-from corotui.pacemaker.resource_config import Dependency, DependencyKind, ExitCode, Location
+from corotui.pacemaker.resource_config import ActionOrder, Dependency, DependencyKind, Location, LocationRule
 from corotui.pacemaker.values import format_score
 from corotui.ring.model import Ring
 from corotui.ring.overview.details import CandidateNode, NodeDetails, ServiceDetails, node_details, service_details
@@ -38,6 +38,20 @@ _GAPS = {
     CoverageGap.DEVICE_FAILED: "{devices} has failed",
     CoverageGap.LEVELS: "each fencing level needs a device that cannot be used ({devices})",
 }
+_RESULTS = {  # OCF resource agent API 1.1
+    1: "error",
+    2: "invalid parameter",
+    3: "unimplemented",
+    4: "no permission",
+    5: "not installed",
+    6: "not configured",
+    7: "not running",
+    8: "promoted",
+    9: "promoted (failed)",
+    190: "degraded",
+    191: "promoted (degraded)",
+}
+_ACTIONS = {"start": "starts", "stop": "stops", "promote": "is promoted", "demote": "is demoted"}
 
 
 def _section(title: str, rows: Sequence[Row]) -> list[Row]:
@@ -72,8 +86,9 @@ def render_service(
         places = [Row(StyledLine(_INDENT, render_cell(cell), f" on {node}")) for node, cell in row.cells.items()]
         return head + places
     details = service_details(row, overview, ring.pacemaker, ring.cib, inspection)
-    constraints = [context.text(_describe_location(location)) for location in details.locations]
+    constraints = [context.text(*_describe_location(location)) for location in details.locations]
     constraints += [context.text(_describe_relation(relation)) for relation in details.relations]
+    constraints += [context.text(_describe_order(order)) for order in details.orders]
     if settings := {name: item.value for name, item in details.settings.items() if name != "promotable"}:
         constraints.append(context.text(_pairs(settings)))
     return sections(
@@ -107,22 +122,36 @@ def _render_candidates(candidates: Sequence[CandidateNode], context: RenderConte
     return [heading, *_limited(items, "node", context)]
 
 
-def _describe_location(location: Location) -> str:
-    role = " as primary" if location.for_promotion else ""
+def _describe_location(location: Location) -> list[str]:
     origin = ", left by a move or ban command" if location.is_from_command else ""
-    if location.rule:
-        return f"{location.resource}{role} has a rule: {location.rule} ({location.name}{origin})"
+    if location.rules:
+        return [f"{location.resource} {_describe_rule(rule)} ({location.name}{origin})" for rule in location.rules]
+    role = " as primary" if location.for_promotion else ""
     verb = "avoids" if location.score < 0 else "prefers"
     score = format_score(location.score)
-    return f"{location.resource} {verb} {location.node}{role}, score {score} ({location.name}{origin})"
+    return [f"{location.resource} {verb} {location.node}{role}, score {score} ({location.name}{origin})"]
+
+
+def _describe_rule(rule: LocationRule) -> str:
+    verb = "avoids" if rule.score < 0 else "prefers"
+    role = " as primary" if rule.for_promotion else ""
+    score = f"from the attribute {rule.score_attribute}" if rule.score_attribute else format_score(rule.score)
+    return f"{verb} a node{role} if {rule.condition}, score {score}"
+
+
+def _describe_order(order: ActionOrder) -> str:
+    first = f"{order.first} {_ACTIONS.get(order.first_action, order.first_action)}"
+    then = f"{order.then} {_ACTIONS.get(order.then_action, order.then_action)}"
+    if order.kind == "Serialize":
+        return f"{then} before or after {first}, never simultaneously ({order.name})"
+    optional = ", optional" if order.kind == "Optional" else ""
+    return f"{then} after {first} ({order.name}{optional})"
 
 
 def _describe_relation(relation: Dependency) -> str:
     dependent = f"the primary of {relation.dependent}" if relation.for_promotion else relation.dependent
     needed = f"the primary of {relation.needed}" if relation.needs_promoted else relation.needed
-    if relation.kind is DependencyKind.ORDER:
-        verb = "starts after"
-    elif relation.kind is DependencyKind.APART:
+    if relation.kind is DependencyKind.APART:
         verb = "never runs with"
     else:
         verb = "runs with" if relation.is_mandatory else "prefers to run with"
@@ -186,8 +215,7 @@ def _render_result(operation: AgentOperation) -> StyledLine:
         return StyledLine(mark("busy"), ("running", "accent"))
     if operation.result is OperationResult.OK:
         return StyledLine(mark("done"), "ok")
-    known = {code.value: code.name.lower().replace("_", " ") for code in ExitCode}
-    result = "timed out" if action.timed_out else known.get(action.exit_code, f"exit code {action.exit_code}")
+    result = "timed out" if action.timed_out else _RESULTS.get(action.exit_code, f"exit code {action.exit_code}")
     return StyledLine(mark("failed"), (result, "broken"))
 
 
@@ -218,12 +246,22 @@ def render_node_details(
 
 def _render_fencing(details: NodeDetails, context: RenderContext) -> list[Row]:
     rows = [] if details.coverage is None else _render_coverage(details.coverage, context)
+    for other in details.other_devices[:MAX_LISTED]:
+        rows += _render_other_device(other, context)
     for level in details.levels[:MAX_LISTED]:
         rows += context.text(f"level {level.index}: {format_list(level.devices, most=8)}", first=_INDENT)
     for failure in details.fence_failures[-3:]:
         reason = f": {failure.reason}" if failure.reason else "."
         rows += context.text(f"The {failure.task} requested by {failure.node} failed{reason}", first=mark("failed"))
     return rows
+
+
+def _render_other_device(coverage: Coverage, context: RenderContext) -> list[Row]:
+    if coverage.gap is None:
+        return _render_coverage(coverage, context)
+    (device,) = coverage.gap_devices
+    reason = _GAPS[coverage.gap].format(devices=device)
+    return context.text(f"{device} cannot fence the node: {reason}.", first=mark("needs"))
 
 
 def _render_coverage(coverage: Coverage, context: RenderContext) -> list[Row]:

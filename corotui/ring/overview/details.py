@@ -9,10 +9,10 @@ from itertools import islice
 from corotui.pacemaker.agents import connectivity_attribute
 from corotui.pacemaker.cib import Cib, FencingLevel
 from corotui.pacemaker.cib_history import AgentOperation, OperationResult
-from corotui.pacemaker.fencing import Coverage, failing_devices, fence_coverage, levels_for
+from corotui.pacemaker.fencing import Coverage, device_coverage, failing_devices, fence_coverage, levels_for
 from corotui.pacemaker.inspection import Inspection
 from corotui.pacemaker.resource import Resource
-from corotui.pacemaker.resource_config import Dependency, DependencyKind, Location, Setting
+from corotui.pacemaker.resource_config import ActionOrder, Dependency, DependencyKind, Location, Setting
 from corotui.pacemaker.scheduler import SchedulerOutput
 from corotui.pacemaker.status import Failure, Pacemaker
 from corotui.pacemaker.values import PROMOTION_SCORE
@@ -21,6 +21,7 @@ from corotui.ring.overview.model import Overview
 from corotui.ring.overview.nodes import OverviewNode
 
 MAX_OPERATIONS = 20
+_COLOCATIONS = (DependencyKind.COLOCATION, DependencyKind.APART)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +49,8 @@ class ServiceDetails:
     """The meta attributes that affect the placement of the main resource."""
     locations: tuple[Location, ...]
     relations: tuple[Dependency, ...]
+    """The colocations."""
+    orders: tuple[ActionOrder, ...]
     operations: tuple[AgentOperation, ...]
     """Failed and pending operations first, then the newest."""
 
@@ -63,6 +66,8 @@ class NodeDetails:
     levels: tuple[FencingLevel, ...]
     fence_failures: tuple[Failure, ...]
     operations: tuple[AgentOperation, ...]
+    other_devices: tuple[Coverage, ...] = ()
+    """One entry for each device of the levels that Pacemaker does not try first."""
 
 
 def service_details(
@@ -90,11 +95,18 @@ def service_details(
     relations = [
         relation
         for relation in (*cib.dependencies, *cib.preferences)
-        if relation.kind is not DependencyKind.GROUP and names & {relation.dependent, relation.needed}
+        if relation.kind in _COLOCATIONS and names & {relation.dependent, relation.needed}
     ]
+    orders = tuple(order for order in cib.orders if names & {order.first, order.then})
     operations = (item for item in _operations(cib, inspection) if item.action.resource in names)
     return ServiceDetails(
-        resources, tuple(candidates), cib.config(main.name).meta, locations, tuple(relations), _notable(operations)
+        resources,
+        tuple(candidates),
+        cib.config(main.name).meta,
+        locations,
+        tuple(relations),
+        orders,
+        _notable(operations),
     )
 
 
@@ -111,13 +123,17 @@ def node_details(
     fence_failures = tuple(failure for failure in state.fence_failures if failure.resource == name) if state else ()
     if cib is None:
         return NodeDetails(tuple(instances), {}, None, (), fence_failures, ())
+    coverage = fence_coverage(cib, name, state, failed=failing_devices(state))
+    levels = tuple(levels_for(cib, name))
+    others = {device for level in levels for device in level.devices}.difference(coverage.device_names)
     return NodeDetails(
         tuple(instances),
         _attributes(name, cib, inspection),
-        fence_coverage(cib, name, state, failed=failing_devices(state)),
-        tuple(levels_for(cib, name)),
+        coverage,
+        levels,
         fence_failures,
         _notable(item for item in _operations(cib, inspection) if item.action.node == name),
+        tuple(device_coverage(cib, device, name, state) for device in cib.devices if device.name in others),
     )
 
 
