@@ -26,6 +26,14 @@ def outage_lines(out: Output, impact: Impact) -> list[str]:
     return [f"{out.mark('error')} {sentence}" for sentence in describe_outages(impact)]
 
 
+def print_summary(
+    out: Output, impact: Impact, summary: Sequence[str], warnings: Sequence[str], conclusion: Sequence[str]
+) -> None:
+    """Print a plan that changes no file: its outages, steps, warnings and impact."""
+    marked = [f"{out.mark('warning')} {warning}" for warning in warnings]
+    out.lines(outage_lines(out, impact), [*summary, *marked], conclusion)
+
+
 def print_plan(
     out: Output,
     plan: FixPlan,

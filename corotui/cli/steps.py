@@ -105,6 +105,8 @@ class StepReporter:
         if wait is None or now - max(wait.at, self._waiting.at) < FIRST_LINE_AFTER or self._out.is_prompting:
             return
         line = f"  waiting for {wait.what} ({format_wait(wait.at, wait.limit, now)})"
+        if wait.detail:
+            line += f": {wait.detail}"
         last, printed_at = self._last_wait
         if wait.what != last or now - printed_at >= NEXT_LINE_AFTER:
             self._last_wait = (wait.what, now)

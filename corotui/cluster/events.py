@@ -158,6 +158,8 @@ class Waiting(_BaseEvent):
     """The words that follow "waiting for", or "" if the wait has ended."""
     limit: float | None = None
     """The timeout in seconds, or None if the wait has ended."""
+    detail: str = ""
+    """A clause that says why the wait is not over, or ""."""
 
 
 Event = CommandStarted | CommandOutput | CommandEnded | StepChanged | NodeState | FindingRaised | Note | Waiting

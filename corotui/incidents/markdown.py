@@ -1,22 +1,16 @@
-"""Render incidents as Markdown for a ticket. Text from logs cannot become markup."""
+"""Render incidents as Markdown for a ticket."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
+from corotui.cluster.markdown import bullets, code_block, escaped, table
 from corotui.cluster.phrasing import format_datetime
-from corotui.cluster.text import outgoing_line
 from corotui.incidents import text
 from corotui.incidents.coverage_text import coverage_text
 from corotui.incidents.model import Incident, IncidentReport
 from corotui.incidents.presentation import LINK_FAILURES, ROLE_LABELS, link_sentences, period_text, quoted_lines
 from corotui.incidents.time_text import format_tenths
-
-# An underscore inside a word is not markup. Ticket systems turn "://", "www." and "@" into links.
-_MARKUP = re.compile(
-    r"[\\`*\[\]<>&|~$#@]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[-+=]|(?:(?<=^\d)|(?<=^\d\d))[.)]"
-)
 
 
 def render_markdown(report: IncidentReport, incidents: Sequence[Incident]) -> str:
@@ -26,18 +20,18 @@ def render_markdown(report: IncidentReport, incidents: Sequence[Incident]) -> st
         blocks.append("No incident was found in the logs that are listed below.")
     elif len(report.incidents) > 1 or not incidents:
         rows = ((format_datetime(item.start), text.headline(item), text.short_cause(item)) for item in report.incidents)
-        blocks.append(_table(("Time", "Incident", "Cause"), rows))
+        blocks.append(table(("Time", "Incident", "Cause"), rows))
     for incident in incidents:
         blocks += _incident(incident, report)
     if report.link_failures:
-        blocks += [f"## {LINK_FAILURES}", _bullets(sentence.text for sentence in link_sentences(report))]
-    blocks += ["## Logs read", _bullets(coverage_text(report))]
+        blocks += [f"## {LINK_FAILURES}", bullets(sentence.text for sentence in link_sentences(report))]
+    blocks += ["## Logs read", bullets(coverage_text(report))]
     return "\n\n".join(blocks) + "\n"
 
 
 def _incident(incident: Incident, report: IncidentReport) -> Iterator[str]:
-    yield f"## {_escaped(text.headline(incident))}"
-    yield _escaped(period_text(incident))
+    yield f"## {escaped(text.headline(incident))}"
+    yield escaped(period_text(incident))
     # The lines of the timeline have the numbers of its entries. Other evidence follows them.
     groups = [entry.events for entry in incident.timeline]
     numbers = {id(event): number for number, events in enumerate(groups, 1) for event in events}
@@ -50,7 +44,7 @@ def _incident(incident: Incident, report: IncidentReport) -> Iterator[str]:
                     numbers[id(event)] = len(groups)
             cited.append(_with_references(sentence, numbers))
         yield f"### {label}"
-        yield _bullets(cited) if len(cited) > 1 else _escaped(cited[0])
+        yield bullets(cited) if len(cited) > 1 else escaped(cited[0])
     yield "### Timeline"
     rows = (
         (
@@ -62,9 +56,9 @@ def _incident(incident: Incident, report: IncidentReport) -> Iterator[str]:
         )
         for number, entry in enumerate(incident.timeline, 1)
     )
-    yield _table(("No.", "Time", "Node", "Event", "Role"), rows)
+    yield table(("No.", "Time", "Node", "Event", "Role"), rows)
     yield "### Log lines"
-    yield _code_block(
+    yield code_block(
         line
         for number, events in enumerate(groups, 1)
         for location, quoted in quoted_lines(events)
@@ -75,22 +69,3 @@ def _incident(incident: Incident, report: IncidentReport) -> Iterator[str]:
 def _with_references(sentence: text.Sentence, numbers: Mapping[int, int]) -> str:
     cited = sorted({numbers[id(event)] for event in sentence.source.evidence})
     return f"{sentence.text} (No. {', '.join(map(str, cited))})" if cited else sentence.text
-
-
-def _escaped(sentence: str) -> str:
-    return _MARKUP.sub(r"\\\g<0>", outgoing_line(sentence).strip())
-
-
-def _bullets(sentences: Iterable[str]) -> str:
-    return "\n".join(f"- {_escaped(sentence)}" for sentence in sentences)
-
-
-def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    lines = [head, ["---"] * len(head), *(list(map(_escaped, row)) for row in rows)]
-    return "\n".join(f"| {' | '.join(cells)} |" for cells in lines)
-
-
-def _code_block(lines: Iterable[str]) -> str:
-    content = "\n".join(map(outgoing_line, lines))
-    fence = "`" * max(3, 1 + max(map(len, re.findall("`+", content)), default=0))
-    return f"{fence}text\n{content}\n{fence}"

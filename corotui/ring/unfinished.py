@@ -43,6 +43,8 @@ class UnfinishedChange:
     """False if no process is working on the change, so that it needs `corotui recover`."""
     holds_maintenance: bool = False
     """True if the journal shows that the change has set maintenance mode and has not ended it."""
+    allows_repairs: bool = False
+    """True if everyday actions and starts are possible while the change is interrupted."""
 
     @property
     def summary(self) -> str:
@@ -59,6 +61,8 @@ class UnfinishedChange:
             return Finding(Severity.INFO, CHANGE_RUNNING, f"{subject} is still running.", why=why)
         what = f"{subject} is unfinished and needs `corotui recover`."
         why = "No other change can be applied until then."
+        if self.allows_repairs:
+            why = "One node may be out of service. Until then, only starts and everyday actions are possible."
         return Finding(Severity.WARNING, CHANGE_INTERRUPTED, what, why=why, remedies=(_RECOVER,))
 
     def to_json(self) -> dict[str, object]:

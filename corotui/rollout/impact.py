@@ -170,6 +170,8 @@ class Rollback(StrEnum):
     """The previous packages are reinstalled on the failed node. Nodes that were already upgraded stay upgraded."""
     CONSTRAINT = "constraint"
     """The temporary constraint of a move is removed. Pacemaker then decides where the service runs."""
+    STOP = "stop"
+    """Nothing is reverted, but no further node is changed."""
     NONE = "none"
 
 

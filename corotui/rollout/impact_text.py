@@ -39,6 +39,7 @@ _ROLLBACK = {
     Rollback.AUTOMATIC: "automatic on all nodes if a step fails",
     Rollback.FAILED_NODE: "a node that does not rejoin gets its previous packages again, and the upgrade stops there",
     Rollback.CONSTRAINT: "if the move fails, its constraint is removed and Pacemaker places the service",
+    Rollback.STOP: "none; after a failure, no further node is changed until you run `corotui recover`",
     Rollback.NONE: "none; completed steps stay in effect if a step fails",
 }
 

@@ -61,6 +61,7 @@ class Connections:
         self._attempts = SharedAttempts[Node]()
         self._shell_connector: ShellConnector | None = None
         self._closing = False
+        self._disconnected: set[str] = set()
 
     async def __aenter__(self) -> Self:
         return self
@@ -110,6 +111,13 @@ class Connections:
         if self._shell_connector is not None:
             await self._shell_connector.close_shells(closed)
 
+    async def disconnect(self, name: str) -> None:
+        """Close a node's connection without reporting it as lost. The next `shell` connects again."""
+        shell = self._remote_shells.get(self._nodes[name])
+        if shell is not None and self._shell_connector is not None:
+            self._disconnected.add(name)
+            await self._shell_connector.close_shells([shell])
+
     async def close(self) -> None:
         """Close all connections and wipe the passwords. The output of running commands is lost."""
         self._closing = True
@@ -137,7 +145,7 @@ class Connections:
         """
 
         def lost(reason: str) -> None:
-            if not self._closing and self._is_current(node):
+            if not self._closing and node.name not in self._disconnected and self._is_current(node):
                 self._report(NodeState(node=node.name, state=Connection.LOST, detail=reason))
 
         self._closing = False
@@ -153,6 +161,7 @@ class Connections:
             if self._is_current(node):
                 self._report(NodeState(node=node.name, state=Connection.FAILED, detail=error.what))
             raise
+        self._disconnected.discard(node.name)
         self._report(NodeState(node=node.name, state=Connection.CONNECTED))
         return shell
 
@@ -206,6 +215,13 @@ class OpeningShell:
     async def put(self, path: str, data: bytes, **options: Any) -> None:
         """See Shell.put."""
         await (await self._connected()).put(path, data, **options)
+
+
+class ReconnectingShell(OpeningShell):
+    """A Shell that connects whenever a command finds the connection closed. A running command still fails with it."""
+
+    async def _connected(self) -> Shell:
+        return await self._connect()
 
 
 async def wait_until_done_or_late(work: Collection[asyncio.Task[object]]) -> bool:

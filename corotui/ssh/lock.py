@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager
 from dataclasses import replace
 
@@ -233,8 +233,8 @@ class ClusterLock:
         self._record_step = record_step
         self._locks: dict[str, NodeLock] = {}
 
-    async def take_all(self) -> None:
-        """Acquire the locks of all nodes.
+    async def take_all(self, only: Collection[str] | None = None) -> None:
+        """Acquire the locks of all nodes, or `only` of some. `ensure` can acquire the others later.
 
         The locks are acquired one at a time in order of machine ID, which is the same for all operators regardless of
         their node names. Two overlapping changes therefore cannot block each other; the first to lock a shared node
@@ -242,7 +242,7 @@ class ClusterLock:
 
         Raises LockedError for the first node that is already locked, or the error of a node that cannot be locked.
         """
-        results = await on_each(self._shells.by_node, self._open)
+        results = await on_each(self._shells.by_node if only is None else only, self._open)
         results.raise_all()
         for lock in sorted(results.ok.values(), key=lambda lock: (lock.identity, lock.node)):
             await self._take(lock)
@@ -294,12 +294,16 @@ class ClusterLock:
 
 @asynccontextmanager
 async def lock_nodes(
-    shells: Shells, holder: LockHolder, record_step: Callable[[str], None] = lambda step: None
+    shells: Shells,
+    holder: LockHolder,
+    record_step: Callable[[str], None] = lambda step: None,
+    *,
+    only: Collection[str] | None = None,
 ) -> AsyncIterator[ClusterLock]:
     """Hold the locks of all nodes in `shells` during the block. Raises the errors of `ClusterLock.take_all`."""
     lock = ClusterLock(shells, holder, record_step)
     try:
-        await lock.take_all()
+        await lock.take_all(only)
         yield lock
     finally:
         # Shielded, so that a second cancellation cannot leave the nodes locked until this process exits.

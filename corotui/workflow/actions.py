@@ -20,14 +20,13 @@ from corotui.rollout.actions.planner import plan_action
 from corotui.rollout.actions.recovery import InterruptedAction, plan_action_recovery, recover_action
 from corotui.rollout.approval import Approved
 from corotui.rollout.model import Outcome
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation, take_situation
 from corotui.ssh.fanout import Shells
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.rollout import Rollout
-from corotui.workflow.unfinished import find_unfinished
+from corotui.workflow.unfinished import refuse_unfinished
 
 __all__ = [
     "ActionPlan",
@@ -54,7 +53,7 @@ class Actions(Operations):
         Raises UsageError for an unknown node or service, and the error of a member that is unreachable.
         """
         async with self.store.busy("planning the action"):
-            refusal = self._refuse_unfinished()
+            refusal = refuse_unfinished(self.directory, is_repair=True)
             if refusal is not None:
                 return ActionPlan(request, failed_checks=(refusal,))
             return await plan_action(request, *await self._take_situation())
@@ -96,16 +95,3 @@ class Actions(Operations):
         shells = await self.rollout.open_with_facts()
         state = self.state
         return await take_situation(shells, state.cluster, state.conf, state.facts, list(shells.ok)), shells
-
-    def _refuse_unfinished(self) -> Refusal | None:
-        """Refuse all actions during another change. Only `recover` may end the maintenance mode of such a change."""
-        change = find_unfinished(self.directory, None)
-        if change is None:
-            return None
-        finding = change.finding
-        if change.is_running:
-            return Refusal(finding.code, finding.what, next_step="Wait until it has finished.")
-        next_step = "Run `corotui recover` first."
-        if change.holds_maintenance:
-            next_step = "Run `corotui recover`, which ends the maintenance mode of that change when that is safe."
-        return Refusal(finding.code, finding.what, next_step=next_step)

@@ -28,7 +28,7 @@ from corotui.remedies import run_remedies
 from corotui.rollout.approval import Approved, verify
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
 from corotui.rollout.execute.rollback import UNCHANGED
-from corotui.rollout.execute.transaction import raise_if_interrupted
+from corotui.rollout.execute.transaction import raise_if_blocked
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.model import Outcome, Plan, RolloutStatus
@@ -235,7 +235,7 @@ class Fixes(Operations):
                     raise_if_directory_changed(self.directory, plan.rollout.directory_files)
                 if plan.start is not None:
                     with Journal(self.directory) as journal:
-                        raise_if_interrupted(journal)  # the start would be refused after the nodes were changed
+                        raise_if_blocked(journal, plan.start)  # otherwise it is refused after the nodes were changed
                 await verify(approved, partial(self._plan_again, plan))
                 await self._run_remedies(plan.remedies, lock, ProgressKind.FIX, "Fixing")
                 if plan.kind is FixKind.SETUP and not self.store.stop_requested():

@@ -14,7 +14,7 @@ from corotui.cluster.model import Cluster, Node
 from corotui.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.rollout.members import MemberRegistry
-from corotui.ssh.connections import Connections, OpeningShell
+from corotui.ssh.connections import Connections, OpeningShell, ReconnectingShell
 from corotui.ssh.fanout import Shells, on_each
 from corotui.ssh.lock import ClusterLock, lock_nodes
 from corotui.ssh.prompts import Prompter
@@ -84,6 +84,16 @@ class NodeShells:
         connections = await self.connections()
         names = self._store.state.node_names
         return Shells({name: OpeningShell(name, partial(self._shell, connections, name)) for name in names})
+
+    async def reconnecting(self) -> Shells:
+        """Return shells that outlast a reboot of their node, or an outage of the network."""
+        connections = await self.connections()
+        names = self._store.state.node_names
+        return Shells({name: ReconnectingShell(name, partial(connections.shell, name)) for name in names})
+
+    async def disconnect(self, name: str) -> None:
+        """Close the connection to one node."""
+        await (await self.connections()).disconnect(name)
 
     async def reopen(self, names: Sequence[str]) -> Shells:
         """Like `open`, but connect again even if the last attempt has just failed."""

@@ -17,24 +17,32 @@ from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.qdevice.execute import interrupted_change
 from corotui.rollout.qdevice.plan import Algorithm, DeviceRequest
+from corotui.rollout.reboot.recovery import interrupted_reboot
 from corotui.ssh.fanout import Shells
 from corotui.workflow import earlier_files
 from corotui.workflow.actions import Actions
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
+from corotui.workflow.reboots import Reboots
 from corotui.workflow.rollout import Rollout
 
 
 @dataclass
 class Recovery(Operations):
-    """Recovers an interrupted rollout or action. A change of the quorum device is resumed by a separate plan."""
+    """Recovers an interrupted rollout, action or reboot. A change of the quorum device has its own plan."""
 
     directory: Directory
     shells: NodeShells
     local: LocalState
     rollout: Rollout
     actions: Actions
+    reboots: Reboots
+
+    @property
+    def needs_all_nodes(self) -> bool:
+        """False for an action, which needs only the members, and for a reboot, whose node may be down."""
+        return interrupted_action(self.directory) is None and interrupted_reboot(self.directory) is None
 
     async def plan(self, *, undo: bool = False) -> RecoveryPlan:
         """Return how the interrupted rollout would be recovered. `undo` forces a rollback."""
@@ -42,6 +50,9 @@ class Recovery(Operations):
             action = interrupted_action(self.directory)
             if action is not None:
                 return await self.actions.plan_recovery(action, undo=undo)
+            reboot = interrupted_reboot(self.directory)
+            if reboot is not None:
+                return await self.reboots.plan_recovery(reboot, undo=undo)
             return await recovery.plan_recovery(await self._open_shells(), self.directory, undo=undo)
 
     async def execute(self, approved: Approved[RecoveryPlan]) -> Outcome:
@@ -49,6 +60,8 @@ class Recovery(Operations):
         async with self.store.busy("recovering the interrupted change"):
             if approved.plan.everyday_action is not None:
                 return await self.actions.recover(approved, partial(self.plan, undo=approved.plan.undo))
+            if approved.plan.reboot is not None:
+                return await self.reboots.recover(approved, partial(self.plan, undo=approved.plan.undo))
             outcome = await self.rollout.track("Recovery", self._recover(approved, await self._open_shells()))
             await self.rollout.refresh_after(outcome)
             return outcome

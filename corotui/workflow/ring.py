@@ -213,12 +213,12 @@ class WatchedRing(Operations):
     async def follow(self) -> None:
         """Show the progress of another process's rollout until it ends. Does nothing if no rollout is running."""
         with Journal(self.directory) as journal:
-            run = journal.last_run()
+            run = journal.unfinished_run()
         if run is not None and is_in_progress(run, self.directory):
             if self.state.interrupted:
                 self.store.update(error="", outcome=None)
             await self._follow_run(run)
-        elif self.state.interrupted and (run is None or not run.is_unfinished):  # another process has recovered it
+        elif self.state.interrupted and run is None:  # another process has recovered it
             self.store.update(progress=None, plan=None, error="", outcome=None, **self.local.read_journal())
             self.local.refresh_if_changed()
 

@@ -11,6 +11,7 @@ from corotui.ring.model import Ring
 from corotui.ring.unfinished import UnfinishedChange, with_change
 from corotui.rollout.execute.run import is_in_maintenance
 from corotui.rollout.history.journal import Journal, RunSubject, is_in_progress
+from corotui.rollout.overrides import Refusal
 from corotui.rollout.qdevice.execute import is_device_change_in_progress
 
 
@@ -25,6 +26,22 @@ def with_unfinished(ring: Ring, directory: Directory) -> Ring:
     if change is None:
         return ring
     return replace(ring, change=change, findings=with_change(ring.findings, change))
+
+
+def refuse_unfinished(directory: Directory, *, is_repair: bool = False) -> Refusal | None:
+    """Refuse a plan during another change. Only `recover` may end the maintenance mode of such a change."""
+    change = find_unfinished(directory, None)
+    if change is None:
+        return None
+    finding = change.finding
+    if change.is_running:
+        return Refusal(finding.code, finding.what, next_step="Wait until it has finished.")
+    if is_repair and change.allows_repairs:
+        return None
+    next_step = "Run `corotui recover` first."
+    if change.holds_maintenance:
+        next_step = "Run `corotui recover`, which ends the maintenance mode of that change when that is safe."
+    return Refusal(finding.code, finding.what, next_step=next_step)
 
 
 def _from_other_directory(directory: Directory, pacemaker: Pacemaker | None) -> UnfinishedChange | None:
@@ -47,5 +64,7 @@ def _from_journal(directory: Directory) -> UnfinishedChange | None:
             is_running = is_alive(run, directory)
             if journal.run(run.id).is_unfinished:  # it may have ended just before the lock was checked
                 holds_maintenance = is_in_maintenance(journal.entries(run.id))
-                return UnfinishedChange(run.title, run.began, run.operator, is_running, holds_maintenance)
+                return UnfinishedChange(
+                    run.title, run.began, run.operator, is_running, holds_maintenance, run.allows_repairs
+                )
     return None

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from corotui.workflow.nodes import Nodes
     from corotui.workflow.pull import Pull
     from corotui.workflow.qdevice import Qdevice
+    from corotui.workflow.reboots import Reboots
     from corotui.workflow.recovery import Recovery
     from corotui.workflow.review import Resilience
     from corotui.workflow.ring import WatchedRing
@@ -150,6 +151,13 @@ class Workflow(StateStore):
         return Actions(self, self.directory, self.shells, self.rollout)
 
     @cached_property
+    def reboots(self) -> Reboots:
+        """Plans and runs rolling reboots."""
+        from corotui.workflow.reboots import Reboots
+
+        return Reboots(self, self.directory, self.shells, self.nodes, self.rollout)
+
+    @cached_property
     def qdevice(self) -> Qdevice:
         """Adds and removes the quorum device."""
         from corotui.workflow.qdevice import Qdevice
@@ -161,7 +169,7 @@ class Workflow(StateStore):
         """Recovers an interrupted change."""
         from corotui.workflow.recovery import Recovery
 
-        return Recovery(self, self.directory, self.shells, self.local, self.rollout, self.actions)
+        return Recovery(self, self.directory, self.shells, self.local, self.rollout, self.actions, self.reboots)
 
     async def _examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:
         """Diagnose a failed rollout. This wrapper delays importing the doctor module until a rollout fails."""

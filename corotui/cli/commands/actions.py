@@ -8,7 +8,7 @@ from functools import partial
 
 from corotui.cli.gate import PROCEED, Change, run_command
 from corotui.cli.output import Output
-from corotui.cli.plan_output import outage_lines
+from corotui.cli.plan_output import print_summary
 from corotui.cli.session import take_directory
 from corotui.cluster.model import Cluster
 from corotui.errors import UsageError
@@ -72,9 +72,8 @@ async def _prepare(workflow: Workflow, out: Output, request: ActionRequest) -> C
     await workflow.nodes.connect()
     plan = await workflow.actions.plan(_with_node_names(request, workflow.state.cluster))
     out.document({"event": "plan", **plan.to_json()})
-    warnings = [f"{out.mark('warning')} {warning}" for warning in plan.warnings]
     summary = ("Nothing to do.",) if plan.is_empty else plan.summary
-    out.lines(outage_lines(out, plan.impact), [*summary, *warnings], plan.conclusion)
+    print_summary(out, plan.impact, summary, plan.warnings, plan.conclusion)
     return Change(plan, workflow.actions.execute, "" if plan.is_empty else PROCEED)
 
 

@@ -10,7 +10,6 @@ from corotui.cli.commands.qdevice import prepare_device
 from corotui.cli.gate import PROCEED, Change, Gate, run_command
 from corotui.cli.output import Output
 from corotui.cli.plan_output import outage_lines
-from corotui.rollout.actions.recovery import interrupted_action
 from corotui.rollout.execute.forget import ForgetPlan
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.model import Outcome
@@ -27,7 +26,7 @@ async def recover(args: argparse.Namespace, out: Output) -> int:
         await workflow.nodes.connect()
         if args.forget:
             return await gate.run(partial(_prepare_forget, workflow, args, out))
-        if interrupted_action(workflow.directory) is None:  # an action needs only the members
+        if workflow.recovery.needs_all_nodes:
             workflow.require_reachable()
         device = workflow.recovery.device_request(undo=args.undo)
         if device is None or workflow.state.interrupted:

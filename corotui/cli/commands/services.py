@@ -8,7 +8,7 @@ from functools import partial
 
 from corotui.cli.gate import PROCEED, Change, run_command
 from corotui.cli.output import Output
-from corotui.cli.plan_output import outage_lines
+from corotui.cli.plan_output import print_summary
 from corotui.cli.session import take_directory
 from corotui.rollout.model import KeyRotationRequest, Plan, Request, ServiceRequest, StartOrder, UpgradeRequest
 from corotui.workflow.workflow import Workflow
@@ -52,6 +52,5 @@ async def prepare_request(workflow: Workflow, out: Output, request: Request) -> 
     await workflow.nodes.connect()
     plan = await workflow.rollout.plan_request(request)
     out.document({"event": "plan", **plan.to_json()})
-    warnings = [f"{out.mark('warning')} {warning}" for warning in plan.warnings]
-    out.lines(outage_lines(out, plan.impact), [*(plan.summary or ("Nothing to do.",)), *warnings], plan.conclusion)
+    print_summary(out, plan.impact, plan.summary or ("Nothing to do.",), plan.warnings, plan.conclusion)
     return Change(plan, workflow.rollout.execute, "" if plan.is_empty else PROCEED)

@@ -141,8 +141,13 @@ def add_impact_overrides(parser: Parser) -> None:
 
 def add_pacemaker_overrides(parser: Parser) -> None:
     """Add the flags that allow a plan to affect Pacemaker resources or to reset nodes."""
-    _add_override(parser, "--allow-pacemaker", "pacemaker", "proceed even if Pacemaker resources would move or stop")
+    add_move_overrides(parser)
     _add_override(parser, "--allow-reset", "reset", "proceed even if a node would be reset or fenced")
+
+
+def add_move_overrides(parser: Parser) -> None:
+    """Add the flags that allow a plan to affect Pacemaker resources, or to run despite a finding."""
+    _add_override(parser, "--allow-pacemaker", "pacemaker", "proceed even if Pacemaker resources would move or stop")
     _add_allow_finding(parser)
 
 

@@ -503,6 +503,7 @@ by someone else are not overwritten.
 
 An interrupted `qdevice add` is finished, or reverted with --undo. An interrupted `qdevice remove` is always finished.
 An interrupted standby, maintenance or move is finished, or reverted with --undo. A move's constraint is removed.
+An interrupted `reboot` continues. With --undo, its current node is brought back and no further node is rebooted.
 
 On a terminal, the command shows its plan and prompts for confirmation. Without a terminal it runs without --yes. The
 --allow-* flags of the interrupted change still apply. Any further loss of quorum, or any further move or stop of

@@ -10,12 +10,13 @@ from corotui.cli.definitions.command import Group
 from corotui.cli.definitions.conf import GROUP as CONF
 from corotui.cli.definitions.monitor import GROUP as MONITOR
 from corotui.cli.definitions.practice import GROUP as PRACTICE
+from corotui.cli.definitions.reboot import GROUP as PATCH
 from corotui.cli.definitions.setup import GROUP as SETUP
 from corotui.cli.definitions.troubleshoot import GROUP as TROUBLESHOOT
 from corotui.cli.parser import Parser
 
 GROUP = Group("Help")
-GROUPS: tuple[Group, ...] = (SETUP, CHANGE, ACTIONS, MONITOR, TROUBLESHOOT, CONF, PRACTICE, GROUP)
+GROUPS: tuple[Group, ...] = (SETUP, CHANGE, ACTIONS, PATCH, MONITOR, TROUBLESHOOT, CONF, PRACTICE, GROUP)
 """All command groups, in the order in which the help lists them.
 
 `corotui man` and `corotui schema` accept the name of any command in these groups.

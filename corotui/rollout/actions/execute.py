@@ -36,7 +36,7 @@ async def execute_action(
         await verify(approved, plan_again)
         return Outcome(RolloutStatus.NOTHING, f"{plan.result} Nothing was changed.")
     with directory.lock(plan.request.command, report) as held, Journal(directory) as journal:
-        raise_if_interrupted(journal)
+        raise_if_interrupted(journal, is_repair=True)
         async with lock_nodes(shells.for_nodes(shells.ok), held.holder, held.show_step):
             await verify(approved, plan_again)
             run_id = journal.begin(plan.title, record_to_json(plan, held.holder.operator))

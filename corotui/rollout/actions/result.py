@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from corotui.cluster.commands import command
-from corotui.cluster.phrasing import format_list
 from corotui.errors import NOTHING_CHANGED, CorotuiError
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.moves import MOVE_LIFETIME
@@ -23,7 +22,7 @@ from corotui.rollout.actions.model import (
     MoveRequest,
     StandbyRequest,
 )
-from corotui.rollout.actions.subjects import constraint_subject, hosts_of
+from corotui.rollout.actions.subjects import constraint_subject, describe_place
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import Deviation
 from corotui.rollout.downtime import ServiceDowntime
@@ -151,8 +150,7 @@ def _describe_places(plan: ActionPlan, result: ActionResult) -> Iterator[str]:
     names -= {outage.name for outage in result.outages}
     services = [service for service in state.services if service.name in names and service.is_working]
     for service in services[:_MAX_SENTENCES]:
-        verb = "promoted" if service.main.needs_promotion else "running"
-        yield f"{service.name} is {verb} on {format_list(hosts_of(service, state), most=_MAX_SENTENCES)}."
+        yield f"{describe_place(service, state)}."
     if len(services) > _MAX_SENTENCES:
         yield f"{len(services) - _MAX_SENTENCES} more services are running."
 

@@ -13,6 +13,7 @@ from corotui.pacemaker.services import PacemakerService
 from corotui.pacemaker.status import Pacemaker, PacemakerNode
 
 _MAX_NAMES = 12
+_MAX_HOSTS = 6
 _MAX_WORD = 80  # characters
 
 
@@ -81,6 +82,14 @@ def hosts_of(service: PacemakerService, state: Pacemaker) -> tuple[str, ...]:
     nodes = resource.promoted if resource.needs_promotion else resource.working
     hosts = state.container_hosts
     return tuple(sorted(hosts.get(node) or node for node in nodes))
+
+
+def describe_place(service: PacemakerService, state: Pacemaker) -> str:
+    """Return a clause such as "db is promoted on node2"."""
+    if not service.is_working:
+        return f"{service.name} is down"
+    verb = "promoted" if service.main.needs_promotion else "running"
+    return f"{service.name} is {verb} on {format_list(hosts_of(service, state), most=_MAX_HOSTS)}"
 
 
 def instance_node(resource: Resource, host: str, state: Pacemaker) -> str:

@@ -27,6 +27,8 @@ from corotui.rollout.model import (
 )
 from corotui.rollout.node.snapshot import take_snapshot
 from corotui.rollout.overrides import Refusal
+from corotui.rollout.reboot.record import read_reboot
+from corotui.rollout.reboot.result import describe_leftovers
 from corotui.ssh.fanout import Shells, on_each
 
 
@@ -84,6 +86,9 @@ async def _preview(shells: Shells, record: RunRecord, journal: Journal) -> Forge
     if action is not None:
         state = _CONSTRAINT_LEFT if action.moved_resource else "the action may or may not be in effect"
         return ForgetPlan(record.title, (("Pacemaker", state),), record.id)
+    reboot = read_reboot(record.plan)
+    if reboot is not None:
+        return ForgetPlan(record.title, describe_leftovers(reboot), record.id)
     try:
         plan = plan_from_json(record.plan, b"")
     except RefusedError:
@@ -125,11 +130,10 @@ async def forget(
         found = await _preview(shells, record, journal)
         raise_if_changed(approved.plan.fingerprint, found.fingerprint)
         journal.forget(record.id, held.holder.operator, why, found.left)
+    keeps_files = read_record(record.plan) is not None or read_reboot(record.plan) is not None
     return Outcome(
         RolloutStatus.FORGOTTEN,
         f"{record.title} was closed without being finished or rolled back. The nodes were left as they are.",
         problems=dict(found.left),
-        next_step=SEE_DIFFERENCES
-        if read_record(record.plan) is None
-        else "Run `corotui status` to check the resources.",
+        next_step="Run `corotui status` to check the resources." if keeps_files else SEE_DIFFERENCES,
     )

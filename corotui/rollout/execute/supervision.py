@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
@@ -57,6 +57,8 @@ class Supervised:
     """The nodes on which the plan stops or starts Pacemaker."""
     reaction: str = "corotui takes no further node down."
     """The sentence that follows the report of the first deviation."""
+    on_sample: Callable[[Sample], None] | None = None
+    """Is called with each state of the resources that can be compared."""
 
     @classmethod
     def of(cls, plan: Plan) -> Supervised:
@@ -91,6 +93,7 @@ class Supervisor:
         self.shutdown_blocked = asyncio.Event()
         self._report = report
         self._reaction = plan.reaction
+        self._on_sample = plan.on_sample
         self._pacemaker_nodes = tuple(dict.fromkeys((*assumed.pacemaker_names, *plan.pacemaker_nodes)))
         self._witnesses = Witnesses(self.shells)
         self._checks = InstanceChecks(self.shells, assumed, lambda name: name not in self.away)
@@ -322,6 +325,8 @@ class Supervisor:
             self.assumed = with_fail_counts(self.assumed, sample)
         self.last = sample
         self.is_blind = False
+        if self._on_sample is not None:
+            self._on_sample(sample)
         lost = {name: self._first_trouble[name] for name in self.nodes_with(DeviationKind.NODE_LOST)}
         self.downtime.update(sample, lost, self._checks.suspected_at)
         found = pacemaker_deviations(self.assumed, sample, self.away, self._maintenance)

@@ -70,6 +70,7 @@ from corotui.rollout.execute.verification import wait_for_planned_placement
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.generations import GenerationNote, GenerationStore
 from corotui.rollout.history.journal import (
+    HELD_NODES,
     RING,
     START,
     Journal,
@@ -388,7 +389,7 @@ async def apply(
     names = (*plan.names, *plan.members.leaving_names)
     shells = shells.for_nodes(names)
     with directory.lock("rollout", report) as held, Journal(directory) as journal:
-        raise_if_interrupted(journal)
+        raise_if_blocked(journal, plan)
         raise_if_directory_changed(directory, plan.directory_files)
         if plan.changes_nothing:
             await verify(approved, plan_again)
@@ -449,15 +450,29 @@ async def apply(
             return _with_revert(with_member_changes(outcome, plan), plan)
 
 
-def raise_if_interrupted(journal: Journal) -> None:
-    """Raise RefusedError if an earlier rollout has to be recovered first."""
+def raise_if_interrupted(journal: Journal, *, is_repair: bool = False, starts: Sequence[str] = ()) -> None:
+    """Raise RefusedError if an earlier change has to be recovered first.
+
+    A repair is an everyday action, or a start of the nodes in `starts`. An interrupted reboot allows it.
+    """
     interrupted = journal.unfinished_run()
-    if interrupted is not None:
-        raise RefusedError(
-            f"An earlier rollout ({interrupted.title}) was interrupted.",
-            next_step="Run `corotui recover` to finish it or roll it back. If both fail, run `corotui recover "
-            "--forget`.",
-        )
+    if interrupted is None:
+        return
+    if is_repair and interrupted.allows_repairs and set(starts).isdisjoint(interrupted.plan.get(HELD_NODES, ())):
+        return
+    raise RefusedError(
+        f"An earlier rollout ({interrupted.title}) was interrupted.",
+        next_step="Run `corotui recover` to finish it or roll it back. If both fail, run `corotui recover --forget`.",
+    )
+
+
+def raise_if_blocked(journal: Journal, plan: Plan) -> None:
+    """Raise RefusedError if an earlier change has to be recovered before this plan can run."""
+    change = plan.service_change
+    if change is None or change.verb != "start":
+        raise_if_interrupted(journal)
+    else:
+        raise_if_interrupted(journal, is_repair=True, starts=change.nodes)
 
 
 def raise_if_not_installed(plan: Plan) -> None:

@@ -49,6 +49,13 @@ class Waits:
                 self._active[-1] = replace(waiting, limit=limit)
                 self._report(self._active[-1])
 
+    def explain(self, obstacle: str) -> None:
+        """Report why the current wait is not over."""
+        for waiting in self._active[-1:]:
+            if waiting.detail != obstacle:
+                self._active[-1] = replace(waiting, detail=obstacle)
+                self._report(self._active[-1])
+
     def _is_overdue(self, began: float, grace: float) -> bool:
         times = self._stop.interruptions[self._ignored :]
         if not times:

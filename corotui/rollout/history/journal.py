@@ -20,6 +20,10 @@ from corotui.directory.files import LocalWriteError
 from corotui.errors import known_errors
 from corotui.rollout.model import Outcome, RolloutStatus
 
+ALLOWS_REPAIRS: Final = "allows_repairs"
+HELD_NODES: Final = "held_nodes"
+"""The key, in the stored plan of a run that allows repairs, of the nodes on which it keeps corosync from starting."""
+
 
 class RunSubject(StrEnum):
     """The kind of change that a run makes. Each rollout within a quorum device change is a separate run."""
@@ -65,6 +69,11 @@ class RunRecord:
     def operator(self) -> str:
         """The operator who started the run as user@host, or "" if not recorded."""
         return str(self.plan.get("operator", ""))
+
+    @property
+    def allows_repairs(self) -> bool:
+        """True if everyday actions and starts may run while this run is interrupted, so that its cause can be fixed."""
+        return self.plan.get(ALLOWS_REPAIRS) is True
 
     @property
     def is_unfinished(self) -> bool:
@@ -205,9 +214,18 @@ class Journal:
         return RunState(state)
 
     def unfinished_run(self) -> RunRecord | None:
-        """Return the newest run if it is unfinished. Use `is_in_progress` to tell whether it was interrupted."""
+        """Return the newest run if it is unfinished, or else an unfinished run that has allowed later repairs.
+
+        Use `is_in_progress` to tell whether it was interrupted.
+        """
         run = self.last_run()
-        return run if run is not None and run.is_unfinished else None
+        if run is None or run.is_unfinished:
+            return run
+        rows = self.database.execute(
+            f"{_SELECT_RUN} WHERE subject = ? AND state IN (?, ?) ORDER BY id DESC",
+            (self._subject, RunState.RUNNING, RunState.OPEN),
+        )
+        return next((earlier for earlier in map(_run_from_row, rows) if earlier.allows_repairs), None)
 
     def entries(self, run_id: int, after: int = 0) -> tuple[JournalEntry, ...]:
         """Return the entries of a run in order, starting after the entry ID `after`."""
@@ -311,7 +329,9 @@ def describe_interrupted(directory: Directory) -> str:
     if not title:
         return ""
     with Journal(directory) as journal:
-        (record,) = journal.runs(1)
+        record = journal.unfinished_run()
+        if record is None:
+            return ""
         steps = [STAGE, *(entry.step for entry in journal.entries(record.id) if entry.step != PROXMOX)]
     if UNDO in steps:
         progress = "Its rollback is incomplete."

@@ -20,6 +20,7 @@ from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
 from corotui.rollout.plan.forecast import quorum_during_stops, stop_groups
 from corotui.rollout.plan.resets import ChangeContext, with_resets
 from corotui.rollout.plan.resource_impacts import resource_impacts
+from corotui.rollout.reboot.model import RebootPlan
 from corotui.stack.unknowns import IMPACT_UNKNOWN
 
 
@@ -69,7 +70,9 @@ class RecoveryPlan:
     assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
     """The state that the cluster is compared with during the recovery."""
     everyday_action: ActionPlan | None = None
-    """The steps that finish or revert an everyday action, or None if the change is a rollout."""
+    """The steps that finish or revert an everyday action, or None for any other change."""
+    reboot: RebootPlan | None = None
+    """The rest of a rolling reboot, or None for any other change."""
 
     @property
     def fingerprint(self) -> Fingerprint:
@@ -81,8 +84,8 @@ class RecoveryPlan:
         """Sentences that describe the recovery plan to the operator."""
         if self.action is RecoveryAction.NONE:
             return ()
-        if self.everyday_action is not None:
-            return (f"{self.title} was interrupted.", *self.everyday_action.summary, *self.everyday_action.warnings)
+        if (steps := self.everyday_action or self.reboot) is not None:
+            return (f"{self.title} was interrupted.", *steps.summary, *steps.warnings)
         sentence = f"{self.title} was interrupted. {_SUMMARY[self.action]}"
         if self.sets_maintenance:
             return (sentence, _SET_MAINTENANCE, _END_MAINTENANCE)

@@ -1,0 +1,44 @@
+"""`corotui reboot`: patches and reboots the nodes, one at a time."""
+
+from __future__ import annotations
+
+import argparse
+from functools import partial
+from pathlib import Path
+
+from corotui.cli.gate import PROCEED, Change, run_command
+from corotui.cli.output import Output, has_terminal
+from corotui.cli.plan_output import print_summary
+from corotui.cli.session import take_directory
+from corotui.errors import UsageError
+from corotui.rollout.reboot.model import RebootPlan, RebootRequest
+from corotui.rollout.reboot.report import check_reboot_report_path
+from corotui.workflow.workflow import Workflow
+
+
+async def reboot(args: argparse.Namespace, out: Output) -> int:
+    if args.pause and not args.dry_run and (out.json or not has_terminal()):
+        raise UsageError("--pause needs a terminal, and cannot be used with --json.", changed="")
+    if args.output is not None:
+        check_reboot_report_path(Path(args.output))
+    request = RebootRequest(
+        take_directory(args, args.nodes),
+        command=args.run or "",
+        check=args.check or "",
+        if_needed=args.if_needed,
+        pause=args.pause,
+        boot_timeout=args.boot_timeout,
+        command_timeout=args.run_timeout,
+        check_timeout=args.check_timeout,
+        report_path="" if args.output is None else str(Path(args.output).absolute()),
+    )
+    return await run_command(args, out, lambda gate: gate.run(partial(_prepare, gate.workflow, out, request)))
+
+
+async def _prepare(workflow: Workflow, out: Output, request: RebootRequest) -> Change[RebootPlan]:
+    """Plan the reboot, and print the plan."""
+    workflow.require_nodes()
+    plan = await workflow.reboots.plan(request)
+    out.document({"event": "plan", **plan.to_json()})
+    print_summary(out, plan.impact, plan.summary, plan.warnings, plan.conclusion)
+    return Change(plan, workflow.reboots.execute, "" if plan.is_empty else PROCEED)

@@ -1,0 +1,1 @@
+"""Rolling reboots: each node in turn is emptied, patched, rebooted and brought back."""

@@ -1,0 +1,205 @@
+"""Moves the services off a node with Pacemaker's standby, and lets the node run services again.
+
+Standby is used instead of Pacemaker's shutdown. It also moves services under shutdown-lock, it can be reverted if a
+service does not move, and it keeps services off the node until corotui has checked the node.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Protocol
+
+from corotui.cluster.phrasing import format_list
+from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
+from corotui.pacemaker.commands import scenario_commands
+from corotui.pacemaker.graph import ActionKind
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.status import Pacemaker
+from corotui.rollout.execute.settling import ATTRIBUTE_LIMIT, IDLE_LIMIT, Observation, observe_first
+from corotui.rollout.impact_text import describe_actions
+from corotui.rollout.node.service import STOP_LIMIT
+from corotui.rollout.reboot.health import UNKNOWN_STATE, HealthKind, describe_problems, pacemaker_problems
+from corotui.rollout.reboot.model import NodeCycle, ServiceMove
+from corotui.rollout.reboot.moves import moves_of, unannounced_moves
+from corotui.rollout.reboot.plan_text import describe_made, describe_moves
+from corotui.rollout.reboot.run import RebootRun, SurpriseError
+
+BUSY = "Pacemaker is still running actions"
+_COMMAND_LIMIT = 120.0
+_MAX_NAMES = 4
+
+
+class Drain(Protocol):
+    """Empties one node. An obstacle is a clause that says why a wait is not over, or ""."""
+
+    async def find_obstacle(self) -> str:
+        """Return why the node cannot be emptied as planned now. The cluster is known to be healthy."""
+
+    async def empty(self) -> str:
+        """Move the services away, and return a detail to display. Idempotent. Raises SurpriseError."""
+
+    async def release(self) -> None:
+        """Let the node run services again. Idempotent. Raises WorkError if the node stays empty."""
+
+    async def find_unsettled(self) -> str:
+        """Return why the services have not come to rest after `release`."""
+
+
+class NoDrain:
+    """The drain of a node on which nothing manages services, or that an operator has put in standby."""
+
+    async def find_obstacle(self) -> str:
+        return ""
+
+    async def empty(self) -> str:
+        return ""
+
+    async def release(self) -> None:
+        return
+
+    async def find_unsettled(self) -> str:
+        return ""
+
+
+class StandbyDrain:
+    """The drain of a Pacemaker node."""
+
+    def __init__(self, run: RebootRun, cycle: NodeCycle) -> None:
+        self._run = run
+        self._cycle = cycle
+        self._name = cycle.pacemaker_name
+        self._standby = Scenario(sets_standby=(self._name,))
+        self._end_of_standby = Scenario(ends_standby=(self._name,))
+        self._last: Observation | None = None
+        self._active_at = 0.0  # when Pacemaker was last seen working, or was last given work
+
+    @property
+    def _nodes(self) -> list[str]:
+        """The nodes that can run a query or a command, this node last."""
+        return sorted(self._run.supervisor.assumed.pacemaker_names, key=lambda name: name == self._cycle.node)
+
+    async def _observe(self, scenario: Scenario) -> Observation | None:
+        self._last = await observe_first(self._run.access.shells, self._nodes, scenario)
+        return self._last
+
+    async def find_obstacle(self) -> str:
+        now = await self._observe(self._standby)
+        if now is None:
+            return UNKNOWN_STATE.text
+        if now.is_busy:
+            return BUSY
+        return self._find_unannounced(now)
+
+    def _find_unannounced(self, now: Observation) -> str:
+        record = self._run.record
+        if fencings := [action for action in now.simulation.actions if action.kind is ActionKind.FENCE]:
+            return f"Pacemaker would {describe_actions(fencings)}"
+        if moves := unannounced_moves(moves_of(now.simulation), record.announced, record.made):
+            return f"Pacemaker would {describe_moves(moves)}, which the plan did not announce"
+        return ""
+
+    async def empty(self) -> str:
+        run = self._run
+        moves: tuple[ServiceMove, ...] = ()
+        if self._last is not None:  # None if an earlier process has set the standby
+            moves = moves_of(self._last.simulation)
+        await self._switch(self._standby, moves)
+        await run.until(f"the services to leave {self._cycle.node}", STOP_LIMIT, self._find_remaining)
+        sample = run.supervisor.last
+        return describe_made(moves, sample.state) if sample and moves else "no service was interrupted"
+
+    async def _switch(self, scenario: Scenario, moves: Sequence[ServiceMove]) -> None:
+        """Set or end the standby. The journal knows of the standby and its interruptions beforehand."""
+        run = self._run
+        run.record = replace(run.record, made=(*run.record.made, *moves))
+        run.update(self._cycle.node, is_drained=True)
+        now = self._last or await self._observe(Scenario())
+        if now is None:
+            raise WorkError(UNKNOWN_STATE.text, changed="")
+        await self._run_commands(list(scenario_commands(scenario, now.cib, time.time())))
+        self._active_at = time.monotonic()
+
+    async def _run_commands(self, lines: Sequence[str]) -> None:
+        failure: CorotuiError = WorkError("No node with Pacemaker is reachable", changed="")
+        for name in self._nodes:
+            try:
+                for line in lines:
+                    (await self._run.shell(name).run(line, privileged=True, timeout=_COMMAND_LIMIT)).expect()
+            except (WorkError, NodeUnreachableError) as error:
+                failure = error
+            else:
+                return
+        raise failure
+
+    async def _find_remaining(self) -> str:
+        """Return what keeps the node from being empty. Raises SurpriseError once Pacemaker has given up."""
+        run = self._run
+        sample = await run.query_services()
+        if sample is not None and sample.state.in_transition:
+            self._active_at = time.monotonic()
+            return self._describe_remaining(sample.state) or BUSY
+        if sample is None:
+            obstacle = UNKNOWN_STATE.text
+        else:
+            obstacle = self._describe_remaining(sample.state) or self._find_down() or await self._find_actions()
+        if not obstacle:
+            run.raise_if_disturbed()
+        elif time.monotonic() - self._active_at >= IDLE_LIMIT or await self._has_failed():
+            raise SurpriseError(f"The services did not move as planned: {obstacle}")
+        return obstacle
+
+    async def _has_failed(self) -> bool:
+        """True if something has failed and Pacemaker has finished its reaction."""
+        return self._run.supervisor.is_disturbed and not await self._find_actions()
+
+    def _describe_remaining(self, state: Pacemaker) -> str:
+        names = [resource.name for resource in state.service_resources if self._name in resource.nodes]
+        if names:
+            return f"{self._name} still runs {format_list(names, most=_MAX_NAMES)}"
+        is_in_standby = any(node.name == self._name and node.standby for node in state.members)
+        return "" if is_in_standby else f"{self._name} is not in standby"
+
+    def _find_down(self) -> str:
+        """Return the services that are down, although the plan has a successor for them."""
+        sample = self._run.supervisor.last
+        assert sample is not None
+        stopped = {move.service for move in self._cycle.leaving if not move.targets}
+        down = []
+        for problem in pacemaker_problems(sample.state, sample.cib.config):
+            is_down = problem.kind in (HealthKind.SERVICE_DOWN, HealthKind.UNKNOWN)
+            if is_down and problem.subject not in stopped and problem not in self._run.record.tolerated:
+                down.append(problem)
+        return describe_problems(down)
+
+    async def _find_actions(self) -> str:
+        now = await self._observe(Scenario())
+        if now is None:
+            return UNKNOWN_STATE.text
+        return BUSY if now.is_busy or now.simulation.actions else ""
+
+    async def release(self) -> None:
+        run = self._run
+        await run.until(f"Pacemaker to be ready for {self._cycle.node}", IDLE_LIMIT, self._find_release_obstacle)
+        assert self._last is not None
+        await self._switch(self._end_of_standby, moves_of(self._last.simulation))
+
+    async def _find_release_obstacle(self) -> str:
+        now = await self._observe(self._end_of_standby)
+        if now is None:
+            return UNKNOWN_STATE.text
+        if now.is_busy:  # in the middle of a switchover, the end of the standby would make Pacemaker switch back
+            return BUSY
+        working = {service.name for service in now.simulation.after.services if service.is_working}
+        if any(service.name in working and not service.is_working for service in now.simulation.before.services):
+            return ""  # a service that is down needs this node
+        return self._find_unannounced(now)
+
+    async def find_unsettled(self) -> str:
+        obstacle = await self._find_actions()
+        if obstacle or self._last is None or time.monotonic() - self._active_at >= ATTRIBUTE_LIMIT:
+            return obstacle
+        present = {item.name for item in self._last.cib.history.attributes if item.node == self._name}
+        missing = [name for name in self._cycle.attributes if name not in present]
+        return f"{self._name} does not have {format_list(missing, most=_MAX_NAMES)} yet" if missing else ""

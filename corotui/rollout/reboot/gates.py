@@ -1,0 +1,103 @@
+"""The conditions that must hold before a node is taken down, and after it has returned."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+
+from corotui.cluster.phrasing import format_list, last_part
+from corotui.cluster.text import one_line
+from corotui.errors import CorotuiError, WorkError
+from corotui.ring.quorum import forecast_stop
+from corotui.rollout.execute.settling import IDLE_LIMIT
+from corotui.rollout.reboot.health import describe_problems
+from corotui.rollout.reboot.job import CheckResult, run_check
+from corotui.rollout.reboot.plan_text import quoted_command
+from corotui.rollout.reboot.run import RebootRun, SurpriseError
+from corotui.ssh.fanout import on_each
+
+CHECK_PAUSE = 2.0
+"""Seconds between two runs of the operator's check."""
+_MAX_OUTPUT = 200  # characters
+_MAX_NAMES = 4
+
+
+async def wait_until_healthy(run: RebootRun, find_other_obstacle: Callable[[], Awaitable[str]] | None = None) -> None:
+    """Wait until the cluster has no new problem and no other obstacle. Call this only while no node is out of service.
+
+    Raises WorkError after the timeout, SurpriseError after a deviation, and HaltedError after Ctrl+C.
+    """
+
+    async def find_obstacle() -> str:
+        obstacle = describe_problems(await run.find_problems())
+        run.raise_if_disturbed()
+        if not obstacle and find_other_obstacle is not None:
+            obstacle = await find_other_obstacle()
+        if obstacle:
+            run.raise_if_stopped()
+        return obstacle
+
+    await run.until("a healthy cluster", run.request.check_timeout, find_obstacle)
+
+
+async def wait_until_settled(run: RebootRun, find_obstacle: Callable[[], Awaitable[str]]) -> None:
+    """Give the services some time to come to rest, so that the last message has their final state."""
+    with suppress(WorkError):
+        await run.until("the services to settle", IDLE_LIMIT, find_obstacle)
+
+
+async def pass_check(run: RebootRun, next_node: str, *, may_wait: bool) -> None:
+    """Run the operator's check on all nodes until it succeeds everywhere. Raises WorkError.
+
+    Without `may_wait`, the first failure is final. `next_node` is "" after the last node.
+    """
+    request = run.request
+    if not request.check:
+        return
+    what = f"the check {quoted_command(request.check)}"
+
+    async def check(name: str) -> CheckResult:
+        return await run_check(run.shell(name), request.check, next_node, request.check_timeout)
+
+    async def find_failure() -> str:
+        results = (await on_each(run.expected_ring.nodes, check)).by_node
+        run.raise_if_disturbed()
+        failed = {name: result for name, result in results.items() if not _has_passed(result)}
+        if not failed:
+            return ""
+        failure = _describe_failure(failed)
+        cannot_run = any(isinstance(result, CheckResult) and result.cannot_run for result in failed.values())
+        if cannot_run or not may_wait:
+            raise WorkError(f"The check {quoted_command(request.check)} failed: {failure}", changed="")
+        await run.stop.wait_for(CHECK_PAUSE)
+        run.raise_if_stopped()
+        return failure
+
+    await run.until(what, request.check_timeout, find_failure)
+
+
+def _has_passed(result: CheckResult | CorotuiError) -> bool:
+    return isinstance(result, CheckResult) and result.exit_code == 0
+
+
+def _describe_failure(failed: dict[str, CheckResult | CorotuiError]) -> str:
+    name, result = next(iter(failed.items()))
+    if isinstance(result, CorotuiError):
+        return f"it did not finish on {name} ({result.what})"
+    same = [other for other, found in failed.items() if found == result]
+    output = one_line(last_part(result.output, _MAX_OUTPUT).replace("\n", " | "))
+    clause = f"it exited with status {result.exit_code} on {format_list(same, most=_MAX_NAMES)}"
+    return f"{clause} ({output})" if output else clause
+
+
+async def require_quorum_without(run: RebootRun, node: str) -> None:
+    """Raise SurpriseError unless all other nodes are members, and keep quorum when this node stops."""
+    ring = await run.query_ring()
+    run.raise_if_disturbed()
+    responding = {view.name for view in ring.nodes if view.is_responding and view.name in ring.members}
+    missing = [name for name in run.expected_ring.nodes if name != node and name not in responding]
+    if missing:
+        raise SurpriseError(f"{node} was not stopped, because {format_list(missing)} left or did not respond")
+    forecast = forecast_stop(ring, [node])
+    if not forecast.keeps_quorum:
+        raise SurpriseError(f"{node} was not stopped, to protect quorum ({forecast.sentence})")

@@ -1,0 +1,191 @@
+"""Runs the operator's command on a node so that it survives corotui, and keeps the stack stopped meanwhile.
+
+The command runs in its own systemd scope, which neither the end of the SSH session nor a restart of sshd affects.
+Unlike a service, a scope is not restarted by needrestart. Its wrapper holds a lock on the log file while it runs, and
+writes the exit code to a second file, so that `recover` can find out how the command ended.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from corotui.cluster.events import Purpose
+from corotui.cluster.text import bounded_text, lines_of, parse_int
+from corotui.errors import WorkError
+from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.shell import Shell
+
+LOG_FOLDER = "/var/log/corotui"
+HOLD_FILE = "/run/corotui/stopped-by-corotui-reboot"
+"""While this file exists, systemd skips every start of the held units. `systemctl status` shows its name."""
+_DROP_IN = "corotui-reboot.conf"
+_STACK_UNITS = ("corosync", "corosync-qdevice", "pacemaker", "sbd", "dlm")
+_UNIT_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9:_.@-]{0,200}")
+_OTHER_UNITS = (".socket", ".mount", ".timer", ".path", ".target")
+_CHUNK = 64 << 10  # bytes of output per query
+
+# A condition is used instead of a mask. The start then succeeds without an effect, so package scripts do not fail, and
+# it also works for a unit file in /etc. Everything is in /run, so a reboot ends the hold.
+_HOLD = RemoteScript(
+    f"""\
+shift
+set -e
+[ -d /run/corotui ] || mkdir -m 700 /run/corotui
+: >{HOLD_FILE}
+umask 022
+for unit; do
+  mkdir -p "/run/systemd/system/$unit.d"
+  printf '[Unit]\\nConditionPathExists=!%s\\n' {HOLD_FILE} >"/run/systemd/system/$unit.d/{_DROP_IN}"
+done
+systemctl daemon-reload
+""",
+    timeout=120.0,
+    name="hold",
+)
+
+_RELEASE = RemoteScript(
+    f"""\
+rm -f {HOLD_FILE} || exit 1
+found=
+for file in /run/systemd/system/*.d/{_DROP_IN}; do
+  [ -e "$file" ] || continue
+  found=yes
+  rm -f "$file"
+  rmdir "${{file%/*}}" 2>/dev/null
+done
+[ -z "$found" ] || systemctl daemon-reload
+""",
+    timeout=120.0,
+    name="release",
+)
+
+_WRAPPER = """\
+cd /
+umask 022
+sh "$1" 9>&-
+code=$?
+rm -f "$1"
+umask 077
+echo $code >"$2.new" && mv "$2.new" "$2"
+"""
+
+_START = RemoteScript(
+    f"""\
+umask 077
+mkdir -p {LOG_FOLDER} /run/corotui || exit 1
+log={LOG_FOLDER}/$1.log status={LOG_FOLDER}/$1.exit script=/run/corotui/$1.sh
+exec 9>>"$log" || exit 1
+flock -w 2 9 || exit 0
+cat >"$script" && rm -f "$status" && echo "corotui started the command at $(date '+%F %T %Z')" >>"$log" || exit 1
+export COROTUI_NODE="$2" DEBIAN_FRONTEND=noninteractive
+setsid systemd-run --quiet --scope sh -c '{_WRAPPER}' corotui-command "$script" "$status" </dev/null >>"$log" 2>&1 &
+# The end of this session must not find the process still in its process group.
+tries=0
+while [ $tries -lt 100 ] && [ -d "$PROC/$!" ] && cmp -s "$PROC/$!/cgroup" "$PROC/$$/cgroup"; do
+  sleep 0.05
+  tries=$((tries + 1))
+done
+"""
+)
+
+_POLL = RemoteScript(
+    f"""\
+log={LOG_FOLDER}/$2.log
+[ -e "$log" ] || {{ echo ended 0; exit; }}
+if flock -s -w "$4" "$log" true; then state=ended; else state=running; fi
+size=$(wc -c <"$log")
+from=$3
+[ $((size - from)) -le {_CHUNK} ] || from=$((size - {_CHUNK}))
+echo "$state" $size "$(cat "{LOG_FOLDER}/$2.exit" 2>/dev/null)"
+[ "$from" -ge "$size" ] || tail -c +$((from + 1)) "$log" | head -c $((size - from))
+""",
+    name="command-state",
+    reuse_shell=True,
+)
+
+_CHECK = RemoteScript(
+    """\
+export COROTUI_NODE="$1" COROTUI_NEXT_NODE="$2"
+set -- "$(cat)"
+cd /
+eval "set --; $1" </dev/null 2>&1
+""",
+    limit=_CHUNK,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class JobState:
+    """The state of the operator's command on a node."""
+
+    is_running: bool = False
+    exit_code: int | None = None
+    """None if the command is running, has not started, or was lost in a reboot."""
+    size: int = 0
+    """The size of the log in bytes."""
+    lines: tuple[str, ...] = ()
+    """The output since the last query. Control characters are not escaped."""
+
+
+def log_path(job: str) -> str:
+    """Return the path of a job's output on the node."""
+    return f"{LOG_FOLDER}/{job}.log"
+
+
+def units_to_hold(agents: Iterable[str]) -> tuple[str, ...]:
+    """Return the units of the stack, and those that Pacemaker runs as resources with these agents."""
+    names = list(_STACK_UNITS)
+    for agent in agents:
+        standard, _, name = agent.partition(":")
+        if standard in ("systemd", "service") and _UNIT_NAME.fullmatch(name):
+            names.append(name)
+    units = [name if name.endswith((".service", *_OTHER_UNITS)) else f"{name}.service" for name in names]
+    return tuple(dict.fromkeys(units))
+
+
+async def hold_units(shell: Shell, units: Sequence[str]) -> None:
+    """Make systemd skip every start of these units, until `release_units` or a reboot. Raises CommandError."""
+    (await _HOLD.run(shell, *units)).expect()
+
+
+async def release_units(shell: Shell) -> None:
+    """End the hold, if there is one. Raises CommandError."""
+    (await _RELEASE.run(shell)).expect()
+
+
+async def start_job(shell: Shell, job: str, line: str) -> None:
+    """Start a command as root, unless this job is still running. Raises CommandError."""
+    (await _START.run(shell, job, shell.node, data=f"{line}\n".encode())).expect()
+
+
+async def poll_job(shell: Shell, job: str, offset: int = 0, patience: int = 0) -> JobState:
+    """Return the state of a job, after waiting up to `patience` seconds for its end. Raises WorkError."""
+    result = (await _POLL.run(shell, job, str(offset), str(patience), purpose=Purpose.POLL)).expect()
+    head, _, output = result.stdout.partition(b"\n")
+    state, size, code = [*bounded_text(head).split(), "", "", ""][:3]
+    if state not in ("running", "ended"):
+        raise WorkError(f"Cannot read the state of the command from {log_path(job)}", node=shell.node, changed="")
+    is_running = state == "running"
+    lines = [line for line in lines_of(bounded_text(output).replace("\r", "\n")) if line.strip()]
+    return JobState(is_running, None if is_running else parse_int(code), parse_int(size) or 0, tuple(lines))
+
+
+@dataclass(frozen=True, slots=True)
+class CheckResult:
+    """The result of the operator's check on one node."""
+
+    exit_code: int | None
+    output: str
+
+    @property
+    def cannot_run(self) -> bool:
+        """True if the shell did not find the command or could not execute it, which waiting does not change."""
+        return self.exit_code in (126, 127)
+
+
+async def run_check(shell: Shell, line: str, next_node: str, timeout: float) -> CheckResult:
+    """Run the operator's check as root. Raises the errors of `Shell.run`."""
+    result = await _CHECK.run(shell, shell.node, next_node, data=line.encode(), timeout=timeout, purpose=Purpose.POLL)
+    return CheckResult(result.exit_code, result.text)

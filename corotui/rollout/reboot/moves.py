@@ -1,0 +1,122 @@
+"""Chooses the order of the nodes, and derives the interruptions of services from Pacemaker's simulations."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from corotui.pacemaker.cib_history import NodeAttribute
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.services import PacemakerService
+from corotui.pacemaker.simulation import Simulation
+from corotui.pacemaker.status import Pacemaker
+from corotui.rollout.actions.move import settled_scores
+from corotui.rollout.actions.planner import Simulate
+from corotui.rollout.actions.subjects import constraint_subject, hosts_of, leading_resource
+from corotui.rollout.impact import ServiceEffect
+from corotui.rollout.plan.service_impacts import simulated_impacts
+from corotui.rollout.plan.stages import Stage
+from corotui.rollout.reboot.model import NodeCycle, ServiceMove
+
+_INTERRUPTING = (ServiceEffect.STAYS_DOWN, ServiceEffect.SWITCHES_OVER, ServiceEffect.RESTARTS)
+
+
+@dataclass(frozen=True, slots=True)
+class SimulatedCycles:
+    """The nodes in order, with the simulation of each standby and of each end of standby."""
+
+    cycles: tuple[NodeCycle, ...]
+    stages: tuple[Stage, ...] = ()
+    simulations: tuple[Simulation, ...] = ()
+
+
+async def simulate_cycles(
+    cycles: Sequence[NodeCycle], state: Pacemaker, cib: CibCopy, run_scheduler: Simulate
+) -> SimulatedCycles:
+    """Return the cycles in the order with the fewest interruptions. Raises the errors of `simulate`.
+
+    The next node is chosen after the simulation of the previous one, because its services may have moved there.
+    """
+    remaining = list(cycles)
+    ordered = []
+    stages = []
+    simulations = []
+    while remaining:
+        cycle = min(remaining, key=lambda cycle: _rank(cycle.pacemaker_name, state))
+        remaining.remove(cycle)
+        name = cycle.pacemaker_name
+        if not name or cycle.keeps_standby:
+            ordered.append(cycle)
+            continue
+        emptied = await run_scheduler(cib, Scenario(sets_standby=(name,)))
+        returned = await run_scheduler(emptied.cib, _return_scenario(name, emptied))
+        ordered.append(replace(cycle, leaving=moves_of(emptied), returning=moves_of(returned)))
+        stages += [Stage(stopping=(cycle.node,)), Stage(starting=(cycle.node,))]
+        simulations += [emptied, returned]
+        state = returned.after
+        cib = returned.cib
+    return SimulatedCycles(tuple(ordered), tuple(stages), tuple(simulations))
+
+
+def _rank(node: str, state: Pacemaker) -> tuple[int, int, bool]:
+    """Return the sort key of a node: primaries, then services that run nowhere else, then whether it is the DC.
+
+    The DC comes late, because a node with a newer Pacemaker can join an older DC, but not always the reverse.
+    """
+    primaries = 0
+    services = 0
+    for service in state.services:
+        if not service.is_working or node not in hosts_of(service, state):
+            continue
+        if leading_resource(service).needs_promotion:
+            primaries += 1
+        elif hosts_of(service, state) == (node,):
+            services += 1
+    return primaries, services, node == state.dc
+
+
+def _return_scenario(node: str, emptied: Simulation) -> Scenario:
+    """Return the end of a standby, by which time the agents have given each new primary the highest score."""
+    state = emptied.after
+    promotable = [service for service in state.services if leading_resource(service).needs_promotion]
+    scores: list[NodeAttribute] = []
+    for service in promotable:
+        scores += settled_scores(constraint_subject(service), state, emptied.cib.config)
+    return Scenario(ends_standby=(node,), gains_attributes=tuple(scores))
+
+
+def moves_of(simulation: Simulation) -> tuple[ServiceMove, ...]:
+    """Return the services that a simulation interrupts. A live migration is not an interruption."""
+    before = {service.name: service for service in simulation.before.services}
+    after = {service.name: service for service in simulation.after.services}
+    moves = []
+    for impact in simulated_impacts([Stage()], [simulation]):
+        if impact.effect not in _INTERRUPTING:
+            continue
+        service = before[impact.service]
+        sources = hosts_of(service, simulation.before)
+        targets = _working_hosts(after[impact.service], simulation.after)
+        moves.append(ServiceMove(service.name, sources, targets, leading_resource(service).needs_promotion))
+    return tuple(moves)
+
+
+def _working_hosts(service: PacemakerService, state: Pacemaker) -> tuple[str, ...]:
+    return hosts_of(service, state) if service.is_working else ()
+
+
+def unannounced_moves(
+    moves: Sequence[ServiceMove], announced: Sequence[ServiceMove], made: Sequence[ServiceMove]
+) -> list[ServiceMove]:
+    """Return the moves that would interrupt a service more often than the plan announced, or leave it down.
+
+    The nodes may differ from the plan, because agents and timing can make Pacemaker choose another target.
+    """
+    unannounced = []
+    for move in moves:
+        planned = [other for other in announced if other.service == move.service]
+        earlier = [other for other in made if other.service == move.service]
+        stops_unplanned = not move.targets and all(other.targets for other in planned)
+        if len(earlier) >= len(planned) or stops_unplanned:
+            unannounced.append(move)
+    return unannounced

@@ -1,0 +1,121 @@
+"""The step that runs the operator's command on a node."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from corotui.cluster.phrasing import excerpt, format_list
+from corotui.cluster.text import one_line
+from corotui.conf.constants import CONF_PATH
+from corotui.errors import CommandTimeoutError, NodeUnreachableError, WorkError
+from corotui.rollout.execute.run import read_sums
+from corotui.rollout.reboot import job
+from corotui.rollout.reboot.job import JobState
+from corotui.rollout.reboot.model import NodeCycle
+from corotui.rollout.reboot.plan_text import quoted_command
+from corotui.rollout.reboot.run import RebootRun
+from corotui.rollout.reboot.system import read_packages
+from corotui.ssh.commands import CommandReporter
+
+_KEPT_LINES = 20
+_MAX_LINE = 300  # characters
+_PATIENCE = 1
+"""Seconds for which one query waits for the end of the command."""
+
+
+class Patching:
+    """The operator's command on one node."""
+
+    def __init__(self, run: RebootRun, cycle: NodeCycle) -> None:
+        self._run = run
+        self._cycle = cycle
+        self._node = cycle.node
+        self._shell = run.shell(cycle.node)
+        self._job = run.record.job
+        self._state = JobState()
+        self._output: list[str] = []
+
+    async def run(self) -> None:
+        """Run the command until it has succeeded once. Raises WorkError, in which case the stack stays held.
+
+        A command that an earlier process has started is awaited, and is started again only if it had already failed.
+        """
+        await self._prepare()
+        self._state = await job.poll_job(self._shell, self._job)
+        if not self._state.is_running and self._state.exit_code != 0:
+            await job.start_job(self._shell, self._job, self._run.request.command)
+        else:
+            self._state = JobState(is_running=True)  # read the output from its beginning
+        await self._follow()
+        self._raise_if_failed()
+        self._run.update(self._node, has_run_command=True)
+
+    async def wait_for_end(self) -> None:
+        """Wait for a command that an earlier process has started, whatever its result is."""
+        if (await job.poll_job(self._shell, self._job)).is_running:
+            await self._follow()
+
+    async def _prepare(self) -> None:
+        """Record what the command may change, and hold the stack."""
+        run = self._run
+        if not run.record.progress_of(self._node).files:
+            run.update(self._node, packages=await read_packages(self._shell), files=await self._read_files())
+        if self._cycle.held_units:
+            run.update(self._node, is_held=True)
+            await job.hold_units(self._shell, self._cycle.held_units)
+
+    async def _read_files(self) -> dict[str, str]:
+        return await read_sums(self._shell, *filter(None, (CONF_PATH, self._cycle.key_path)))
+
+    async def _follow(self) -> None:
+        run = self._run
+        reporter = CommandReporter(self._node, excerpt(run.request.command, _MAX_LINE), run.steps.report)
+        try:
+            await run.until(f"the command on {self._node}", run.request.command_timeout, partial(self._poll, reporter))
+            reporter.exited(self._state.exit_code)
+        finally:
+            reporter.end()
+            run.update(self._node, exit_code=self._state.exit_code, output=tuple(self._output))
+
+    async def _poll(self, reporter: CommandReporter) -> str:
+        try:
+            self._state = await job.poll_job(self._shell, self._job, self._state.size, _PATIENCE)
+        except (NodeUnreachableError, CommandTimeoutError):  # the command may restart sshd or the network
+            return "the node does not respond, and the command may still be running"
+        lines = [one_line(excerpt(line, _MAX_LINE)) for line in self._state.lines]
+        for line in lines:
+            reporter.line(line)
+        self._output = [*self._output, *lines][-_KEPT_LINES:]
+        return "the command is still running" if self._state.is_running else ""
+
+    def _raise_if_failed(self) -> None:
+        code = self._state.exit_code
+        if code == 0:
+            return
+        ended = "ended without an exit code, for example in a reboot" if code is None else f"exited with status {code}"
+        what = f"{quoted_command(self._run.request.command)} {ended}. Its output is in {job.log_path(self._job)}"
+        raise WorkError(what, node=self._node, changed="")
+
+    async def finish(self) -> None:
+        """End the hold. Raises WorkError if the command has changed a file without which the node could not rejoin."""
+        run = self._run
+        before = run.record.progress_of(self._node).files
+        changed = [path for path, digest in (await self._read_files()).items() if before.get(path, digest) != digest]
+        if changed and not await self._matches_peers(changed):
+            what = (
+                f"The command has changed {format_list(changed)}, so the node may be unable to rejoin. Copy that from "
+                "another node"
+            )
+            raise WorkError(what, node=self._node, changed="")
+        await self.release()
+
+    async def _matches_peers(self, paths: list[str]) -> bool:
+        """True if another node has the same files, as it does after a change that the operator has made everywhere."""
+        peer = next(name for name in self._run.expected_ring.nodes if name != self._node)
+        return await read_sums(self._shell, *paths) == await read_sums(self._run.shell(peer), *paths)
+
+    async def release(self) -> None:
+        """End the hold, if there is one."""
+        if self._run.record.progress_of(self._node).is_held:
+            await job.release_units(self._shell)
+            self._run.update(self._node, is_held=False)

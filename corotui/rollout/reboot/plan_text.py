@@ -1,0 +1,87 @@
+"""The sentences of a reboot plan."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from corotui.cluster.phrasing import excerpt, format_list
+from corotui.pacemaker.status import Pacemaker
+from corotui.rollout.actions.subjects import describe_place
+from corotui.rollout.reboot.model import NodeCycle, RebootRequest, ServiceMove
+
+_MAX_NAMES = 8
+_MAX_PLACES = 3
+_MAX_COMMAND = 200  # characters
+
+
+def quoted_command(line: str) -> str:
+    """Return an operator's command for a message, without passwords."""
+    return f"`{excerpt(line, _MAX_COMMAND)}`"
+
+
+def describe_moves(moves: Sequence[ServiceMove]) -> str:
+    """Return a phrase in the infinitive, such as "switch db over to node2 and move web to node3"."""
+    groups: dict[tuple[str, str], list[str]] = {}
+    for move in moves:
+        targets = format_list(move.targets, most=_MAX_NAMES)
+        if not move.targets:
+            words = ("stop", "")
+        elif move.targets == move.sources:
+            words = ("restart", f"on {targets}")
+        elif move.is_switchover:
+            words = ("switch", f"over to {targets}")
+        else:
+            words = ("move", f"to {targets}")
+        groups.setdefault(words, []).append(move.service)
+    phrases = []
+    for (verb, place), names in groups.items():
+        phrases.append(f"{verb} {format_list(names, most=_MAX_NAMES)} {place}".rstrip())
+    return format_list(phrases)
+
+
+def describe_made(moves: Sequence[ServiceMove], state: Pacemaker) -> str:
+    """Return where the interrupted services are now, such as "db is promoted on node2"."""
+    names = {move.service for move in moves}
+    services = [service for service in state.services if service.name in names]
+    if len(services) > _MAX_PLACES:
+        return f"moved {len(services)} services"
+    return "; ".join(describe_place(service, state) for service in services)
+
+
+def plan_sentences(request: RebootRequest, cycles: Sequence[NodeCycle], skipped: Sequence[str]) -> Iterator[str]:
+    """Yield the order of the nodes with their interruptions, and then what happens on each node."""
+    if cycles:
+        yield "Reboot one node at a time, in this order:"
+    for number, cycle in enumerate(cycles, 1):
+        yield f"  {number}. {cycle.node}: {_describe_cycle(cycle)}"
+    if skipped:
+        yield f"No reboot is needed on {format_list(skipped, most=_MAX_NAMES)}."
+    if not cycles:
+        return
+    yield f"On each node: {format_list(list(_node_steps(request, cycles)))}."
+    if request.check:
+        yield f"Before each node and at the end, {quoted_command(request.check)} must succeed on all nodes."
+    if request.pause and len(cycles) > 1:
+        yield "Prompt before each further node."
+
+
+def _describe_cycle(cycle: NodeCycle) -> str:
+    parts = []
+    if cycle.leaving:
+        parts.append(describe_moves(cycle.leaving))
+    if cycle.returning:
+        parts.append(f"after the reboot, {describe_moves(cycle.returning)}")
+    if cycle.keeps_standby:
+        parts.append("stays in standby")
+    return "; ".join(parts) or "no service is interrupted"
+
+
+def _node_steps(request: RebootRequest, cycles: Sequence[NodeCycle]) -> Iterator[str]:
+    stack = "Pacemaker and corosync" if any(cycle.runs_pacemaker for cycle in cycles) else "corosync"
+    if any(cycle.pacemaker_name for cycle in cycles):
+        yield "move the services away"
+    yield f"stop {stack}"
+    if request.command:
+        yield f"run {quoted_command(request.command)}"
+    yield "reboot if that is needed" if request.if_needed and request.command else "reboot"
+    yield "wait until the node has rejoined and the cluster is healthy"

@@ -1,0 +1,218 @@
+"""Plans a rolling reboot: checks the cluster, orders the nodes and simulates each one. Changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+
+from corotui.directory.lock import boot_id
+from corotui.errors import WorkError
+from corotui.pacemaker.query import fetch_state_and_cib
+from corotui.pacemaker.simulation import simulate
+from corotui.pacemaker.status import PacemakerStatus
+from corotui.ring.expected import ExpectedRing
+from corotui.rollout.deviations import Sample
+from corotui.rollout.expectation import Expectation, placements_of
+from corotui.rollout.impact import Rollback
+from corotui.rollout.model import NodePlan, Plan, ServiceRequest, StartOrder
+from corotui.rollout.overrides import Refusal
+from corotui.rollout.plan.assumed import assumptions_of
+from corotui.rollout.plan.prediction import Prediction, Predictor, failed_simulation
+from corotui.rollout.plan.resets import plan_context
+from corotui.rollout.plan.service_impacts import simulated_impacts
+from corotui.rollout.plan.services import make_service_plan
+from corotui.rollout.plan.situation import Situation
+from corotui.rollout.plan.takeovers import agent_warnings, has_election, registration_risks
+from corotui.rollout.proxmox.refusals import is_proxmox
+from corotui.rollout.reboot import refusals
+from corotui.rollout.reboot.access import AccessPath, read_access_path, refuse_access_paths
+from corotui.rollout.reboot.health import UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
+from corotui.rollout.reboot.job import units_to_hold
+from corotui.rollout.reboot.model import NodeCycle, RebootPlan, RebootRequest
+from corotui.rollout.reboot.moves import SimulatedCycles, simulate_cycles
+from corotui.rollout.reboot.plan_text import plan_sentences
+from corotui.rollout.reboot.system import needs_reboot, read_boot_state
+from corotui.ssh.fanout import Shells, attempts, on_each
+
+_PATIENCE = 30.0
+"""Seconds for which the planning waits for the operations that Pacemaker is running."""
+_PAUSE = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class _Survey:
+    """What the planner needs to know about a node, besides its snapshot."""
+
+    boot_id: str
+    path: AccessPath
+    needs_reboot: bool | None
+
+
+async def plan_reboot(
+    request: RebootRequest,
+    chosen: Sequence[str],
+    situation: Situation,
+    shells: Shells,
+    expected: ExpectedRing,
+    accepted: Collection[HealthProblem] = (),
+) -> RebootPlan:
+    """Return the plan that reboots the chosen nodes. `accepted` are the problems that an earlier approval covers.
+
+    Raises the errors of `Shell.run`.
+    """
+    problems = ring_problems(situation.current, expected)
+    if final := _final(refusals.refuse_problems(problems)):
+        return RebootPlan(request, failed_checks=final)
+    surveys = await _survey_nodes(request, chosen, situation, shells)
+    skipped = tuple(name for name in chosen if surveys[name].needs_reboot is False)
+    names = [name for name in chosen if name not in skipped]
+    restart = make_service_plan(situation, names, ServiceRequest("restart", tuple(names), StartOrder.ROLLING))
+    predictor = _predictor(restart, situation)
+    sample = None
+    if predictor.source is not None:
+        sample = await read_settled(shells, predictor.source)
+        problems += [UNKNOWN_STATE] if sample is None else pacemaker_problems(sample.state, sample.cib.config)
+    cycles = [_cycle(restart.node(name), restart, situation, sample) for name in names]
+    facts = situation.inputs.facts
+    checks = [
+        *refusals.refuse_request(request),
+        *refuse_access_paths(names, {name: survey.path for name, survey in surveys.items()}, facts),
+        *refusals.refuse_init_systems(names, facts),
+        *(Refusal("proxmox", "Proxmox VE is not supported yet.", cycle.node) for cycle in cycles if cycle.is_proxmox),
+        *refusals.refuse_problems([problem for problem in problems if problem not in accepted]),
+        *restart.failed_checks,
+        *refusals.refuse_impact(restart.impact),
+        *(refusals.refuse_unmanaged(cycles, sample.state) if sample and not sample.state.maintenance else ()),
+    ]
+    if not names and skipped:
+        checks = []
+    if final := _final(checks):
+        return RebootPlan(request, failed_checks=final)
+    plan = RebootPlan(
+        request,
+        tuple(cycles),
+        warnings=(*restart.warnings, *refusals.boot_warnings(names, situation.current, _disabled(situation))),
+        failed_checks=tuple(checks),
+        skipped=skipped,
+        tolerated=tuple(dict.fromkeys((*accepted, *problems))),
+        boot_ids=tuple(survey.boot_id for survey in surveys.values()),
+        reachable=situation.inputs.names,
+        expected_ring=expected,
+    )
+    plan = await _with_prediction(plan, predictor, sample, shells)
+    return replace(plan, summary=tuple(plan_sentences(request, plan.cycles, skipped)))
+
+
+def _final(checks: Iterable[Refusal]) -> tuple[Refusal, ...]:
+    """Return the refusals that no flag overrides."""
+    return tuple(refusal for refusal in checks if refusal.override is None)
+
+
+async def _survey_nodes(
+    request: RebootRequest, chosen: Sequence[str], situation: Situation, shells: Shells
+) -> dict[str, _Survey]:
+    cluster = situation.inputs.cluster
+
+    async def survey(name: str) -> _Survey:
+        shell = shells.shell(name)
+        state = await read_boot_state(shell)
+        path = await read_access_path(cluster.node(name), shell, shares_kernel=state.boot_id == boot_id())
+        is_decided_now = request.if_needed and not request.command and name in chosen
+        return _Survey(state.boot_id, path, await needs_reboot(shell) if is_decided_now else None)
+
+    results = await on_each(situation.inputs.names, survey)
+    results.raise_all()
+    return results.ok
+
+
+def _predictor(restart: Plan, situation: Situation) -> Predictor:
+    """Return the predictor of a rolling restart. The simulation replaces its general statements about resources."""
+    impact = replace(restart.impact, resources=(), duration=None, rollback=Rollback.STOP)
+    return Predictor(impact, plan_context(restart, situation.inputs), restart.node_names)
+
+
+async def read_settled(shells: Shells, node: str) -> Sample | None:
+    """Return Pacemaker's state once no operation is running, or after a while. None if the state is unknown."""
+    sample = None
+    async for _ in attempts(_PATIENCE, _PAUSE):
+        state, cib = await fetch_state_and_cib(shells.shell(node))
+        if state is None or state.standing is not PacemakerStatus.KNOWN or cib is None:
+            return None
+        sample = Sample(state, cib)
+        if not state.in_transition:
+            break
+    return sample
+
+
+def _cycle(node: NodePlan, restart: Plan, situation: Situation, sample: Sample | None) -> NodeCycle:
+    stack = situation.inputs.snapshots[node.name].stack
+    cycle = NodeCycle(
+        node.name,
+        runs_pacemaker=stack.runs_pacemaker,
+        start_delay=node.start_delay,
+        uses_dlm=node.uses_dlm,
+        starts_dlm=stack.dlm is not None and stack.dlm.is_service and stack.dlm.is_running,
+        held_units=units_to_hold(sample.cib.config.agents.values() if sample else ()),
+        key_path=restart.key_path,
+        is_proxmox=is_proxmox(situation.inputs.facts, node.name),
+    )
+    if sample is None or not stack.runs_pacemaker:
+        return cycle
+    name = stack.pacemaker_name
+    own = [item.name for item in sample.cib.decisive_attributes if item.node == name and item.is_from_agent]
+    is_in_standby = any(member.name == name and member.standby for member in sample.state.members)
+    return replace(cycle, pacemaker_name=name, keeps_standby=is_in_standby, attributes=tuple(own))
+
+
+def _disabled(situation: Situation) -> list[str]:
+    """Return the nodes on which a running daemon would not start at boot. Pacemaker's unit starts corosync."""
+    disabled = []
+    for name, snapshot in situation.inputs.snapshots.items():
+        if snapshot.pacemaker.running:
+            is_enabled = situation.inputs.facts[name].pacemaker_enabled == "enabled"
+        else:
+            is_enabled = snapshot.service.is_enabled
+        if not is_enabled:
+            disabled.append(name)
+    return disabled
+
+
+async def _with_prediction(plan: RebootPlan, predictor: Predictor, sample: Sample | None, shells: Shells) -> RebootPlan:
+    simulated = SimulatedCycles(plan.cycles)
+    prediction = Prediction()
+    if sample is not None:
+        node = sample.state.asked
+        run_scheduler = partial(simulate, shells.shell(node))
+        try:
+            simulated = await simulate_cycles(plan.cycles, sample.state, sample.cib, run_scheduler)
+        except WorkError as error:
+            # No flag can override this, because the run compares each step with the simulation.
+            risk = failed_simulation(node, error)
+            return RebootPlan(plan.request, failed_checks=(Refusal(risk.code, risk.message, next_step=risk.advice),))
+        prediction = _prediction(simulated, sample)
+        plan = replace(plan, warnings=(*plan.warnings, *refusals.move_warnings(simulated.cycles, sample.state)))
+    impact = replace(predictor.impact_with(prediction), restarted=tuple(cycle.node for cycle in simulated.cycles))
+    if final := tuple(refusals.refuse_impact(impact)):
+        return RebootPlan(plan.request, failed_checks=final)
+    return replace(
+        plan,
+        cycles=simulated.cycles,
+        warnings=(*plan.warnings, *prediction.warnings),
+        failed_checks=(*plan.failed_checks, *refusals.refuse_missing_successors(simulated.cycles)),
+        impact=impact,
+        assumed=assumptions_of(impact, predictor.context),
+    )
+
+
+def _prediction(simulated: SimulatedCycles, sample: Sample) -> Prediction:
+    simulations = simulated.simulations
+    if not simulations:
+        return Prediction()
+    return Prediction(
+        tuple(action for simulation in simulations for action in simulation.actions),
+        Expectation(placements_of(simulations[-1].after), is_exact=not has_election(simulations)),
+        tuple(agent_warnings(simulations)),
+        tuple(registration_risks(sample.cib.config, simulations)),
+        simulated_impacts(simulated.stages, simulations),
+    )

@@ -1,0 +1,143 @@
+"""What the journal stores about a reboot, so that another process can continue it and write its report. Pure.
+
+The record has none of the keys of a rollout. Earlier releases therefore refuse to recover it, and can only close it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from corotui.cluster.dataclass_json import decode, encode
+from corotui.rollout.history.journal import ALLOWS_REPAIRS, HELD_NODES
+from corotui.rollout.overrides import Override, Overrides
+from corotui.rollout.reboot.health import HealthProblem
+from corotui.rollout.reboot.model import NodeCycle, RebootRequest, ServiceMove
+from corotui.rollout.reboot.outages import Availability
+from corotui.rollout.reboot.system import BootState, PackageChange
+
+_KEY = "rolling_reboot"
+
+
+@dataclass(frozen=True, slots=True)
+class StepTime:
+    """One completed step of a node. Times are in Unix seconds."""
+
+    step: str
+    began: float
+    ended: float
+
+
+@dataclass(frozen=True, slots=True)
+class NodeProgress:
+    """How far one node has come. A flag that describes a change is saved before the change is made."""
+
+    node: str
+    before: BootState = field(default_factory=BootState)
+    after: BootState | None = None
+    """The state after the reboot, or after the command if no reboot was needed. None until then."""
+    is_drained: bool = False
+    """True while a standby or a maintenance mode of this change may be in effect."""
+    is_stopped: bool = False
+    """True while the stack may be stopped."""
+    is_held: bool = False
+    """True while the stack may be prevented from starting."""
+    has_run_command: bool = False
+    """True once the operator's command has succeeded."""
+    exit_code: int | None = None
+    output: tuple[str, ...] = ()
+    """The last lines of the command's output, without passwords."""
+    rebooted_from: str = ""
+    """The boot ID that the node had when its reboot was requested, or ""."""
+    is_finished: bool = False
+    files: Mapping[str, str] = field(default_factory=dict)
+    """The sha256 of corosync.conf and the authkey before the command, by path."""
+    packages: Mapping[str, str] = field(default_factory=dict)
+    """The packages before the command. Once the node is finished, only those of the stack are kept."""
+    changes: tuple[PackageChange, ...] | None = None
+    """None until the packages have been compared, or if they could not be read."""
+    times: tuple[StepTime, ...] = ()
+
+    @property
+    def is_out(self) -> bool:
+        """True if this change keeps the node from running services."""
+        return self.is_drained or self.is_stopped
+
+    @property
+    def is_rebooted(self) -> bool:
+        """True if a new boot ID has shown the reboot."""
+        return self.after is not None and bool(self.rebooted_from) and self.after.boot_id != self.rebooted_from
+
+
+@dataclass(frozen=True, slots=True)
+class RebootRecord:
+    """A reboot in the journal."""
+
+    request: RebootRequest
+    job: str
+    """The name of the command's files on the nodes."""
+    cluster: str
+    operator: str
+    began: float
+    cycles: tuple[NodeCycle, ...]
+    """The approved plan. A recovery with a new plan replaces it."""
+    tolerated: tuple[HealthProblem, ...] = ()
+    skipped: tuple[str, ...] = ()
+    allows_moves: bool = False
+    allowed_findings: tuple[str, ...] = ()
+    nodes: tuple[NodeProgress, ...] = ()
+    """The nodes that the change has begun with, in order."""
+    made: tuple[ServiceMove, ...] = ()
+    """The interruptions since `cycles` was approved."""
+    availability: Availability = field(default_factory=Availability)
+    stops: tuple[str, ...] = ()
+    """The time and reason of each interruption of the change."""
+
+    def progress_of(self, node: str) -> NodeProgress:
+        """Return the progress of a node, which may not have begun."""
+        return next((progress for progress in self.nodes if progress.node == node), NodeProgress(node))
+
+    def with_progress(self, progress: NodeProgress) -> RebootRecord:
+        """Return the record with a node's new progress."""
+        nodes = {other.node: other for other in (*self.nodes, progress)}
+        return replace(self, nodes=tuple(nodes.values()))
+
+    @property
+    def remaining(self) -> tuple[NodeCycle, ...]:
+        """The cycles that are not finished."""
+        return tuple(cycle for cycle in self.cycles if not self.progress_of(cycle.node).is_finished)
+
+    @property
+    def has_begun(self) -> bool:
+        """True once a node has passed its check, and so may have been changed."""
+        return any(progress.before.boot_id for progress in self.nodes)
+
+    @property
+    def current(self) -> NodeProgress | None:
+        """The node that is out of service, or None. There is never more than one."""
+        return next((progress for progress in self.nodes if progress.is_out), None)
+
+    @property
+    def announced(self) -> tuple[ServiceMove, ...]:
+        """All interruptions of the approved plan."""
+        return tuple(move for cycle in self.cycles for move in (*cycle.leaving, *cycle.returning))
+
+    @property
+    def inherited(self) -> Overrides:
+        """The overrides that also apply to the recovery."""
+        checks = {Override.PACEMAKER} if self.allows_moves else set()
+        return Overrides(frozenset(checks), frozenset(self.allowed_findings))
+
+    def to_json(self) -> dict[str, object]:
+        """Return the record for the journal."""
+        held = [progress.node for progress in self.nodes if progress.is_held]
+        return {_KEY: encode(self), "operator": self.operator, ALLOWS_REPAIRS: True, HELD_NODES: held}
+
+
+def read_reboot(saved: Mapping[str, Any]) -> RebootRecord | None:  # Any: JSON
+    """Return the reboot of a run, or None if the run is not a reboot that this release can read."""
+    try:
+        return decode(RebootRecord, saved[_KEY])
+    except (KeyError, ValueError):
+        return None

@@ -1,0 +1,212 @@
+"""Continues or ends a reboot that was interrupted.
+
+If a node is out of service, the approved plan continues, because Pacemaker cannot simulate how that node's resources
+will return. Otherwise the remaining nodes are planned again from the cluster's present state.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Awaitable, Callable, Iterator
+from dataclasses import dataclass, replace
+
+from corotui.cluster.phrasing import format_datetime, format_list
+from corotui.directory import Directory
+from corotui.pacemaker.scenario import Scenario
+from corotui.ring.expected import ExpectedRing
+from corotui.rollout.approval import Approved, raise_if_changed, verify
+from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.execute.settling import observe_first
+from corotui.rollout.history.journal import Journal, RunState
+from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, Rollback, ServiceEffect, ServiceImpact
+from corotui.rollout.model import Outcome
+from corotui.rollout.overrides import Override, Refusal
+from corotui.rollout.plan.assumed import assumptions_of
+from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.plan.settings import settings_predictor
+from corotui.rollout.plan.situation import Situation
+from corotui.rollout.reboot.execute import RebootContext, run_to_end, with_plan
+from corotui.rollout.reboot.model import NodeCycle, RebootPlan
+from corotui.rollout.reboot.moves import moves_of
+from corotui.rollout.reboot.plan_text import describe_moves, plan_sentences, quoted_command
+from corotui.rollout.reboot.planner import plan_reboot
+from corotui.rollout.reboot.record import NodeProgress, RebootRecord, read_reboot
+from corotui.rollout.reboot.run import RebootRun
+from corotui.ssh.fanout import Shells
+from corotui.ssh.lock import lock_nodes
+
+_END_INSTEAD = "To end the reboot instead, run `corotui recover --undo`."
+
+
+@dataclass(frozen=True, slots=True)
+class InterruptedReboot:
+    """A reboot that the journal shows as unfinished."""
+
+    run_id: int
+    title: str
+    record: RebootRecord
+    was_killed: bool = False
+    """True if the process ended without recording why."""
+
+
+def interrupted_reboot(directory: Directory) -> InterruptedReboot | None:
+    """Return the unfinished change if it is a reboot."""
+    with Journal(directory) as journal:
+        run = journal.unfinished_run()
+    record = None if run is None else read_reboot(run.plan)
+    if run is None or record is None:
+        return None
+    return InterruptedReboot(run.id, run.title, record, run.state is RunState.RUNNING)
+
+
+async def plan_reboot_recovery(
+    reboot: InterruptedReboot, situation: Situation, shells: Shells, expected: ExpectedRing, *, undo: bool
+) -> RecoveryPlan:
+    """Return the plan that continues the reboot or, with `undo`, brings its node back and ends it. Changes nothing."""
+    record = reboot.record
+    if record.current is None and record.remaining and not undo:
+        names = [cycle.node for cycle in record.remaining]
+        plan = await plan_reboot(record.request, names, situation, shells, expected, record.tolerated)
+    else:
+        plan = await _plan_rest(record, situation, shells, expected, undo=undo)
+    finished = [progress.node for progress in record.nodes if progress.is_finished]
+    done = (f"It has finished {format_list(finished, most=8)}.",) if finished else ()
+    return RecoveryPlan(
+        RecoveryAction.ROLL_BACK if undo else RecoveryAction.FINISH,
+        reboot.run_id,
+        reboot.title,
+        undo,
+        plan.impact,
+        record.inherited,
+        plan.fingerprint,
+        tuple(replace(check, next_step=f"{check.next_step} {_END_INSTEAD}".lstrip()) for check in plan.failed_checks),
+        reboot=replace(plan, summary=(*done, *plan.summary)),
+    )
+
+
+async def _plan_rest(
+    record: RebootRecord, situation: Situation, shells: Shells, expected: ExpectedRing, *, undo: bool
+) -> RebootPlan:
+    """Return the rest of the approved plan."""
+    current = record.current
+    cycles = list(record.remaining) if current is not None else []
+    if undo:
+        del cycles[1:]
+    predictor = settings_predictor(situation)
+    checks = []
+    if current is not None:
+        cycle = await _with_return(cycles[0], situation, shells)
+        if cycle.returning and not record.allows_moves:
+            what = f"When {cycle.node} returns, Pacemaker would {describe_moves(cycle.returning)}."
+            checks.append(Refusal("pacemaker", what, None, "Use --allow-pacemaker to proceed.", Override.PACEMAKER))
+        cycles[0] = cycle
+    names = tuple(cycle.node for cycle in cycles)
+    impact = Impact(
+        QuorumImpact(QuorumEffect.KEPT if situation.current.quorate else QuorumEffect.REGAINED),
+        started=names[:1],
+        restarted=names[1:],
+        services=tuple(_service_impacts(cycles)),
+        rollback=Rollback.STOP,
+    )
+    assumed = assumptions_of(impact, predictor.context)
+    known = {cycle.node: cycle.pacemaker_name for cycle in record.cycles if cycle.pacemaker_name}
+    members = tuple(dict.fromkeys((*assumed.members, *names)))
+    return RebootPlan(
+        record.request,
+        tuple(cycles),
+        tuple(_describe_rest(record, cycles, undo=undo)),
+        failed_checks=tuple(checks),
+        impact=impact,
+        tolerated=record.tolerated,
+        reachable=situation.inputs.names,
+        assumed=replace(assumed, members=members, pacemaker_names={**known, **assumed.pacemaker_names}),
+        expected_ring=expected,
+    )
+
+
+async def _with_return(cycle: NodeCycle, situation: Situation, shells: Shells) -> NodeCycle:
+    """Return the current node's cycle with its remaining interruptions, simulated if the node is online."""
+    snapshot = situation.inputs.snapshots.get(cycle.node)
+    if snapshot is None or not snapshot.stack.runs_pacemaker or not cycle.pacemaker_name or cycle.keeps_standby:
+        return replace(cycle, leaving=())
+    status = snapshot.stack.status
+    is_in_standby = status is not None and any(n.name == cycle.pacemaker_name and n.standby for n in status.members)
+    if not is_in_standby:
+        return cycle
+    now = await observe_first(shells, [cycle.node], Scenario(ends_standby=(cycle.pacemaker_name,)))
+    if now is None or now.is_busy:
+        return cycle
+    return replace(cycle, leaving=(), returning=tuple(dict.fromkeys((*cycle.returning, *moves_of(now.simulation)))))
+
+
+def _service_impacts(cycles: list[NodeCycle]) -> Iterator[ServiceImpact]:
+    moves = [move for cycle in cycles for move in (*cycle.leaving, *cycle.returning)]
+    for name in dict.fromkeys(move.service for move in moves):
+        has_successor = all(move.targets for move in moves if move.service == name)
+        yield ServiceImpact(name, ServiceEffect.SWITCHES_OVER if has_successor else ServiceEffect.INTERRUPTED)
+
+
+def _describe_rest(record: RebootRecord, cycles: list[NodeCycle], *, undo: bool) -> Iterator[str]:
+    current = record.current
+    if current is None:
+        yield "End the reboot. No node is changed." if undo else "Wait until the cluster is healthy."
+        return
+    cycle = cycles[0]
+    yield f"Continue with {cycle.node}: {format_list(list(_remaining_steps(record, current, cycle, undo=undo)))}."
+    if undo:
+        yield "Then end the reboot. Nothing that the command has installed is removed."
+    else:
+        yield from plan_sentences(record.request, cycles[1:], ())
+
+
+def _remaining_steps(record: RebootRecord, current: NodeProgress, cycle: NodeCycle, *, undo: bool) -> Iterator[str]:
+    request = record.request
+    if current.after is None and current.rebooted_from:
+        yield "wait until it has rebooted"
+    elif current.after is None and not undo:
+        if cycle.leaving:
+            yield describe_moves(cycle.leaving)
+        if not current.is_stopped:
+            yield "stop the stack"
+        if request.command and not current.has_run_command:
+            again = " again" if current.exit_code else ", or wait for it if it is running"
+            yield f"run {quoted_command(request.command)}{again}"
+        yield "reboot if that is needed" if request.if_needed and request.command else "reboot"
+    yield "bring it back into the cluster"
+    if cycle.returning:
+        yield describe_moves(cycle.returning)
+
+
+async def recover_reboot(
+    approved: Approved[RecoveryPlan], context: RebootContext, plan_again: Callable[[], Awaitable[RecoveryPlan]]
+) -> Outcome:
+    """Run an approved recovery. Raises PlanChangedError if the plan is out of date."""
+    recovery = approved.plan
+    plan = recovery.reboot
+    assert plan is not None
+    directory = context.directory
+    access = context.access
+    with directory.lock("recovery", context.report) as held, Journal(directory) as journal:
+        reboot = interrupted_reboot(directory)
+        raise_if_changed({"the journal": recovery.run_id}, {"the journal": reboot and reboot.run_id})
+        assert reboot is not None
+        async with lock_nodes(access.shells, held.holder, held.show_step, only=plan.reachable) as lock:
+            await verify(approved, plan_again)
+            journal.resume(recovery.run_id)
+            record = _resumed(reboot, plan)
+            steps = JournaledRun(access.shells, journal, recovery.run_id, context.report)
+            run = RebootRun(plan, record, steps, access, lock, context.stop)
+            run.save()
+            return await run_to_end(run, is_undo=recovery.undo)
+
+
+def _resumed(reboot: InterruptedReboot, plan: RebootPlan) -> RebootRecord:
+    """Return the record with the plan of a recovery. It keeps the other nodes, but not their interruptions."""
+    record = reboot.record
+    others = [cycle for cycle in record.cycles if cycle.node not in (*plan.names, *plan.skipped)]
+    cycles = (*plan.cycles, *(replace(cycle, leaving=(), returning=()) for cycle in others))
+    record = replace(with_plan(record, plan), cycles=cycles)
+    if not reboot.was_killed:
+        return record
+    stop = f"{format_datetime(time.time())}: `corotui recover` continued after corotui had ended unexpectedly."
+    return replace(record, stops=(*record.stops, stop))

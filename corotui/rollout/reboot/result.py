@@ -1,0 +1,179 @@
+"""Describes how a reboot has ended, and in which state it leaves the cluster. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from corotui.cluster.commands import command
+from corotui.cluster.phrasing import format_clock, format_list
+from corotui.errors import NOTHING_CHANGED, CorotuiError
+from corotui.pacemaker.status import Pacemaker
+from corotui.ring.model import Ring
+from corotui.rollout.actions.subjects import describe_place
+from corotui.rollout.deviation_text import describe_deviations
+from corotui.rollout.deviations import Deviation
+from corotui.rollout.downtime import ServiceDowntime
+from corotui.rollout.execute.waits import HaltedError
+from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.reboot.job import HOLD_FILE
+from corotui.rollout.reboot.outages import MeasuredOutage
+from corotui.rollout.reboot.record import NodeProgress, RebootRecord
+
+_MAX_NAMES = 8
+_MAX_SENTENCES = 6
+_SHOWN_LINES = 8
+
+
+@dataclass(frozen=True, slots=True)
+class RebootEnd:
+    """What is known when a run ends."""
+
+    record: RebootRecord
+    errors: tuple[CorotuiError, ...] = ()
+    """Why the run has stopped, and then why the node could not be brought back."""
+    deviations: tuple[Deviation, ...] = ()
+    ring: Ring | None = None
+    state: Pacemaker | None = None
+    """Pacemaker's final state, or None if it is unknown."""
+    is_undo: bool = False
+
+
+def describe_end(end: RebootEnd) -> Outcome:
+    """Return the outcome of a run."""
+    record = end.record
+    outages = record.availability.outages
+    down = tuple(ServiceDowntime(outage.service, outage.since) for outage in outages if outage.until is None)
+    outcome = Outcome(RolloutStatus.DONE, "", deviations=end.deviations, down_services=down)
+    if not end.errors:
+        sentences = [*_describe_progress(record), *_describe_outages(outages)]
+        if end.is_undo:
+            return replace(outcome, status=RolloutStatus.UNDONE, what=" ".join(("The reboot was ended.", *sentences)))
+        # A problem that the operator has accepted must not turn the result into a failure.
+        ring = end.ring if end.ring is not None and end.ring.healthy else None
+        return replace(outcome, what=" ".join(sentences), ring=ring)
+
+    is_interrupted = isinstance(end.errors[0], HaltedError) and not end.deviations
+    status = RolloutStatus.INTERRUPTED if is_interrupted else RolloutStatus.FAILED
+    sentences = describe_causes(end)
+    if not record.has_begun:
+        what = " ".join((*sentences, NOTHING_CHANGED))
+        return replace(outcome, status=status, what=what, next_step="Run the command again to see a new plan.")
+    sentences += [*_describe_cluster(end), *_describe_outages(outages), *_describe_progress(record)]
+    outcome = replace(outcome, status=status, what=" ".join(sentences), next_step=_next_step(end, is_interrupted))
+    current = record.current
+    if current is None or not current.exit_code:
+        return outcome
+    problems = {current.node: "the command ended with these lines:"}
+    return replace(outcome, problems=problems, recent_logs={current.node: current.output[-_SHOWN_LINES:]})
+
+
+def describe_causes(end: RebootEnd) -> list[str]:
+    """Return why the run has stopped."""
+    sentences = describe_deviations(end.deviations)
+    for error in end.errors:
+        place = f"{error.node}: " if error.node else ""
+        sentences.append(f"{place}{error.what.rstrip('.')}.")
+    return sentences
+
+
+def _describe_cluster(end: RebootEnd) -> Iterator[str]:
+    current = end.record.current
+    if current is not None:
+        yield f"{current.node} {_describe_node(current, end.ring)}."
+    ring = end.ring
+    if ring is None or not ring.any_reachable:
+        yield "The state of the cluster is unknown, because no node responds."
+        return
+    if not ring.quorate:
+        yield "The cluster has no quorum."
+    else:
+        yield f"The cluster has quorum with {format_list(ring.members, most=_MAX_NAMES)}."
+    if end.state is not None:
+        yield from _describe_places(end.state)
+    elif end.record.availability.services:
+        yield "The state of the services is unknown."
+
+
+def _describe_node(progress: NodeProgress, ring: Ring | None = None) -> str:
+    """Return the state of a node that is out of service, as a clause to follow its name."""
+    view = next((view for view in ring.nodes if view.name == progress.node), None) if ring else None
+    if view is None:
+        state = "may be out of the cluster" if progress.is_stopped else "is a member"
+    elif not view.reachable:
+        state = "does not respond"
+    else:
+        state = "is a member" if ring is not None and view.name in ring.members else "is out of the cluster"
+    if progress.is_drained:
+        state += ", and runs no services until the reboot is continued or ended"
+    return state
+
+
+def describe_leftovers(record: RebootRecord) -> tuple[tuple[str, str], ...]:
+    """Return each unfinished node with a clause that describes its state if the reboot is abandoned."""
+    left = []
+    for cycle in record.remaining:
+        progress = record.progress_of(cycle.node)
+        steps = []
+        if progress.is_held:
+            steps.append(f"run `rm {HOLD_FILE}` on it once the command has ended")
+        if progress.is_stopped:
+            steps.append(f"run `{command('corotui', 'start', cycle.node)}`")
+        if progress.is_drained:
+            steps.append(f"run `{command('corotui', 'unstandby', cycle.node)}`")
+        state = f"the node is out of service; to bring it back, {format_list(steps)}"
+        left.append((cycle.node, state if steps else "the node has not been rebooted"))
+    return tuple(left)
+
+
+def _describe_places(state: Pacemaker) -> Iterator[str]:
+    services = [service for service in state.services if service.is_working]
+    if len(services) > _MAX_SENTENCES:
+        yield f"{len(services)} services are running."
+        return
+    for service in services:
+        yield f"{describe_place(service, state)}."
+
+
+def _describe_outages(outages: Sequence[MeasuredOutage]) -> list[str]:
+    """Return one sentence for each service that is down, and then for those that were interrupted."""
+    sentences = []
+    seconds: dict[str, list[float]] = {}
+    for outage in outages:
+        if outage.until is None:
+            sentences.append(f"{outage.service} has been down since about {format_clock(outage.since)}.")
+        else:
+            seconds.setdefault(outage.service, []).append(outage.until - outage.since)
+    for name, lengths in list(seconds.items())[:_MAX_SENTENCES]:
+        times = "once" if len(lengths) == 1 else f"{len(lengths)} times"
+        total = "" if len(lengths) == 1 else " in total"
+        sentences.append(f"{name} was interrupted {times}, for at most {math.ceil(sum(lengths))} s{total}.")
+    if len(seconds) > _MAX_SENTENCES:
+        sentences.append(f"In total, {len(seconds)} services were interrupted.")
+    return sentences
+
+
+def _describe_progress(record: RebootRecord) -> Iterator[str]:
+    finished = [progress for progress in record.nodes if progress.is_finished]
+    if rebooted := [progress.node for progress in finished if progress.is_rebooted]:
+        yield f"Rebooted {format_list(rebooted, most=_MAX_NAMES)}."
+    if patched := [progress.node for progress in finished if not progress.is_rebooted]:
+        yield f"Ran the command on {format_list(patched, most=_MAX_NAMES)}, where no reboot was needed."
+    current = record.current
+    waiting = [cycle.node for cycle in record.remaining if current is None or cycle.node != current.node]
+    if waiting:
+        verb = "has" if len(waiting) == 1 else "have"
+        yield f"{format_list(waiting, most=_MAX_NAMES)} {verb} not been rebooted."
+
+
+def _next_step(end: RebootEnd, is_interrupted: bool) -> str:
+    start = "Run" if is_interrupted else "Remove the cause, then run"
+    current = end.record.current
+    if current is None:
+        return f"{start} `corotui recover` to continue. To end the reboot here, run `corotui recover --undo`."
+    again = " It runs the command again." if current.exit_code else ""
+    return (
+        f"{start} `corotui recover` to continue.{again} To bring {current.node} back as it is and end the reboot, run "
+        "`corotui recover --undo`."
+    )

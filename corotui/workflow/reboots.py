@@ -1,0 +1,88 @@
+"""Plans, runs and continues rolling reboots."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, replace
+from functools import partial
+
+from corotui.directory import Directory
+from corotui.errors import UsageError
+from corotui.rollout.approval import Approved
+from corotui.rollout.model import Outcome, PlanOptions
+from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.plan.situation import Situation, take_situation
+from corotui.rollout.reboot.execute import RebootContext, execute_reboot
+from corotui.rollout.reboot.model import RebootPlan, RebootRequest
+from corotui.rollout.reboot.planner import plan_reboot
+from corotui.rollout.reboot.recovery import InterruptedReboot, plan_reboot_recovery, recover_reboot
+from corotui.rollout.reboot.run import RebootAccess
+from corotui.ssh.fanout import Shells
+from corotui.workflow.node_shells import NodeShells
+from corotui.workflow.nodes import Nodes
+from corotui.workflow.operations import Operations
+from corotui.workflow.rollout import Rollout
+from corotui.workflow.unfinished import refuse_unfinished
+
+_MOVES_RESOURCES = PlanOptions(move_resources=True, pause_ha=False)
+
+
+@dataclass
+class Reboots(Operations):
+    """Makes the plans of rolling reboots, and runs approved plans."""
+
+    directory: Directory
+    shells: NodeShells
+    nodes: Nodes
+    rollout: Rollout
+
+    async def plan(self, request: RebootRequest) -> RebootPlan:
+        """Return the plan for a request. Changes nothing.
+
+        Raises UsageError for an unknown node, and the error of a node that is unreachable.
+        """
+        names = self.state.node_names
+        chosen = tuple(dict.fromkeys(map(self.state.cluster.name_of, request.nodes)))
+        if unknown := [name for name in chosen if name not in names]:
+            raise UsageError(f"cluster.toml has no node {unknown[0]!r}. Its nodes are {', '.join(names)}.", changed="")
+        request = replace(request, nodes=chosen)
+        async with self.store.busy("planning the reboot"):
+            refusal = refuse_unfinished(self.directory)
+            if refusal is not None:
+                return RebootPlan(request, failed_checks=(refusal,))
+            situation, shells = await self._take_situation(needs_all=True)
+            return await plan_reboot(request, chosen or names, situation, shells, self.expected_ring)
+
+    async def execute(self, approved: Approved[RebootPlan]) -> Outcome:
+        """Run an approved plan. Raises PlanChangedError if the plan is out of date."""
+        plan = approved.plan
+        async with self.store.busy("rebooting the nodes"):
+            work = execute_reboot(approved, await self._context(), partial(self.plan, plan.request))
+            return await self.rollout.track(plan.title, work, steps=plan.steps)
+
+    async def plan_recovery(self, reboot: InterruptedReboot, *, undo: bool) -> RecoveryPlan:
+        """Return the plan that continues or ends an interrupted reboot."""
+        situation, shells = await self._take_situation(needs_all=False)
+        return await plan_reboot_recovery(reboot, situation, shells, self.expected_ring, undo=undo)
+
+    async def recover(
+        self, approved: Approved[RecoveryPlan], plan_again: Callable[[], Awaitable[RecoveryPlan]]
+    ) -> Outcome:
+        """Run the approved recovery of a reboot."""
+        plan = approved.plan.reboot
+        assert plan is not None
+        work = recover_reboot(approved, await self._context(), plan_again)
+        return await self.rollout.track(approved.plan.title, work, steps=plan.steps)
+
+    async def _take_situation(self, *, needs_all: bool) -> tuple[Situation, Shells]:
+        """Query the nodes. The facts are gathered again, because a reboot changes them."""
+        self.shells.forget_failures()
+        await self.nodes.refresh_facts()
+        shells = await self.shells.open()
+        state = self.state
+        needed = state.node_names if needs_all else list(shells.ok)
+        return await take_situation(shells, state.cluster, state.conf, state.facts, needed, _MOVES_RESOURCES), shells
+
+    async def _context(self) -> RebootContext:
+        access = RebootAccess(await self.shells.reconnecting(), self.shells.disconnect, self.shells.confirm)
+        return RebootContext(self.directory, access, self.store.report, self.store.stop_request)
