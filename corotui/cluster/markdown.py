@@ -9,7 +9,7 @@ from corotui.cluster.text import outgoing_line
 
 # An underscore inside a word is not markup. Ticket systems turn "://", "www." and "@" into links.
 _MARKUP = re.compile(
-    r"[\\`*\[\]<>&|~$#@]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[-+=]|(?:(?<=^\d)|(?<=^\d\d))[.)]"
+    r"[\\`*\[\]<>&|~$#@]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[-+=]|(?:(?<=^\d)|(?<=^\d\d))[.)](?!\d)"
 )
 
 
