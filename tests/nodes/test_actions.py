@@ -1,7 +1,8 @@
-"""Everyday actions on a running Pacemaker. tests/pacemaker/ has the cases that need no daemon."""
+"""Everyday actions and reboots on a running Pacemaker. tests/pacemaker/ has the cases that need no daemon."""
 
 from __future__ import annotations
 
+import json
 import signal
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,9 +12,10 @@ import pytest
 
 from corotui.pacemaker.moves import MOVE_PREFIX
 from corotui.practice import PracticeCluster, Shape
-from tests.support.nodes.cli_runner import corotui, directory, document, interrupt, refusal_codes
+from tests.support.nodes.cli_runner import corotui, directory, document, interrupt, refusal_codes, step
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.practice_factory import shared_cluster
+from tests.support.nodes.reboots import ALLOWED, COUNT_RUN, counts, run_until, start_counting, watching_corosync
 from tests.support.nodes.ring_setup import conf_text, form_ring, inside
 
 pytestmark = pytest.mark.nodes
@@ -87,3 +89,34 @@ def test_failed_move_leaves_no_constraint_and_cleanup_clears_the_failure(db: Pat
     inside(running, target, f"rm -f {STATE_FILE}")
     assert act("cleanup", db, "db", "--node", target)["result"] == "done"
     assert "fail-count-db" not in inside(running, "node1", "cibadmin --query --scope status")
+
+
+def test_reboot_changes_nothing_if_the_first_check_fails(db: Path) -> None:
+    done = corotui("reboot", db, "--check", '[ "$COROTUI_NODE" != node2 ]', *ALLOWED, "--json")
+    assert (done.returncode, document(done)["result"]) == (4, "refused"), done.stderr
+    assert document(corotui("recover", db, "--json"))["result"] == "nothing"
+
+
+def test_reboot_stops_after_a_failed_command_and_survives_a_kill(db: Path, running: PracticeCluster) -> None:
+    """The command starts Pacemaker as a package script would, and fails until a file exists."""
+    last = place(running)
+    first = other_node(running)
+    report = db / "report.json"
+    command = f"systemctl start pacemaker && ! pgrep -x corosync && rm /var/tmp/repaired && {COUNT_RUN}"
+    start_counting(running)
+    inside(running, last, "touch /var/tmp/repaired")
+    with watching_corosync(running) as down:
+        failed = run_until("reboot", db, last, first, "--run", command, "-o", report, *ALLOWED)
+        assert (failed.exit_code, failed.order, list(failed.last["missing"])) == (1, [first, last], [first])
+        assert corotui("start", db, first, "--yes").returncode == 4
+        inside(running, first, "touch /var/tmp/repaired")
+        assert run_until("recover", db, when=step("rejoin", "running")).exit_code == -signal.SIGKILL
+        done = run_until("recover", db)
+    assert (done.exit_code, done.last["healthy"]) == (0, True), done.last["what"]
+    assert down == {frozenset(), frozenset([first]), frozenset([last])}
+    once = {node: int(node in (first, last)) for node in NODES}
+    assert (counts(running, "boots"), counts(running, "runs")) == (once, once)
+    assert place(running) != last
+    written = json.loads(report.read_text())
+    assert [node["result"] for node in written["nodes"]] == ["rebooted", "rebooted"]
+    assert "db" in [outage["service"] for outage in written["outages"]]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from corotui.pacemaker.cib_history import NodeAttribute
 from corotui.pacemaker.cib_xml import CibCopy
@@ -20,6 +21,17 @@ from corotui.rollout.plan.stages import Stage
 from corotui.rollout.reboot.model import NodeCycle, ServiceMove
 
 _INTERRUPTING = (ServiceEffect.STAYS_DOWN, ServiceEffect.SWITCHES_OVER, ServiceEffect.RESTARTS)
+_MAX_CANDIDATES = 3
+
+
+class _Rank(NamedTuple):
+    """The sort key of a node."""
+
+    primaries: int
+    services: int
+    """The number of other services that run only on this node."""
+    is_dc: bool
+    """The DC comes late, because a node with a newer Pacemaker can join an older DC, but not always the reverse."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,13 +55,12 @@ async def simulate_cycles(
     stages = []
     simulations = []
     while remaining:
-        cycle = min(remaining, key=lambda cycle: _rank(cycle.pacemaker_name, state))
+        cycle, emptied = await _choose_next(remaining, state, cib, run_scheduler)
         remaining.remove(cycle)
         name = cycle.pacemaker_name
-        if not name or cycle.keeps_standby:
+        if emptied is None:
             ordered.append(cycle)
             continue
-        emptied = await run_scheduler(cib, Scenario(sets_standby=(name,)))
         returned = await run_scheduler(emptied.cib, _return_scenario(name, emptied))
         ordered.append(replace(cycle, leaving=moves_of(emptied), returning=moves_of(returned)))
         stages += [Stage(stopping=(cycle.node,)), Stage(starting=(cycle.node,))]
@@ -59,11 +70,33 @@ async def simulate_cycles(
     return SimulatedCycles(tuple(ordered), tuple(stages), tuple(simulations))
 
 
-def _rank(node: str, state: Pacemaker) -> tuple[int, int, bool]:
-    """Return the sort key of a node: primaries, then services that run nowhere else, then whether it is the DC.
+async def _choose_next(
+    remaining: Sequence[NodeCycle], state: Pacemaker, cib: CibCopy, run_scheduler: Simulate
+) -> tuple[NodeCycle, Simulation | None]:
+    """Return the next node and the simulation of its standby, which is None if the node needs no standby.
 
-    The DC comes late, because a node with a newer Pacemaker can join an older DC, but not always the reverse.
+    Among the nodes with the fewest primaries, prefer one whose services go to nodes that need no further reboot.
     """
+    ranks = {cycle.node: _rank(cycle.pacemaker_name, state) for cycle in remaining}
+    ranked = sorted(remaining, key=lambda cycle: ranks[cycle.node])
+    first = ranked[0]
+    if not first.pacemaker_name or first.keeps_standby:
+        return first, None
+    waiting = {cycle.pacemaker_name for cycle in remaining}
+    tried = []
+    for cycle in ranked[:_MAX_CANDIDATES]:
+        if ranks[cycle.node].primaries > ranks[first.node].primaries or not cycle.pacemaker_name or cycle.keeps_standby:
+            break
+        emptied = await run_scheduler(cib, Scenario(sets_standby=(cycle.pacemaker_name,)))
+        repeated = sum(not waiting.isdisjoint(move.targets) for move in moves_of(emptied))
+        tried.append((repeated, cycle, emptied))
+        if not repeated:
+            break
+    _, cycle, emptied = min(tried, key=lambda attempt: attempt[0])
+    return cycle, emptied
+
+
+def _rank(node: str, state: Pacemaker) -> _Rank:
     primaries = 0
     services = 0
     for service in state.services:
@@ -73,7 +106,7 @@ def _rank(node: str, state: Pacemaker) -> tuple[int, int, bool]:
             primaries += 1
         elif hosts_of(service, state) == (node,):
             services += 1
-    return primaries, services, node == state.dc
+    return _Rank(primaries, services, node == state.dc)
 
 
 def _return_scenario(node: str, emptied: Simulation) -> Scenario:

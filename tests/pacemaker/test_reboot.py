@@ -1,0 +1,149 @@
+"""The order, the interruptions and the health checks of a rolling reboot, with Pacemaker's real scheduler."""
+
+from __future__ import annotations
+
+from dataclasses import fields
+
+import pytest
+
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.simulation import Simulation
+from corotui.rollout.reboot import refusals
+from corotui.rollout.reboot.health import HealthKind, HealthProblem, pacemaker_problems
+from corotui.rollout.reboot.model import NodeCycle, ServiceMove
+from corotui.rollout.reboot.moves import simulate_cycles
+from corotui.rollout.reboot.outages import Availability, MeasuredOutage
+from tests.support.cibs import (
+    PAF,
+    PAF_CONSTRAINTS,
+    Tools,
+    ban,
+    cib,
+    clone,
+    pairs,
+    prefer,
+    primitive,
+    scores,
+    with_result,
+)
+
+pytestmark = pytest.mark.nodes
+
+STICKY = f"<rsc_defaults>{pairs('meta_attributes', {'resource-stickiness': 1000})}</rsc_defaults>"
+CYCLES = tuple(NodeCycle(name, pacemaker_name=name) for name in ("node1", "node2", "node3"))
+newest_only = pytest.mark.parametrize("tools", ["3.0"], indirect=True)
+
+
+def database(tools: Tools, *values: int) -> str:
+    return tools.started(cib(PAF, PAF_CONSTRAINTS, attributes=scores(*values)), transitions=2)
+
+
+async def planned(tools: Tools, text: str) -> tuple[NodeCycle, ...]:
+    async def run_scheduler(copy: CibCopy, scenario: Scenario) -> Simulation:
+        return await tools.simulate(copy, **{field.name: getattr(scenario, field.name) for field in fields(scenario)})
+
+    now = await tools.simulate(text)
+    return (await simulate_cycles(CYCLES, now.before, CibCopy(text.encode()), run_scheduler)).cycles
+
+
+def moves(cycles: tuple[NodeCycle, ...]) -> list[tuple[str, ServiceMove]]:
+    return [(cycle.node, move) for cycle in cycles for move in (*cycle.leaving, *cycle.returning)]
+
+
+async def problems(tools: Tools, text: str) -> list[HealthProblem]:
+    return pacemaker_problems((await tools.simulate(text)).before, CibCopy(text.encode()).config)
+
+
+async def test_primary_comes_last_and_switches_over_once(tools: Tools) -> None:
+    cycles = await planned(tools, database(tools, 1001, 1000, 990))
+    assert [cycle.node for cycle in cycles] == ["node2", "node3", "node1"]
+    assert moves(cycles) == [("node1", ServiceMove("db", ("node1",), ("node2",), is_switchover=True))]
+
+
+@newest_only
+async def test_empty_node_comes_first_and_each_service_moves_once(tools: Tools) -> None:
+    text = cib(primitive("a") + primitive("b"), sections=STICKY)
+    started = tools.started(text)
+    hosts = {service.main.nodes[0] for service in (await tools.simulate(started)).before.services}
+    cycles = await planned(tools, started)
+    assert cycles[0].node not in hosts
+    assert sorted(move.service for _, move in moves(cycles)) == ["a", "b"]
+
+
+@newest_only
+async def test_service_that_returns_to_its_preferred_node_is_announced_twice(tools: Tools) -> None:
+    cycles = await planned(tools, tools.started(cib(primitive("web"), prefer("web", "node1"))))
+    last = cycles[-1]
+    assert (last.node, len(last.leaving), last.returning[0].targets) == ("node1", 1, ("node1",))
+
+
+@newest_only
+async def test_clone_does_not_count_as_an_interruption(tools: Tools) -> None:
+    assert moves(await planned(tools, tools.started(cib(clone("ping-clone", primitive("ping")))))) == []
+
+
+@newest_only
+async def test_service_without_a_successor_is_refused(tools: Tools) -> None:
+    cycles = await planned(tools, tools.started(cib(primitive("web"), ban("web", "node1", "node3"))))
+    (refusal,) = refusals.refuse_missing_successors(cycles)
+    assert (refusal.node, refusal.flag) == ("node2", "--allow-finding no-successor")
+
+
+@newest_only
+async def test_unmanaged_resource_is_refused_only_on_its_node(tools: Tools) -> None:
+    text = tools.started(cib(primitive("web", is_managed="true"), prefer("web", "node2")))
+    state = (await tools.simulate(text.replace('name="is-managed" value="true"', 'name="is-managed" value="0"'))).before
+    assert [refusal.node for refusal in refusals.refuse_unmanaged(CYCLES, state)] == ["node2"]
+
+
+async def test_standby_with_a_negative_score_makes_the_cluster_degraded(tools: Tools) -> None:
+    assert await problems(tools, database(tools, 1001, 1000, 990)) == []
+    found = await problems(tools, database(tools, 1001, 1000, -1000))
+    assert found == [HealthProblem(HealthKind.STANDBY_UNFIT, "db", "node3")]
+    assert [refusal.flag for refusal in refusals.refuse_problems(found)] == ["--allow-finding degraded"]
+
+
+@newest_only
+async def test_failed_and_missing_instances_are_problems(tools: Tools) -> None:
+    text = tools.started(cib(clone("ping-clone", primitive("ping"))))
+    failed = await problems(tools, with_result(text, "ping", "node2", "monitor", 1))
+    assert HealthProblem(HealthKind.INSTANCE_FAILED, "ping", "node2") in failed
+    stopped = await problems(tools, with_result(text, "ping", "node3", "stop", 0))
+    assert stopped == [HealthProblem(HealthKind.INSTANCE_MISSING, "ping", "node3")]
+
+
+@newest_only
+async def test_node_that_an_operator_keeps_in_standby_is_not_refused(tools: Tools) -> None:
+    found = await problems(tools, tools.started(cib(clone("ping-clone", primitive("ping")), standby="node3")))
+    assert found == [HealthProblem(HealthKind.NODE_STANDBY, node="node3")]
+    assert list(refusals.refuse_problems(found)) == []
+
+
+@newest_only
+async def test_maintenance_mode_is_refused_without_an_override(tools: Tools) -> None:
+    found = await problems(tools, cib(primitive("web"), options={"maintenance-mode": "true"}))
+    assert [(refusal.code, refusal.flag) for refusal in refusals.refuse_problems(found)] == [
+        ("pacemaker-maintenance", "")
+    ]
+
+
+@newest_only
+async def test_switchover_between_two_queries_counts_as_an_outage_only_if_it_was_planned(tools: Tools) -> None:
+    switched = await tools.simulate(database(tools, 1001, 1000, 990), sets_standby=("node1",))
+    first = Availability().after(switched.before, ["db"])
+    outage = MeasuredOutage("db", switched.before.taken_at, switched.after.taken_at, ("node1",), ("node2",))
+    assert first.after(switched.after, ["db"]).outages == (outage,)
+    assert first.after(switched.after, []).outages == ()
+
+
+@newest_only
+async def test_outage_lasts_from_the_last_working_state_until_the_next(tools: Tools) -> None:
+    text = tools.started(cib(primitive("web"), ban("web", "node2", "node3")))
+    stopped = await tools.simulate(text, sets_standby=("node1",))
+    down = Availability().after(stopped.before, []).after(stopped.after, [])
+    assert [(outage.since, outage.until) for outage in down.outages] == [(stopped.before.taken_at, None)]
+    back = (await tools.simulate(text)).before
+    assert [(outage.since, outage.until) for outage in down.after(back, []).outages] == [
+        (stopped.before.taken_at, back.taken_at)
+    ]
