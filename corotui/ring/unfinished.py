@@ -45,6 +45,10 @@ class UnfinishedChange:
     """True if the journal shows that the change has set maintenance mode and has not ended it."""
     allows_repairs: bool = False
     """True if everyday actions and starts are possible while the change is interrupted."""
+    held_nodes: tuple[str, ...] = ()
+    """The nodes on which the change keeps corosync from starting."""
+    drained_nodes: tuple[str, ...] = ()
+    """The nodes that the change keeps in standby."""
 
     @property
     def summary(self) -> str:
@@ -81,14 +85,18 @@ def with_change(findings: Sequence[Finding], change: UnfinishedChange | None) ->
 
 
 def _deferring_to(change: UnfinishedChange, finding: Finding) -> Finding:
-    if not change.is_running and not change.holds_maintenance:
-        return finding
     instead = _WAIT if change.is_running else _RECOVER
-    if finding.code == MAINTENANCE:
+    if finding.code == MAINTENANCE and (change.is_running or change.holds_maintenance):
         return replace(finding, remedies=(instead,))
-    remedies = []
-    for remedy in finding.remedies:
-        ends_maintenance = remedy.pacemaker_change is PacemakerChange.END_MAINTENANCE
-        is_disturbing = ends_maintenance or (change.is_running and remedy.starts_daemon)
-        remedies.append(instead if is_disturbing else remedy)
+    if not any(_disturbs(change, remedy) for remedy in finding.remedies):
+        return finding
+    remedies = [instead if _disturbs(change, remedy) else remedy for remedy in finding.remedies]
     return replace(finding, remedies=tuple(dict.fromkeys(remedies)))
+
+
+def _disturbs(change: UnfinishedChange, remedy: Remedy) -> bool:
+    if remedy.pacemaker_change is PacemakerChange.END_MAINTENANCE:
+        return change.is_running or change.holds_maintenance
+    if remedy.pacemaker_change is PacemakerChange.END_STANDBY:
+        return remedy.pacemaker_subject in change.drained_nodes
+    return remedy.starts_daemon and (change.is_running or remedy.node in change.held_nodes)

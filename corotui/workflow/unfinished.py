@@ -65,6 +65,13 @@ def _from_journal(directory: Directory) -> UnfinishedChange | None:
             if journal.run(run.id).is_unfinished:  # it may have ended just before the lock was checked
                 holds_maintenance = is_in_maintenance(journal.entries(run.id))
                 return UnfinishedChange(
-                    run.title, run.began, run.operator, is_running, holds_maintenance, run.allows_repairs
+                    run.title,
+                    run.began,
+                    run.operator,
+                    is_running,
+                    holds_maintenance,
+                    run.allows_repairs,
+                    run.held_nodes,
+                    run.drained_nodes,
                 )
     return None

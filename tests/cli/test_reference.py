@@ -125,7 +125,7 @@ def cluster(tmp_path: Path) -> str:
 
 def test_completion_of_the_first_argument_offers_commands_and_directories() -> None:
     assert words("") == [*COMMANDS, ":directory"]
-    assert words("re") == ["restore", "restart", "ready", "recover", "review", "report", ":directory"]
+    assert words("re") == ["restore", "restart", "ready", "recover", "reboot", "review", "report", ":directory"]
 
 
 @pytest.mark.parametrize(

@@ -8,10 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
 from corotui.directory import Directory
 from corotui.errors import RefusedError, UsageError, WorkError
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import DeviceView
+from corotui.ring.unfinished import with_change
 from corotui.rollout.execute.transaction import raise_if_interrupted
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import Journal, RunState
@@ -27,6 +29,7 @@ from corotui.rollout.reboot.record import NodeProgress, RebootRecord, StepTime, 
 from corotui.rollout.reboot.report import check_reboot_report_path, write_reboot_report
 from corotui.rollout.reboot.result import RebootEnd, describe_end
 from corotui.rollout.reboot.system import BootState, PackageChange
+from corotui.workflow.unfinished import find_unfinished
 from tests.support.changing_rings import healthy_ring, linked, ring
 
 NAMES = ("node1", "node2", "node3")
@@ -121,6 +124,18 @@ def test_interrupted_reboot_allows_repairs_and_stays_unfinished_after_them(tmp_p
         for arguments in ({}, {"is_repair": True, "starts": ["node3"]}):
             with pytest.raises(RefusedError):
                 raise_if_interrupted(journal, **arguments)
+
+
+def test_doctor_offers_recover_instead_of_bringing_back_a_half_patched_node(tmp_path: Path) -> None:
+    directory = Directory(tmp_path)
+    with Journal(directory) as journal:
+        journal.end(journal.begin("Reboot", RECORD.to_json()), RunState.OPEN)
+    change = find_unfinished(directory, None)
+    for node, is_replaced in (("node3", True), ("node1", False)):
+        start = Remedy("start", node, starts_corosync=True)
+        unstandby = Remedy("end", "node2", pacemaker_change=PacemakerChange.END_STANDBY, pacemaker_subject=node)
+        finding, _ = with_change([Finding(Severity.ERROR, "x", "x", remedies=(start, unstandby))], change)
+        assert finding.remedies == (change.finding.remedies if is_replaced else (start, unstandby))
 
 
 def test_interrupted_rollout_allows_no_repairs(tmp_path: Path) -> None:

@@ -70,7 +70,6 @@ from corotui.rollout.execute.verification import wait_for_planned_placement
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.generations import GenerationNote, GenerationStore
 from corotui.rollout.history.journal import (
-    HELD_NODES,
     RING,
     START,
     Journal,
@@ -458,7 +457,7 @@ def raise_if_interrupted(journal: Journal, *, is_repair: bool = False, starts: S
     interrupted = journal.unfinished_run()
     if interrupted is None:
         return
-    if is_repair and interrupted.allows_repairs and set(starts).isdisjoint(interrupted.plan.get(HELD_NODES, ())):
+    if is_repair and interrupted.allows_repairs and set(starts).isdisjoint(interrupted.held_nodes):
         return
     raise RefusedError(
         f"An earlier rollout ({interrupted.title}) was interrupted.",

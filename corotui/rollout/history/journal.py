@@ -22,7 +22,8 @@ from corotui.rollout.model import Outcome, RolloutStatus
 
 ALLOWS_REPAIRS: Final = "allows_repairs"
 HELD_NODES: Final = "held_nodes"
-"""The key, in the stored plan of a run that allows repairs, of the nodes on which it keeps corosync from starting."""
+DRAINED_NODES: Final = "drained_nodes"
+"""Keys of a stored plan. See the properties of `RunRecord` with the same names."""
 
 
 class RunSubject(StrEnum):
@@ -74,6 +75,16 @@ class RunRecord:
     def allows_repairs(self) -> bool:
         """True if everyday actions and starts may run while this run is interrupted, so that its cause can be fixed."""
         return self.plan.get(ALLOWS_REPAIRS) is True
+
+    @property
+    def held_nodes(self) -> tuple[str, ...]:
+        """The nodes on which the run keeps corosync from starting."""
+        return tuple(self.plan.get(HELD_NODES, ()))
+
+    @property
+    def drained_nodes(self) -> tuple[str, ...]:
+        """The nodes that the run keeps in standby, by their names in cluster.toml and in Pacemaker."""
+        return tuple(self.plan.get(DRAINED_NODES, ()))
 
     @property
     def is_unfinished(self) -> bool:

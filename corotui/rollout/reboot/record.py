@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from corotui.cluster.dataclass_json import decode, encode
-from corotui.rollout.history.journal import ALLOWS_REPAIRS, HELD_NODES
+from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, HELD_NODES
 from corotui.rollout.overrides import Override, Overrides
 from corotui.rollout.reboot.health import HealthProblem
 from corotui.rollout.reboot.model import NodeCycle, RebootRequest, ServiceMove
@@ -132,7 +132,14 @@ class RebootRecord:
     def to_json(self) -> dict[str, object]:
         """Return the record for the journal."""
         held = [progress.node for progress in self.nodes if progress.is_held]
-        return {_KEY: encode(self), "operator": self.operator, ALLOWS_REPAIRS: True, HELD_NODES: held}
+        drained = [cycle for cycle in self.cycles if self.progress_of(cycle.node).is_drained]
+        return {
+            _KEY: encode(self),
+            "operator": self.operator,
+            ALLOWS_REPAIRS: True,
+            HELD_NODES: held,
+            DRAINED_NODES: [name for cycle in drained for name in (cycle.node, cycle.pacemaker_name) if name],
+        }
 
 
 def read_reboot(saved: Mapping[str, Any]) -> RebootRecord | None:  # Any: JSON

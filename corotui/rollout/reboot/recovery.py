@@ -151,12 +151,14 @@ def _describe_rest(record: RebootRecord, cycles: list[NodeCycle], *, undo: bool)
     if current is None:
         yield "End the reboot. No node is changed." if undo else "Wait until the cluster is healthy."
         return
-    cycle = cycles[0]
-    yield f"Continue with {cycle.node}: {format_list(list(_remaining_steps(record, current, cycle, undo=undo)))}."
+    steps = format_list(list(_remaining_steps(record, current, cycles[0], undo=undo)))
     if undo:
+        yield f"{current.node} is out of service. What is left: {steps}."
         yield "Then end the reboot. Nothing that the command has installed is removed."
-    else:
-        yield from plan_sentences(record.request, cycles[1:], ())
+        return
+    if len(cycles) > 1:
+        yield from plan_sentences(record.request, cycles, ())
+    yield f"{current.node} has already begun. What is left: {steps}."
 
 
 def _remaining_steps(record: RebootRecord, current: NodeProgress, cycle: NodeCycle, *, undo: bool) -> Iterator[str]:
