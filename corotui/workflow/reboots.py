@@ -8,6 +8,7 @@ from functools import partial
 
 from corotui.directory import Directory
 from corotui.errors import UsageError
+from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.rollout.approval import Approved
 from corotui.rollout.model import Outcome, PlanOptions
 from corotui.rollout.plan.recovery import RecoveryPlan
@@ -51,7 +52,7 @@ class Reboots(Operations):
             if refusal is not None:
                 return RebootPlan(request, failed_checks=(refusal,))
             situation, shells = await self._take_situation(needs_all=True)
-            return await plan_reboot(request, chosen or names, situation, shells, self.expected_ring)
+            return await plan_reboot(request, chosen or names, situation, shells, self._expected(situation))
 
     async def execute(self, approved: Approved[RebootPlan]) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date."""
@@ -63,7 +64,7 @@ class Reboots(Operations):
     async def plan_recovery(self, reboot: InterruptedReboot, *, undo: bool) -> RecoveryPlan:
         """Return the plan that continues or ends an interrupted reboot."""
         situation, shells = await self._take_situation(needs_all=False)
-        return await plan_reboot_recovery(reboot, situation, shells, self.expected_ring, undo=undo)
+        return await plan_reboot_recovery(reboot, situation, shells, self._expected(situation), undo=undo)
 
     async def recover(
         self, approved: Approved[RecoveryPlan], plan_again: Callable[[], Awaitable[RecoveryPlan]]
@@ -82,6 +83,10 @@ class Reboots(Operations):
         state = self.state
         needed = state.node_names if needs_all else list(shells.ok)
         return await take_situation(shells, state.cluster, state.conf, state.facts, needed, _MOVES_RESOURCES), shells
+
+    def _expected(self, situation: Situation) -> ExpectedRing:
+        """Return the healthy state of the running configuration, which may differ from the directory's."""
+        return expected_ring(self.state.cluster.nodes, situation.inputs.conf, situation.inputs.target_release)
 
     async def _context(self) -> RebootContext:
         access = RebootAccess(await self.shells.reconnecting(), self.shells.disconnect, self.shells.confirm)

@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import signal
 import subprocess
 import sys
 import tempfile
@@ -43,7 +44,7 @@ from tests.support.nodes.reboots import (
 from tests.support.nodes.ring_setup import inside
 
 NAME = "reboot-series"
-STEPS = ("check", "drain", "stop", "command", "reboot", "rejoin", "resume")
+_KILL_DELAYS = {"check": 0.1, "drain": 0.7, "stop": 0.6, "command": 1.5, "reboot": 0.4, "rejoin": 1.0, "resume": 0.8}
 _SETTINGS = "/etc/postgresql/practice.conf"
 _BREAK_REPLICATION = f"sed -i 's/ user=postgres/ port=1 user=postgres/' {_SETTINGS}"
 _REPAIR_REPLICATION = (
@@ -136,16 +137,21 @@ def connection_lost(database: Database) -> tuple[RebootResult, Callable[[], obje
     return result, lambda: None
 
 
-def killed(name: str, role: str, database: Database) -> tuple[RebootResult, Callable[[], object]]:
-    """Kill corotui shortly after a step has begun, on the primary or on the first standby."""
-    delay = {"check": 0.1, "drain": 1.5 if role == "primary" else 0.3, "command": 1.0, "rejoin": 1.0}.get(name, 0.4)
-    when = step(name, "running", database.primary() if role == "primary" else None)
+def killed(database: Database) -> tuple[RebootResult, Callable[[], object]]:
+    """Kill corotui shortly after each step has begun, on the first standby and on the primary."""
+    primary = database.primary()
+    words: tuple[str | Path, ...] = ("reboot", database.practice.directory, *ALLOWED, "--run", f"sleep 2; {COUNT_RUN}")
+    for node in (None, primary):
+        for name, delay in _KILL_DELAYS.items():
+            result = run_until(*words, when=step(name, "running", node), then=partial(_kill_after, delay))
+            assert result.exit_code == -signal.SIGKILL, (name, node, result.last)
+            words = ("recover", database.practice.directory)
+    return result, lambda: None
 
-    def kill(process: subprocess.Popen[str], event: Event) -> None:
-        time.sleep(delay)
-        process.kill()
 
-    return reboot(database, "--run", f"sleep 2; {COUNT_RUN}", when=when, then=kill), lambda: None
+def _kill_after(delay: float, process: subprocess.Popen[str], event: Event) -> None:
+    time.sleep(delay)
+    process.kill()
 
 
 FAILURES = {
@@ -153,11 +159,7 @@ FAILURES = {
     "a node stays off": node_stays_off,
     "a standby does not catch up": standby_lags,
     "the connection is lost": connection_lost,
-    **{
-        f"killed in {name} of the {role}": partial(killed, name, role)
-        for role in ("standby", "primary")
-        for name in STEPS
-    },
+    "killed in each step": killed,
 }
 
 

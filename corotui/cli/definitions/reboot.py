@@ -25,7 +25,7 @@ The plan shows the order and every switchover. It is refused if the cluster is d
 successor. Use --yes to run without a prompt; a plan that moves or stops resources then also requires --allow-pacemaker.
 
 After a failure, no further node is changed. `corotui recover` continues, also after corotui was killed. Ctrl+C stops
-after the current node. A TIME is in seconds, or has the unit s, m or h.""",
+once the current node is back. A TIME is in seconds, or has the unit s, m or h.""",
     examples={
         "corotui reboot db --dry-run --allow-pacemaker": "Show the order and the switchovers",
         "corotui reboot db --run 'apt-get -y dist-upgrade' -o ticket.md": "Patch all nodes, and write a report",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 
+from corotui.cluster.events import Note
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, WorkError
 from corotui.ring.membership import describe_membership_problem
 from corotui.rollout.model import NodePlan, ServiceAction
@@ -67,6 +68,7 @@ class NodeReboot:
             if self._progress.after is None:
                 await self._take_down()
         except SurpriseError as surprise:
+            self._run.steps.report(Note(text=f"corotui will bring {self._node} back, and then stop.", is_warning=True))
             try:
                 await self._bring_back(verifies=False)
             except CorotuiError as error:
@@ -122,15 +124,24 @@ class NodeReboot:
             async with run.step(RebootStep.DRAIN, self._node) as step:
                 step.detail = await self._drain.empty()
                 step.is_skipped = not step.detail
+            run.raise_if_stopped()
             await self._stop()
+        if not self._progress.is_held and not self._progress.has_run_command:
+            run.raise_if_stopped()
+            await self._raise_if_needed_back()
         if run.request.command and not self._progress.has_run_command:
             async with run.step(RebootStep.COMMAND, self._node) as step:
                 await self._patching.run()
                 step.detail = "the command succeeded"
         if run.request.command:
             await self._patching.finish()
-        run.raise_if_disturbed()  # the cluster needs the node more than the node needs its reboot
+            await self._raise_if_needed_back()
         await self._reboot()
+
+    async def _raise_if_needed_back(self) -> None:
+        """Raise SurpriseError if anything else has failed. The cluster then needs the node more than its reboot."""
+        await self._run.supervisor.check_members()
+        self._run.raise_if_disturbed()
 
     async def _is_member(self) -> bool:
         """True unless an earlier process has stopped the stack. An operator or a boot may have started it since."""

@@ -111,6 +111,9 @@ async def _plan_rest(
     assumed = assumptions_of(impact, predictor.context)
     known = {cycle.node: cycle.pacemaker_name for cycle in record.cycles if cycle.pacemaker_name}
     members = tuple(dict.fromkeys((*assumed.members, *names)))
+    # Without a simulation, any resource may stop. Failures still count, and the waits find a service that stays down.
+    resources = assumed.pacemaker.service_resources if assumed.pacemaker else ()
+    assumed = replace(assumed, interrupted=frozenset(resource.name for resource in resources))
     return RebootPlan(
         record.request,
         tuple(cycles),

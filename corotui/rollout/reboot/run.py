@@ -43,6 +43,10 @@ class SurpriseError(WorkError):
         super().__init__(what, node=node, changed="")
 
 
+class StoppedError(SurpriseError, HaltedError):
+    """The operator has interrupted the run before the current node's command or reboot began."""
+
+
 @dataclass(frozen=True, slots=True)
 class RebootAccess:
     """What a reboot needs from its caller."""
@@ -85,7 +89,7 @@ class RebootRun:
         self.ring: Ring | None = None
         """The last state that corosync reported."""
         self.uses_pacemaker = any(cycle.pacemaker_name for cycle in record.cycles)
-        watched = Supervised(plan.assumed, plan.expected_ring, (), on_sample=self._measure)
+        watched = Supervised(plan.assumed, plan.expected_ring, (), reaction="", on_sample=self._measure)
         self.supervisor = Supervisor(watched, access.shells, steps.report, stop)
 
     @property
@@ -161,9 +165,9 @@ class RebootRun:
             raise SurpriseError("The cluster has deviated from the plan")
 
     def raise_if_stopped(self) -> None:
-        """Raise HaltedError if the operator has interrupted the run. Call this only while no node is out of service."""
+        """Raise StoppedError if the operator has interrupted the run."""
         if self.stop.requested:
-            raise HaltedError("Stopped as requested", changed="")
+            raise StoppedError("Stopped as requested")
 
     async def query_ring(self) -> Ring:
         """Query corosync on all nodes."""
