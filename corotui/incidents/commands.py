@@ -161,6 +161,9 @@ def _stop_command(index: EventIndex, first: LogEvent, shutdowns: list[LogEvent])
         command = keys[0] if keys else _latest(index, _SHUTDOWN, shutdown.at, 90, node)
         if command and not _FENCE.search(command.detail):
             return command
+        for change in index.find((LogKind.COROTUI_CHANGE,), shutdown.at - 90, shutdown.at + 1, node):
+            if change.action == "reboot":
+                return change
     local = _latest(index, _SERVICE, first.at, 10, node) or _latest(index, _KILL, first.at, 2, node)
     shell = _latest(index, _CLUSTER_SHELL, first.at, 30)
     if shell and not (shell.node == node or "--all" in shell.detail or node in shell.detail.split()):

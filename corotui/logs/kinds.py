@@ -20,7 +20,7 @@ class LogKind(StrEnum):
     PACKAGE_CHANGED = "package-changed"  # action, unit (the package), detail (the versions)
     FILE_CHANGED = "file-changed"  # detail (the path)
     ERROR_MESSAGE = "error-message"  # detail; any line that `corotui.logs.last_errors` has selected
-    COROTUI_CHANGE = "corotui-change"  # user, action ("begin" or "end")
+    COROTUI_CHANGE = "corotui-change"  # user, action ("begin", "reboot" or "end")
     UNIT_STARTING = "unit-starting"  # unit
     UNIT_STARTED = "unit-started"  # unit
     UNIT_STOPPING = "unit-stopping"  # unit

@@ -194,7 +194,10 @@ def new_failures(assumed: Assumptions, sample: Sample) -> set[Instance]:
             found.add(instance)
         elif failure.node in before[failure.resource].working:
             count = sample.cib.config.fail_counts.get(failure.resource, {}).get(failure.node, 0)
-            if count > assumed.fail_counts[instance] or failure.node in current[failure.resource].failed_on:
+            resource = current[failure.resource]
+            # A pending action hides the success that followed an earlier failure, so the instance is listed as failed.
+            is_failed = failure.node in resource.failed_on and failure.node not in resource.transitions
+            if count > assumed.fail_counts[instance] or is_failed:
                 found.add(instance)
     return found
 

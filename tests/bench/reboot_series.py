@@ -170,6 +170,8 @@ def failure(database: Database, name: str) -> dict[str, object]:
         stopped, repair = FAILURES[name](database)
         repair()
         recovered = run_until("recover", cluster.directory)
+    if recovered.exit_code:
+        run_until("recover", cluster.directory, "--undo")  # otherwise the next case would be refused
     return {
         "case": name,
         "exit_codes": [stopped.exit_code, recovered.exit_code],

@@ -355,6 +355,15 @@ def test_restart_is_attributed_to_corotui_only_during_its_change(ended: str, use
     assert only_incident(begun, ended, RESTART.replace("restart corosync", "restart nginx")).trigger.user == user
 
 
+@pytest.mark.parametrize(
+    ("request_line", "user"), [("1.9 b corotui corotui change: reboot, user bob", "bob"), ("", "")]
+)
+def test_reboot_during_a_change_is_corotuis_only_if_it_has_logged_the_request(request_line: str, user: str) -> None:
+    begun = "-30 b corotui corotui change: begin, user bob"
+    stopped = "0 b corosync [MAIN  ] Node was shut down by a signal\n2 b systemd-logind System is rebooting."
+    assert only_incident(begun, stopped, request_line).trigger.user == user
+
+
 @pytest.mark.parametrize(("seconds", "user"), [(0.6, "bob"), (3.5, "")])
 def test_first_restart_of_a_change_can_precede_the_line_of_its_lock(seconds: float, user: str) -> None:
     begun = f"{seconds} b corotui corotui change: begin, user bob"

@@ -130,6 +130,17 @@ async def test_move_of_a_working_service_is_more_than_a_recovery(tools: Tools) -
     assert {action.resource for action in unrelated} == {"web"}
 
 
+async def test_earlier_failure_is_no_deviation_while_the_instance_stops(tools: Tools) -> None:
+    """The pending stop replaces the successful start in the history, so `crm_mon` shows the instance as failed."""
+    assumed, text = await before_restart(tools)
+    assumed = replace(assumed, fail_counts={("db", "node3"): 1}, interrupted=frozenset({"db"}))
+    failed = with_result(edited(text, MODE, value="false"), "db", "node3", "promote", 1, call=900)
+    stopping = with_result(failed, "db", "node3", "stop", 0, call=-1, **{"op-status": "-1", "rc-code": "193"})
+    sample = await sample_of(tools, stopping)
+    assert [resource.failed_on for resource in sample.state.resources if resource.name == "db"] == [("node3",)]
+    assert not pacemaker_deviations(assumed, sample, (), False)
+
+
 async def test_planned_interruption_and_earlier_failure_are_no_deviations(tools: Tools) -> None:
     assumed, text = await before_restart(tools)
     stopped = with_result(text, "web", "node2", "stop", 0)

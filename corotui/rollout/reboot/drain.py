@@ -6,17 +6,21 @@ service does not move, and it keeps services off the node until corotui has chec
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Protocol
 
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
+from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.commands import scenario_commands
 from corotui.pacemaker.graph import ActionKind
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
+from corotui.rollout.actions.run import AGENT_LIMIT
 from corotui.rollout.execute.settling import ATTRIBUTE_LIMIT, IDLE_LIMIT, Observation, observe_first
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.node.service import STOP_LIMIT
@@ -143,7 +147,8 @@ class StandbyDrain:
         if sample is None:
             obstacle = UNKNOWN_STATE.text
         else:
-            obstacle = self._describe_remaining(sample.state) or self._find_down() or await self._find_actions()
+            obstacle = self._describe_remaining(sample.state) or self._find_down(sample.state, sample.cib.config)
+            obstacle = obstacle or await self._find_actions()
         if not obstacle:
             run.raise_if_disturbed()
         elif time.monotonic() - self._active_at >= IDLE_LIMIT or await self._has_failed():
@@ -161,13 +166,11 @@ class StandbyDrain:
         is_in_standby = any(node.name == self._name and node.standby for node in state.members)
         return "" if is_in_standby else f"{self._name} is not in standby"
 
-    def _find_down(self) -> str:
+    def _find_down(self, state: Pacemaker, cib: Cib) -> str:
         """Return the services that are down, although the plan has a successor for them."""
-        sample = self._run.supervisor.last
-        assert sample is not None
         stopped = {move.service for move in self._cycle.leaving if not move.targets}
         down = []
-        for problem in pacemaker_problems(sample.state, sample.cib.config):
+        for problem in pacemaker_problems(state, cib):
             is_down = problem.kind in (HealthKind.SERVICE_DOWN, HealthKind.UNKNOWN)
             if is_down and problem.subject not in stopped and problem not in self._run.record.tolerated:
                 down.append(problem)
@@ -181,20 +184,32 @@ class StandbyDrain:
 
     async def release(self) -> None:
         run = self._run
-        await run.until(f"Pacemaker to be ready for {self._cycle.node}", IDLE_LIMIT, self._find_release_obstacle)
+        self._active_at = time.monotonic()
+        limit = max(IDLE_LIMIT, run.request.check_timeout)
+        await run.until(f"Pacemaker to be ready for {self._cycle.node}", limit, self._find_release_obstacle)
         assert self._last is not None
         await self._switch(self._end_of_standby, moves_of(self._last.simulation))
 
     async def _find_release_obstacle(self) -> str:
-        now = await self._observe(self._end_of_standby)
-        if now is None:
+        """In the middle of a switchover, the end of the standby would make Pacemaker switch back, which can fail."""
+        run = self._run
+        query = partial(observe_first, run.access.shells, self._nodes)
+        present, now = await asyncio.gather(query(Scenario()), self._observe(self._end_of_standby))
+        if present is None or now is None:
             return UNKNOWN_STATE.text
-        if now.is_busy:  # in the middle of a switchover, the end of the standby would make Pacemaker switch back
+        if present.is_busy or present.simulation.actions:
+            self._active_at = time.monotonic()
             return BUSY
+        is_awaited = time.monotonic() - self._active_at < AGENT_LIMIT and not run.supervisor.is_disturbed
+        if is_awaited and (down := self._find_down(present.simulation.before, present.cib.config)):
+            return down  # some agents choose the next primary only in a later monitor
         working = {service.name for service in now.simulation.after.services if service.is_working}
         if any(service.name in working and not service.is_working for service in now.simulation.before.services):
             return ""  # a service that is down needs this node
-        return self._find_unannounced(now)
+        obstacle = self._find_unannounced(now)
+        if obstacle and time.monotonic() - self._active_at >= IDLE_LIMIT:
+            raise WorkError(f"The standby was not ended, because {obstacle}", node=self._cycle.node, changed="")
+        return obstacle
 
     async def find_unsettled(self) -> str:
         obstacle = await self._find_actions()

@@ -78,9 +78,11 @@ def _new_record(plan: RebootPlan, cluster: str, operator: str) -> RebootRecord:
 def with_plan(record: RebootRecord, plan: RebootPlan) -> RebootRecord:
     """Return the record with a newly approved plan. The override of a degraded cluster covers no later problem."""
     overrides = all_overrides(plan) | record.inherited
+    moving = [move.service for cycle in plan.cycles for move in (*cycle.leaving, *cycle.returning)]
     return replace(
         record,
         cycles=plan.cycles,
+        moving=tuple(dict.fromkeys((*record.moving, *moving))),
         tolerated=plan.tolerated,
         skipped=(*record.skipped, *plan.skipped),
         allows_moves=Override.PACEMAKER in overrides.checks,

@@ -90,6 +90,8 @@ class RebootRecord:
     """The nodes that the change has begun with, in order."""
     made: tuple[ServiceMove, ...] = ()
     """The interruptions since `cycles` was approved."""
+    moving: tuple[str, ...] = ()
+    """The services that any approved plan of this change interrupts."""
     availability: Availability = field(default_factory=Availability)
     stops: tuple[str, ...] = ()
     """The time and reason of each interruption of the change."""

@@ -23,6 +23,7 @@ from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot.execute import RebootContext, run_to_end, with_plan
@@ -95,7 +96,7 @@ async def _plan_rest(
     predictor = settings_predictor(situation)
     checks = []
     if current is not None:
-        cycle = await _with_return(cycles[0], situation, shells)
+        cycle = await _with_return(cycles[0], current, situation, shells)
         if cycle.returning and not record.allows_moves:
             what = f"When {cycle.node} returns, Pacemaker would {describe_moves(cycle.returning)}."
             checks.append(Refusal("pacemaker", what, None, "Use --allow-pacemaker to proceed.", Override.PACEMAKER))
@@ -127,19 +128,23 @@ async def _plan_rest(
     )
 
 
-async def _with_return(cycle: NodeCycle, situation: Situation, shells: Shells) -> NodeCycle:
-    """Return the current node's cycle with its remaining interruptions, simulated if the node is online."""
-    snapshot = situation.inputs.snapshots.get(cycle.node)
-    if snapshot is None or not snapshot.stack.runs_pacemaker or not cycle.pacemaker_name or cycle.keeps_standby:
-        return replace(cycle, leaving=())
-    status = snapshot.stack.status
-    is_in_standby = status is not None and any(n.name == cycle.pacemaker_name and n.standby for n in status.members)
-    if not is_in_standby:
+async def _with_return(cycle: NodeCycle, progress: NodeProgress, situation: Situation, shells: Shells) -> NodeCycle:
+    """Return the current node's cycle with its remaining interruptions.
+
+    The end of the standby is simulated only after the node's return. Directly after a switchover, the former primary
+    still has the highest score, so the simulation would announce a second switchover.
+    """
+    status = stack_of(situation.inputs.snapshots).status
+    members = status.members if status else ()
+    if any(node.name == cycle.pacemaker_name and node.standby for node in members):
+        # The services without a successor are still down, which the waits must know.
+        cycle = replace(cycle, leaving=tuple(move for move in cycle.leaving if not move.targets))
+    if progress.after is None or progress.is_stopped or not cycle.pacemaker_name or cycle.keeps_standby:
         return cycle
-    now = await observe_first(shells, [cycle.node], Scenario(ends_standby=(cycle.pacemaker_name,)))
+    now = await observe_first(shells, situation.inputs.in_ring, Scenario(ends_standby=(cycle.pacemaker_name,)))
     if now is None or now.is_busy:
         return cycle
-    return replace(cycle, leaving=(), returning=tuple(dict.fromkeys((*cycle.returning, *moves_of(now.simulation)))))
+    return replace(cycle, returning=moves_of(now.simulation) or cycle.returning)
 
 
 def _service_impacts(cycles: list[NodeCycle]) -> Iterator[ServiceImpact]:

@@ -112,8 +112,8 @@ class RebootRun:
         return progress
 
     def _measure(self, sample: Sample) -> None:
-        moving = {move.service for move in self.record.announced}
-        self.record = replace(self.record, availability=self.record.availability.after(sample.state, moving))
+        record = self.record
+        self.record = replace(record, availability=record.availability.after(sample.state, record.moving))
 
     @asynccontextmanager
     async def step(self, step: RebootStep, node: str) -> AsyncIterator[StepResult]:

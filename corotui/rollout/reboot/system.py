@@ -66,6 +66,9 @@ fi
     name="needs-reboot",
 )
 
+# The log line lets `corotui why` tell this reboot from one that someone else requests during the change.
+_REBOOT = 'logger -t corotui "corotui change: reboot, user ${SUDO_USER:-root}"; systemctl reboot'
+
 
 @dataclass(frozen=True, slots=True)
 class BootState:
@@ -139,7 +142,7 @@ async def needs_reboot(shell: Shell) -> bool | None:
 async def request_reboot(shell: Shell) -> None:
     """Start an orderly reboot. Raises CommandError if systemd refuses. Only a new boot ID shows that it happened."""
     try:
-        result = await shell.run("systemctl reboot", privileged=True, timeout=10)
+        result = await shell.run(_REBOOT, privileged=True, timeout=10)
     except (NodeUnreachableError, CommandTimeoutError):
         return  # the shutdown can end the connection before the exit code arrives
     if result.exit_code is not None:
