@@ -123,6 +123,7 @@ def _config(
         {one_line(action.get("name", "")): one_line(action["on-fail"]) for action in actions if "on-fail" in action},
         is_monitored=bool(monitors),
         detection_seconds=min(map(_detection_seconds, monitors), default=0.0),
+        monitor_interval=max(map(_interval, monitors), default=0.0),
     )
 
 
@@ -135,9 +136,12 @@ def _is_recurring_monitor(action: Mapping[str, str]) -> bool:
     return action.get("name") == "monitor" and is_enabled and parse_seconds(action.get("interval", "0")) != 0
 
 
+def _interval(monitor: Mapping[str, str]) -> float:
+    return parse_seconds(monitor.get("interval")) or 0.0
+
+
 def _detection_seconds(monitor: Mapping[str, str]) -> float:
-    interval = parse_seconds(monitor.get("interval")) or 0.0
-    return interval + (parse_seconds(monitor.get("timeout")) or _DEFAULT_TIMEOUT)
+    return _interval(monitor) + (parse_seconds(monitor.get("timeout")) or _DEFAULT_TIMEOUT)
 
 
 def read_group_dependencies(root: ET.Element, sets: PairSets) -> Iterator[Dependency]:

@@ -145,6 +145,8 @@ class ResourceConfig:
     """The longest time that the monitor action needs to notice a failure: its interval and its timeout."""
     agent: str = ""
     """Such as "ocf:heartbeat:pgsql". Empty in older reports."""
+    monitor_interval: float = 0.0
+    """The longest interval of the monitor actions, in seconds."""
 
     @property
     def unit(self) -> str:

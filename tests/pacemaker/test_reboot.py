@@ -14,6 +14,7 @@ from corotui.rollout.reboot.health import HealthKind, HealthProblem, pacemaker_p
 from corotui.rollout.reboot.model import NodeCycle, ServiceMove
 from corotui.rollout.reboot.moves import simulate_cycles
 from corotui.rollout.reboot.outages import Availability, MeasuredOutage
+from corotui.rollout.reboot.scores import lasting_scores, unconfirmed_scores
 from tests.support.cibs import (
     PAF,
     PAF_CONSTRAINTS,
@@ -102,6 +103,20 @@ async def test_standby_with_a_negative_score_makes_the_cluster_degraded(tools: T
     found = await problems(tools, database(tools, 1001, 1000, -1000))
     assert found == [HealthProblem(HealthKind.STANDBY_UNFIT, "db", "node3")]
     assert [refusal.flag for refusal in refusals.refuse_problems(found)] == ["--allow-finding degraded"]
+
+
+def test_score_from_before_the_reboot_counts_only_after_a_monitor_or_a_change() -> None:
+    monitor = '<operations><op id="monitor" name="monitor" interval="15s" role="Promoted"/></operations>'
+    resources = clone("db-clone", primitive("db", "ocf:heartbeat:pgsqlms", inner=monitor), promotable="true")
+    permanent = f'uname="node3">{pairs("instance_attributes", {"master-db": 990})}</node>'
+    text = cib(resources, attributes=scores(1001, 1000)).replace('uname="node3"></node>', permanent)
+    now = CibCopy(text.encode()).config
+    assert lasting_scores(now, "node2") == {}
+    old = lasting_scores(now, "node3")
+    assert old == {"db": 990}
+    assert unconfirmed_scores(old, now, "node3", 15.0) == ["db"]
+    assert unconfirmed_scores(old, now, "node3", 20.0) == []
+    assert unconfirmed_scores({"db": -1000}, now, "node3", 0.0) == []
 
 
 @newest_only

@@ -8,6 +8,7 @@ import time
 from corotui.cluster.events import Note
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, WorkError
 from corotui.ring.membership import describe_membership_problem
+from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
 from corotui.rollout.reboot import gates
@@ -74,6 +75,11 @@ class NodeReboot:
             except CorotuiError as error:
                 raise error from surprise
             raise
+        await self._bring_back(verifies=True)
+
+    async def settle(self) -> None:
+        """Finish the wait for a healthy cluster that an earlier process has begun."""
+        self._run.supervisor.take_down([self._node])
         await self._bring_back(verifies=True)
 
     async def undo(self) -> None:
@@ -249,14 +255,26 @@ class NodeReboot:
             if self._progress.is_drained:
                 run.update(self._node, is_stopped=False)
                 await self._drain.release()
-            run.update(self._node, is_drained=False, is_stopped=False, is_finished=self._progress.after is not None)
+            is_finished = self._progress.after is not None
+            run.update(self._node, is_drained=False, is_stopped=False, is_finished=is_finished, is_settling=verifies)
             if verifies:
-                await gates.wait_until_healthy(run, self._drain.find_unsettled)
+                await self._verify()
                 step.detail = "the cluster is healthy"
             else:
                 await gates.wait_until_settled(run, self._drain.find_unsettled)
                 step.detail = "the node can run services again"
         run.supervisor.expect_back([self._node])
+
+    async def _verify(self) -> None:
+        """Wait for a healthy cluster. If that fails, the next recovery makes a new plan, which can accept the fault."""
+        try:
+            await gates.wait_until_healthy(self._run, self._drain.find_unsettled)
+        except HaltedError:
+            raise
+        except WorkError:
+            self._run.update(self._node, is_settling=False)
+            raise
+        self._run.update(self._node, is_settling=False)
 
     async def _start(self) -> None:
         """Start what the boot has not started. Pacemaker follows the membership, because it fences unseen nodes."""

@@ -29,6 +29,7 @@ from corotui.rollout.reboot.model import NodeCycle, ServiceMove
 from corotui.rollout.reboot.moves import moves_of, unannounced_moves
 from corotui.rollout.reboot.plan_text import describe_made, describe_moves
 from corotui.rollout.reboot.run import RebootRun, SurpriseError
+from corotui.rollout.reboot.scores import lasting_scores, unconfirmed_scores
 
 BUSY = "Pacemaker is still running actions"
 _COMMAND_LIMIT = 120.0
@@ -78,6 +79,8 @@ class StandbyDrain:
         self._end_of_standby = Scenario(ends_standby=(self._name,))
         self._last: Observation | None = None
         self._active_at = 0.0  # when Pacemaker was last seen working, or was last given work
+        self._old_scores: dict[str, int] | None = None
+        self._settled_at: float | None = None  # when Pacemaker was first seen idle after the release
 
     @property
     def _nodes(self) -> list[str]:
@@ -188,6 +191,7 @@ class StandbyDrain:
         limit = max(IDLE_LIMIT, run.request.check_timeout)
         await run.until(f"Pacemaker to be ready for {self._cycle.node}", limit, self._find_release_obstacle)
         assert self._last is not None
+        self._old_scores = lasting_scores(self._last.cib.config, self._name)
         await self._switch(self._end_of_standby, moves_of(self._last.simulation))
 
     async def _find_release_obstacle(self) -> str:
@@ -213,8 +217,21 @@ class StandbyDrain:
 
     async def find_unsettled(self) -> str:
         obstacle = await self._find_actions()
-        if obstacle or self._last is None or time.monotonic() - self._active_at >= ATTRIBUTE_LIMIT:
+        if obstacle or self._last is None:
             return obstacle
-        present = {item.name for item in self._last.cib.history.attributes if item.node == self._name}
+        return self._find_old_scores(self._last.cib.config) or self._find_missing_attributes(self._last)
+
+    def _find_old_scores(self, cib: Cib) -> str:
+        if self._old_scores is None:  # an earlier process has ended the standby
+            self._old_scores = lasting_scores(cib, self._name)
+        if self._settled_at is None:
+            self._settled_at = time.monotonic()
+        names = unconfirmed_scores(self._old_scores, cib, self._name, time.monotonic() - self._settled_at)
+        return f"the monitor of {format_list(names, most=_MAX_NAMES)} has not seen {self._name} yet" if names else ""
+
+    def _find_missing_attributes(self, now: Observation) -> str:
+        if time.monotonic() - self._active_at >= ATTRIBUTE_LIMIT:
+            return ""
+        present = {item.name for item in now.cib.history.attributes if item.node == self._name}
         missing = [name for name in self._cycle.attributes if name not in present]
         return f"{self._name} does not have {format_list(missing, most=_MAX_NAMES)} yet" if missing else ""

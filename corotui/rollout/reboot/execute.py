@@ -139,6 +139,8 @@ async def _query_final_state(run: RebootRun) -> None:
 
 async def _reboot_nodes(run: RebootRun) -> None:
     previous = ""
+    if (settling := run.record.settling) is not None:
+        await NodeReboot(run, settling).settle()
     for cycle in run.record.remaining:
         if previous:
             await _pause(run, previous, cycle.node)

@@ -51,6 +51,8 @@ class NodeProgress:
     rebooted_from: str = ""
     """The boot ID that the node had when its reboot was requested, or ""."""
     is_finished: bool = False
+    is_settling: bool = False
+    """True while the node is back, and the wait for a healthy cluster has neither succeeded nor been given up."""
     files: Mapping[str, str] = field(default_factory=dict)
     """The sha256 of corosync.conf and the authkey before the command, by path."""
     packages: Mapping[str, str] = field(default_factory=dict)
@@ -119,6 +121,11 @@ class RebootRecord:
     def current(self) -> NodeProgress | None:
         """The node that is out of service, or None. There is never more than one."""
         return next((progress for progress in self.nodes if progress.is_out), None)
+
+    @property
+    def settling(self) -> NodeCycle | None:
+        """The finished node whose wait for a healthy cluster was interrupted, or None."""
+        return next((cycle for cycle in self.cycles if self.progress_of(cycle.node).is_settling), None)
 
     @property
     def announced(self) -> tuple[ServiceMove, ...]:

@@ -1,7 +1,7 @@
 """Continues or ends a reboot that was interrupted.
 
-If a node is out of service, the approved plan continues, because Pacemaker cannot simulate how that node's resources
-will return. Otherwise the remaining nodes are planned again from the cluster's present state.
+If a node is out of service or has only just returned, the approved plan continues, because Pacemaker cannot simulate
+how that node's resources will come back. Otherwise the remaining nodes are planned again from the present state.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ async def plan_reboot_recovery(
 ) -> RecoveryPlan:
     """Return the plan that continues the reboot or, with `undo`, brings its node back and ends it. Changes nothing."""
     record = reboot.record
-    if record.current is None and record.remaining and not undo:
+    if record.current is None and record.settling is None and record.remaining and not undo:
         names = [cycle.node for cycle in record.remaining]
         plan = await plan_reboot(record.request, names, situation, shells, expected, record.tolerated)
     else:
@@ -90,9 +90,10 @@ async def _plan_rest(
 ) -> RebootPlan:
     """Return the rest of the approved plan."""
     current = record.current
-    cycles = list(record.remaining) if current is not None else []
+    cycles = list(record.remaining)
+    out = () if current is None else (current.node,)
     if undo:
-        del cycles[1:]
+        del cycles[len(out) :]
     predictor = settings_predictor(situation)
     checks = []
     if current is not None:
@@ -104,8 +105,8 @@ async def _plan_rest(
     names = tuple(cycle.node for cycle in cycles)
     impact = Impact(
         QuorumImpact(QuorumEffect.KEPT if situation.current.quorate else QuorumEffect.REGAINED),
-        started=names[:1],
-        restarted=names[1:],
+        started=out,
+        restarted=names[len(out) :],
         services=tuple(_service_impacts(cycles)),
         rollback=Rollback.STOP,
     )
@@ -158,6 +159,8 @@ def _describe_rest(record: RebootRecord, cycles: list[NodeCycle], *, undo: bool)
     current = record.current
     if current is None:
         yield "End the reboot. No node is changed." if undo else "Wait until the cluster is healthy."
+        if cycles:
+            yield from plan_sentences(record.request, cycles, ())
         return
     steps = format_list(list(_remaining_steps(record, current, cycles[0], undo=undo)))
     if undo:
