@@ -3,10 +3,12 @@
     python -m tests.screenshots [FOLDER]
     python -m tests.screenshots --only list      # the list of clusters, which needs no nodes
     python -m tests.screenshots --only overview --name NAME   # on a formed `practice up --postgresql` cluster
+    python -m tests.screenshots --only reboot --name NAME     # the same
 
 The part "setup" starts three bare nodes with two links, sets up a cluster with key presses, blocks a node's firewall
-and runs the doctor. The part "overview" starts replicated PostgreSQL, and isolates its primary. Both remove their nodes
-again, and have the same requirements as `corotui practice`. The cluster list shows example data.
+and runs the doctor. The parts "overview" and "reboot" start replicated PostgreSQL, and isolate its primary or reboot its
+nodes. All remove their nodes again, and have the same requirements as `corotui practice`. The cluster list shows
+example data.
 """
 
 from __future__ import annotations
@@ -17,7 +19,7 @@ import os
 import sys
 import tempfile
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -38,6 +40,7 @@ from corotui.directory import Directory
 from corotui.errors import NodeUnreachableError
 from corotui.practice.lifecycle import load_running
 from corotui.ring.overview.model import TroubleKind, make_overview
+from corotui.rollout.reboot.model import RebootStep
 from corotui.workflow.clusters import ClusterOverview
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
@@ -226,6 +229,24 @@ async def take_overview(camera: Camera, database: Database) -> None:
     await camera.take_still("overview-failover")
 
 
+def _is_second_node_down(state: WorkflowState) -> bool:
+    reboot = state.running_reboot
+    if reboot is None or state.ring is None or reboot.step != RebootStep.REBOOT:
+        return False
+    return any(view.name == reboot.node == reboot.nodes[1].name and not view.reachable for view in state.ring.nodes)
+
+
+async def take_reboot(camera: Camera, _: Database) -> None:
+    """Reboot all nodes, and take the overview while the second node is down."""
+    await camera.until(lambda state: _troubles(state) == set())
+    await camera.idle()
+    await camera.press("O", "tab", *"sleep", "space", "3", "enter")
+    await camera._pilot.press("y")
+    await camera.until(_is_second_node_down)
+    await camera.take("reboot")
+    await camera.idle()
+
+
 @asynccontextmanager
 async def open_camera(directory: Path, folder: Path) -> AsyncIterator[Camera]:
     """Open the console on a cluster directory."""
@@ -249,7 +270,7 @@ async def run_setup(folder: Path) -> None:
         practice.down(NAME)
 
 
-async def run_overview(folder: Path, name: str) -> None:
+async def run_on_database(take: Callable[[Camera, Database], Awaitable[None]], folder: Path, name: str) -> None:
     cluster = load_running(name).to_practice() if name else practice.up("db", practice.Shape(postgresql=True))
     try:
         if not name:
@@ -259,7 +280,7 @@ async def run_overview(folder: Path, name: str) -> None:
         database = Database(cluster)
         database.wait_until_ready()
         async with open_camera(cluster.directory, folder) as camera:
-            await take_overview(camera, database)
+            await take(camera, database)
     finally:
         if not name:
             practice.down(cluster.name)
@@ -269,14 +290,16 @@ async def main() -> int:
     """Take the screenshots."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("folder", nargs="?", type=Path, default=Path(__file__).parent.parent / "screenshots")
-    parser.add_argument("--only", choices=("setup", "overview", "list"))
-    parser.add_argument("--name", default="", help="the practice cluster for the overview; its fault is not healed")
+    parser.add_argument("--only", choices=("setup", "overview", "reboot", "list"))
+    parser.add_argument("--name", default="", help="the practice cluster to use; the overview's fault is not healed")
     arguments = parser.parse_args()
     arguments.folder.mkdir(exist_ok=True)
     if arguments.only in (None, "setup"):
         await run_setup(arguments.folder)
     if arguments.only in (None, "overview"):
-        await run_overview(arguments.folder, arguments.name)
+        await run_on_database(take_overview, arguments.folder, arguments.name)
+    if arguments.only in (None, "reboot"):
+        await run_on_database(take_reboot, arguments.folder, arguments.name)
     if arguments.only in (None, "list"):
         await take_list(arguments.folder)
     return 0

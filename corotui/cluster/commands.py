@@ -8,6 +8,8 @@ from typing import Literal
 
 ServiceCommand = Literal["start", "stop", "restart"]
 
+_MAX_OPERATOR_COMMAND = 10_000  # characters
+
 
 def quote(word: str) -> str:
     """Quote one shell word. Raises ValueError for a NUL character, which a program argument cannot contain."""
@@ -19,6 +21,14 @@ def quote(word: str) -> str:
 def command(*words: str) -> str:
     """Quote and join words into a command line: `command("rm", "-f", "a b")` returns `rm -f 'a b'`."""
     return " ".join(quote(word) for word in words)
+
+
+def operator_command_fault(text: str) -> str:
+    """Return why an operator's shell command is not accepted, as a clause such as "must be …", or "" if it is."""
+    is_printable = text.replace("\n", "").replace("\t", "").isprintable()
+    if not text.strip() or len(text) > _MAX_OPERATOR_COMMAND or not is_printable:
+        return f"must be a command of 1 to {_MAX_OPERATOR_COMMAND} printable characters"
+    return ""
 
 
 class ServiceManager(StrEnum):

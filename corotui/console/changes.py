@@ -14,7 +14,7 @@ from corotui.console.render.findings import remedy_title
 from corotui.console.session import Session
 from corotui.errors import UsageError
 from corotui.rollout.approval import Approved
-from corotui.rollout.model import Plan, Request, RolloutStatus
+from corotui.rollout.model import Outcome, Plan, Request, RolloutStatus
 from corotui.workflow.state import Step
 
 if TYPE_CHECKING:  # the console opens sooner without the planners
@@ -22,6 +22,7 @@ if TYPE_CHECKING:  # the console opens sooner without the planners
     from corotui.rollout.execute.forget import ForgetPlan
     from corotui.rollout.plan.recovery import RecoveryPlan
     from corotui.rollout.qdevice.plan import DeviceRequest, QdevicePlan
+    from corotui.rollout.reboot.model import RebootPlan, RebootRequest
     from corotui.workflow.fix_plan import FixPlan
 
 
@@ -97,11 +98,26 @@ async def plan_action(console: Session, request: ActionRequest) -> PlanDialog[Ac
         raise UsageError(plan.result, changed="")
 
     async def execute(approved: Approved[ActionPlan]) -> None:
-        outcome = await actions.execute(approved)
-        if not console.state.error:
-            console.show_message(outcome.what)
+        _show_success(console, await actions.execute(approved))
 
     return PlanDialog(plan.title, plan, execute, (*plan.summary, *plan.warnings), commands=plan.commands)
+
+
+def _show_success(console: Session, outcome: Outcome) -> None:
+    if not console.state.error:
+        console.show_message(outcome.what)
+
+
+async def plan_reboot(console: Session, request: RebootRequest) -> PlanDialog[RebootPlan]:
+    """Plan a rolling reboot. Once it is confirmed, the overview shows its progress."""
+    reboots = console.workflow.reboots
+    plan = await reboots.plan(request)
+
+    async def execute(approved: Approved[RebootPlan]) -> None:
+        console.go_to_step(Step.RING)
+        _show_success(console, await reboots.execute(approved))
+
+    return PlanDialog(plan.title, plan, execute, (*plan.summary, *plan.warnings))
 
 
 async def plan_device(console: Session, request: DeviceRequest) -> PlanDialog[QdevicePlan]:
@@ -126,13 +142,17 @@ async def recover(console: Session, *, undo: bool = False) -> None:
     device = workflow.recovery.device_request(undo=undo)
 
     async def execute(approved: Approved[RecoveryPlan]) -> None:
-        await workflow.recovery.execute(approved)
+        outcome = await workflow.recovery.execute(approved)
+        if approved.plan.reboot is not None:
+            _show_success(console, outcome)
         if device is not None and not workflow.state.error:
             await plan_and_confirm(console, partial(plan_device, console, device))
 
     async def prepare() -> PlanDialog[RecoveryPlan] | None:
         plan = await workflow.recovery.plan(undo=undo)
         title = "Roll back the interrupted change" if undo else "Recover the interrupted change"
+        if plan.reboot is not None:
+            title = "End the interrupted reboot" if undo else "Continue the interrupted reboot"
         return PlanDialog(title, plan, execute, plan.summary) if plan.summary else None
 
     await plan_and_confirm(console, prepare)

@@ -13,6 +13,7 @@ from corotui.console.changes import plan_request
 from corotui.console.gate import plan_and_confirm
 from corotui.console.navigation import OVERVIEW
 from corotui.console.panes.base import StepPane, why_not_interrupted
+from corotui.console.reboot import open_reboot
 from corotui.console.render.findings import identity
 from corotui.console.render.grid import GridItem
 from corotui.console.search import Entry, search
@@ -84,6 +85,9 @@ def run_command(screen: CommandScreen, text: str) -> None:
     if command.lower() == "stop":
         _stop_node(screen.console, argument.strip())
         return
+    if command.lower() == "reboot":
+        open_reboot(screen.console, argument.split())
+        return
     if _run_action(screen.console, command.lower(), argument.split()):
         return
     found = search(all_entries(screen), text) if text.strip() else []
@@ -149,6 +153,8 @@ def _press_recovery_key(screen: CommandScreen, key: str) -> None:
     """Run the Rollout step's recovery action for the given key, or report that no rollout was interrupted."""
     if reason := why_not_interrupted(screen.console.state):
         screen.console.show_message(reason)
+    elif screen.console.state.interrupted_reboot is not None and key == "enter":
+        open_reboot(screen.console)
     else:
         screen.in_pane(Step.ROLLOUT, lambda pane: pane.press(key))
 
@@ -201,6 +207,7 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
         **{f"theme {name}": partial(screen.use_theme, name) for name in PALETTES},
         "refresh": console.discover,
         "review": partial(console.show_extra_pane, "review"),
+        "reboot": partial(open_reboot, console),  # after the older commands, which keep their abbreviations
         "undo": console.undo,
         "use sudo": partial(_use_sudo, console),
         "why": partial(console.show_extra_pane, "incidents"),  # an alias, after the command

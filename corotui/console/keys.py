@@ -137,6 +137,7 @@ LETTERS = {
     "F": "close an interrupted rollout",
     "K": "keep or roll back a failed change",
     "M": "start or end maintenance mode",
+    "O": "reboot nodes",
     "P": "choose whether to install Pacemaker too",
     "R": "restart corosync",
     "S": "start or end standby",

@@ -26,6 +26,7 @@ from corotui.console.help_topics import help_topic
 from corotui.console.keys import KeyBinding, default_key, with_own_keys
 from corotui.console.navigation import OVERVIEW, SCREEN_ORDER, SETUP_STEPS, TABS, ExtraPane, render_tabs, screen_of
 from corotui.console.panes.base import StepPane
+from corotui.console.reboot import stop_reboot
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import Row, StyledLine, mark
 from corotui.console.render.progress import describe_wait
@@ -47,6 +48,15 @@ def render_step_list(state: WorkflowState) -> list[Row]:
         first = mark("running" if is_current and is_calm else status.state)
         rows.append(Row(StyledLine(first, (status.step.title(), "strong" if is_current else ""))))
     return rows
+
+
+def _is_end_of_reboot(state: WorkflowState) -> bool:
+    """True if the last error reports the interruption of the reboot, which the header and the overview show."""
+    reboot = state.interrupted_reboot
+    progress = state.progress
+    if reboot is None or progress is None or state.outcome is None:
+        return False
+    return (progress.title, progress.error) == (reboot.title, state.error)
 
 
 class MainScreen(ConsolePart, Screen[None]):
@@ -286,9 +296,10 @@ class MainScreen(ConsolePart, Screen[None]):
     def _render_change(self, state: WorkflowState) -> None:
         """Show the last error, and the deviations and the wait of a running change, unless the pane shows them."""
         progress = state.rollout_progress
-        is_in_pane = self._wanted == Step.ROLLOUT
+        is_in_pane = self._wanted == Step.ROLLOUT and state.reboot is None
         warnings = progress.warnings if progress else ()
-        self.message_bar.failure = "" if is_in_pane and state.error in warnings else state.error
+        is_shown = (is_in_pane and state.error in warnings) or _is_end_of_reboot(state)
+        self.message_bar.failure = "" if is_shown else state.error
         hidden = progress if progress and progress.running and not is_in_pane else None
         self._deviations.failure = " ".join(warnings) if hidden else ""
         self._wait.message = describe_wait(hidden, self.style_context.now()) if hidden else ""
@@ -325,12 +336,11 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def _available_keys(self) -> Sequence[KeyBinding]:
         """Return the enabled keys for the footer, starting with Enter."""
-        console = self.console
         pane = self.pane
         if self.log_pane.has_focus:
             return with_own_keys(self._log_keys, self._chosen_global_keys)
         keys = self._pane_keys()
-        if console.stoppable and not pane.is_typing and all(key.key != "escape" for key in keys):
+        if self._escape_stops and not pane.is_typing and all(key.key != "escape" for key in keys):
             stop = KeyBinding("escape", "stop", self._go_back)
             keys = with_own_keys([stop], self._chosen_global_keys) + keys
         usable = (key for key in keys if key.disabled_reason in ("", UNSAVED_REASON))
@@ -379,6 +389,11 @@ class MainScreen(ConsolePart, Screen[None]):
     def _focused_list(self) -> RowList:
         return self.log_pane if self.log_pane.has_focus else self.pane.row_list
 
+    @property
+    def _escape_stops(self) -> bool:
+        """A reboot takes long enough to visit other screens, so Esc stops it only on the overview."""
+        return self.console.stoppable and (self._wanted == OVERVIEW or not self.console.state.running_reboot)
+
     def _go_back(self) -> None:
         """Handle Esc: clear the filter, leave the log, or run the pane's own Esc action.
 
@@ -392,7 +407,9 @@ class MainScreen(ConsolePart, Screen[None]):
         elif focused is self.log_pane:
             self.action_switch_focus()
         elif not self.pane.press("escape"):
-            if console.stoppable:
+            if self._escape_stops and console.state.running_reboot:
+                stop_reboot(console)
+            elif self._escape_stops:
                 console.stop()
             elif self._wanted == OVERVIEW:
                 console.show_message("This is the overview. Press q to quit.")

@@ -84,6 +84,8 @@ class Session:
         self._overviews = OverviewBuilder()
         self.subject: object = None
         """The node name or `GridItem` whose details were opened last."""
+        self.reboot_draft: dict[str, str] = {}
+        """The fields of the reboot form when it was last closed."""
         self.change_count = 0
         """How often the overview has changed, not counting the first reports. A result is outdated after a change."""
         self.changed_at = 0.0

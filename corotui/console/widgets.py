@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from itertools import groupby
+from itertools import groupby, pairwise
 from operator import attrgetter
 from typing import ClassVar, NamedTuple
 
@@ -97,6 +97,8 @@ class TabLine(ClickableLine):
         self.show_parts([(key and f"screen.click_tab({key!r})", text) for key, text in parts])
 
 
+_LABEL_WIDTH = 10  # minimum cells for the labels of a form
+YES_OR_NO = ("yes", "no")
 _MAX_LINES = 6  # lines of a message that are shown
 
 
@@ -439,20 +441,26 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
 # Input
 
 
-class _YesNoInput(Input):
-    """A field for yes or no. Space switches between them, and typing replaces the value."""
+class _ChoiceInput(Input):
+    """A field in which Space switches to the next choice, and typing replaces the value."""
+
+    def __init__(self, value: str, hint: str, choices: Sequence[str]) -> None:
+        super().__init__(value, placeholder=hint, select_on_focus=True)
+        self.cursor_blink = False
+        self._choices = choices
 
     def on_key(self, event: events.Key) -> None:
-        if event.key == "space":
+        is_typing = self.selection.is_empty and self.value.endswith(",")  # the space after a comma in a list
+        if event.key == "space" and not is_typing:
             event.stop()
             event.prevent_default()
-            self.value = "no" if self.value.strip().lower() in ("yes", "y") else "yes"
+            following = dict(pairwise((*self._choices, self._choices[0])))
+            self.value = following.get(self.value.strip(), self._choices[0])
             self.select_all()
 
 
 def _field(value: str = "", hint: str = "") -> Input:
-    is_choice = value in ("yes", "no")
-    field = (_YesNoInput if is_choice else Input)(value, placeholder=hint, select_on_focus=is_choice)
+    field = Input(value, placeholder=hint, select_on_focus=False)
     field.cursor_blink = False
     return field
 
@@ -527,20 +535,23 @@ class _LinesInput(Input):
     """A field that keeps all lines of pasted text and shows a marker for them. `Input` keeps only the first line."""
 
     def __init__(self, value: str, hint: str) -> None:
-        super().__init__(value, placeholder=hint, select_on_focus=False)
-        self.cursor_blink = False
         self._pasted: dict[str, str] = {}  # by marker
+        super().__init__(self._shown_text(value), placeholder=hint, select_on_focus=False)
+        self.cursor_blink = False
 
     def on_paste(self, event: events.Paste) -> None:
         event.stop()
         event.prevent_default()
-        text = event.text.strip()
+        self.replace(self._shown_text(event.text.strip()), *self.selection)
+
+    def _shown_text(self, text: str) -> str:
+        """Return a single line as it is. Keep several lines, and return their marker."""
         lines = text.splitlines()
-        if len(lines) > 1:
-            marker = f"<paste {len(self._pasted) + 1}: {len(lines)} lines>"
-            self._pasted[marker] = f"\n{text}\n"
-            text = marker
-        self.replace(text.replace("\t", " "), *self.selection)
+        if len(lines) <= 1:
+            return text.replace("\t", " ")
+        marker = f"<paste {len(self._pasted) + 1}: {len(lines)} lines>"
+        self._pasted[marker] = f"\n{text}\n".replace("\r\n", "\n").replace("\r", "\n")  # terminals paste \r for \n
+        return marker
 
     def on_key(self, event: events.Key) -> None:
         """Make Backspace delete a whole marker."""
@@ -566,7 +577,6 @@ class FormFields(ConsolePart, Vertical):
     DEFAULT_CSS = """
     FormFields { height: auto; }
     FormFields Horizontal { height: 1; }
-    FormFields StatusLine { width: 10; }
     FormFields Input { border: none; height: 1; padding: 0; width: 1fr; background: $panel; margin: 0 1 0 0; }
     """
     BINDINGS: ClassVar[list[BindingType]] = [
@@ -574,22 +584,34 @@ class FormFields(ConsolePart, Vertical):
         Binding("up,shift+tab", "move(-1)", show=False),
     ]
 
-    def __init__(self, hints: Mapping[str, str], values: Mapping[str, str], multiline: Collection[str] = ()) -> None:
+    def __init__(
+        self,
+        hints: Mapping[str, str],
+        values: Mapping[str, str],
+        multiline: Collection[str] = (),
+        choices: Mapping[str, Sequence[str]] | None = None,
+    ) -> None:
         """Create the form fields.
 
         `hints` maps each label to its placeholder, and `values` maps labels to initial values. The fields in
-        `multiline` accept pasted text with several lines.
+        `multiline` accept pasted text with several lines. In the fields in `choices`, Space switches the value.
         """
         super().__init__(classes="field")
-        self._inputs = {
-            label: (_LinesInput if label in multiline else _field)(values.get(label, ""), hint)
-            for label, hint in hints.items()
-        }
+        self._label_width = max([_LABEL_WIDTH, *(len(label) + 2 for label in hints)])
+        self._inputs: dict[str, Input] = {}
+        for label, hint in hints.items():
+            value = values.get(label, "")
+            if choices and label in choices:
+                self._inputs[label] = _ChoiceInput(value, hint, choices[label])
+            else:
+                self._inputs[label] = (_LinesInput if label in multiline else _field)(value, hint)
 
     def compose(self) -> ComposeResult:
         for label, field in self._inputs.items():
             with Horizontal():
-                yield StatusLine(StyledLine(" ", (label, "context")))
+                caption = StatusLine(StyledLine(" ", (label, "context")))
+                caption.styles.width = self._label_width
+                yield caption
                 yield field
 
     @property

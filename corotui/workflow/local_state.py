@@ -79,9 +79,11 @@ class LocalState:
         # Imported here because the console's first screen does not need the journal.
         from corotui.rollout.history.generations import describe_no_earlier_conf
         from corotui.rollout.history.journal import describe_lost_journal, interrupted_rollout
+        from corotui.workflow.reboot_status import read_reboot_status
 
         return {
             "interrupted": interrupted_rollout(self._directory),
+            "reboot": read_reboot_status(self._directory),
             "lost_journal": describe_lost_journal(self._directory),
             "no_earlier_conf": describe_no_earlier_conf(self._directory),
         }

@@ -124,7 +124,8 @@ def _configuration(state: WorkflowState) -> NextAction:
 def _rollout(state: WorkflowState) -> NextAction:
     plan = state.plan
     if state.interrupted:
-        return NextAction("Recover the interrupted change", NextActionKind.RECOVER)
+        label = "Recover the interrupted change" if state.reboot is None else "Continue the reboot"
+        return NextAction(label, NextActionKind.RECOVER)
     if plan is None or state.conf is None:
         reason = "Press r to make a plan." if state.conf is not None else "Save the configuration first."
         return NextAction("Roll out", NextActionKind.APPLY, reason=reason)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
+from corotui.cluster.events import Event, StepChanged
+from corotui.cluster.model import Cluster
 from corotui.directory import Directory
-from corotui.errors import UsageError
+from corotui.errors import CorotuiError, UsageError
 from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.rollout.approval import Approved
 from corotui.rollout.model import Outcome, PlanOptions
@@ -22,10 +25,20 @@ from corotui.ssh.fanout import Shells
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
+from corotui.workflow.reboot_status import read_reboot_status
 from corotui.workflow.rollout import Rollout
 from corotui.workflow.unfinished import refuse_unfinished
 
 _MOVES_RESOURCES = PlanOptions(move_resources=True, pause_ha=False)
+
+
+def chosen_nodes(cluster: Cluster, words: Sequence[str]) -> tuple[str, ...]:
+    """Return the names of the nodes that an operator has given by name or host. Raises UsageError if one is unknown."""
+    names = [node.name for node in cluster.nodes]
+    chosen = tuple(dict.fromkeys(map(cluster.name_of, words)))
+    if unknown := [name for name in chosen if name not in names]:
+        raise UsageError(f"cluster.toml has no node {unknown[0]!r}. Its nodes are {', '.join(names)}.", changed="")
+    return chosen
 
 
 @dataclass
@@ -43,9 +56,7 @@ class Reboots(Operations):
         Raises UsageError for an unknown node, and the error of a node that is unreachable.
         """
         names = self.state.node_names
-        chosen = tuple(dict.fromkeys(map(self.state.cluster.name_of, request.nodes)))
-        if unknown := [name for name in chosen if name not in names]:
-            raise UsageError(f"cluster.toml has no node {unknown[0]!r}. Its nodes are {', '.join(names)}.", changed="")
+        chosen = chosen_nodes(self.state.cluster, request.nodes)
         request = replace(request, nodes=chosen)
         async with self.store.busy("planning the reboot"):
             refusal = refuse_unfinished(self.directory)
@@ -90,4 +101,10 @@ class Reboots(Operations):
 
     async def _context(self) -> RebootContext:
         access = RebootAccess(await self.shells.reconnecting(), self.shells.disconnect, self.shells.confirm)
-        return RebootContext(self.directory, access, self.store.report, self.store.stop_request)
+        return RebootContext(self.directory, access, self._report, self.store.stop_request)
+
+    def _report(self, event: Event) -> None:
+        if isinstance(event, StepChanged):
+            with suppress(CorotuiError):  # a status that cannot be read must not stop the reboot
+                self.store.update(reboot=read_reboot_status(self.directory), interrupted="")
+        self.store.report(event)

@@ -33,6 +33,7 @@ from corotui.workflow.log_events import MAX_RING_EVENTS, SHOWN_PERIOD, LiveLogEv
 from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
+from corotui.workflow.reboot_status import read_reboot_status, reboot_status
 from corotui.workflow.state import Progress, ProgressKind, WorkflowState
 from corotui.workflow.unfinished import with_unfinished
 
@@ -221,13 +222,16 @@ class WatchedRing(Operations):
         elif self.state.interrupted and run is None:  # another process has recovered it
             self.store.update(progress=None, plan=None, error="", outcome=None, **self.local.read_journal())
             self.local.refresh_if_changed()
+        elif self.state.reboot is not None and self.state.reboot != read_reboot_status(self.directory):
+            self.store.update(**self.local.read_journal())  # a recovery has failed again since the last poll
 
     async def _follow_run(self, run: RunRecord) -> None:
         holder = self.directory.lock_holder
+        reboot = reboot_status(run, (), is_running=True)
         shown = Progress(
             ProgressKind.ROLLOUT,
             run.title,
-            STEPS,
+            STEPS if reboot is None else reboot.steps,
             self.state.node_names,
             running=True,
             in_this_process=False,
@@ -247,6 +251,8 @@ class WatchedRing(Operations):
                 shown = shown.after(event)
             if not is_running or not run.is_unfinished:
                 break
+            if reboot is not None:
+                self.store.update(reboot=read_reboot_status(self.directory))
             self.store.update(progress=shown, interrupted="")
             await asyncio.sleep(_POLL_INTERVAL)
         self.store.update(progress=replace(shown.ended(), result=run.state), plan=None, **self.local.read_journal())

@@ -26,6 +26,7 @@ if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.rollout.history.journal import RunState
     from corotui.rollout.members import MemberRecord, PendingChange
     from corotui.rollout.model import Outcome, Plan
+    from corotui.rollout.reboot.model import ServiceMove
     from corotui.workflow.earlier_files import Files
 
 
@@ -171,6 +172,50 @@ class Progress:
 
 
 @dataclass(frozen=True, slots=True)
+class NodeRebootStatus:
+    """How far a rolling reboot has come with one node."""
+
+    name: str
+    pacemaker_name: str = ""
+    cells: Mapping[str, ProgressCell] = field(default_factory=dict)
+    """The steps that have begun, by name."""
+    moves: tuple[ServiceMove, ...] = ()
+    """The interruptions of services that the plan has announced for the node."""
+    is_out: bool = False
+    """True if the reboot has put the node in standby or stopped it."""
+    is_finished: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class RebootStatus:
+    """A rolling reboot that is running or was interrupted, as the journal shows it."""
+
+    title: str
+    began: float
+    """When the reboot began, in Unix seconds."""
+    steps: tuple[str, ...]
+    """The steps of each node, in order."""
+    nodes: tuple[NodeRebootStatus, ...]
+    """The nodes in the order of their reboots."""
+    node: str = ""
+    """The node that is being worked on, or at which the reboot has stopped. Empty between two nodes."""
+    step: str = ""
+    """The latest step."""
+    is_running: bool = False
+    cause: str = ""
+    """Why the reboot was interrupted; empty while it is running."""
+    output: tuple[str, ...] = ()
+    """The last lines of the operator's command, if it has failed."""
+
+    @property
+    def absent_node(self) -> NodeRebootStatus | None:
+        """The node that the running reboot keeps out of service on purpose, or None."""
+        if not self.is_running or self.step == self.steps[0]:  # the first step only checks
+            return None
+        return next((node for node in self.nodes if node.name == self.node), None)
+
+
+@dataclass(frozen=True, slots=True)
 class MemberEdit:
     """A proposed membership change, with the resulting cluster.toml and corosync.conf."""
 
@@ -249,6 +294,8 @@ class WorkflowState:
     """The cluster events, oldest first."""
     interrupted: str = ""
     """The title of an interrupted rollout that needs recovery; empty if there is none."""
+    reboot: RebootStatus | None = None
+    """The rolling reboot that is running in any process or was interrupted; None if there is none."""
     lost_journal: str = ""
     """A warning if the journal was lost, so that an interrupted rollout cannot be detected; otherwise empty."""
     no_earlier_conf: str = ""
@@ -360,11 +407,22 @@ class WorkflowState:
         """The current progress table if it belongs to a rollout; otherwise None."""
         return self.progress if self.progress is not None and self.progress.kind is ProgressKind.ROLLOUT else None
 
+    @property
+    def running_reboot(self) -> RebootStatus | None:
+        """The reboot if a process is working on it; otherwise None."""
+        return self.reboot if self.reboot is not None and self.reboot.is_running else None
+
+    @property
+    def interrupted_reboot(self) -> RebootStatus | None:
+        """The reboot if it needs a recovery; otherwise None."""
+        return self.reboot if self.reboot is not None and not self.reboot.is_running else None
+
 
 class JournalStatus(TypedDict):
     """The fields of WorkflowState that are read from the journal."""
 
     interrupted: str
+    reboot: RebootStatus | None
     lost_journal: str
     no_earlier_conf: str
 
@@ -397,6 +455,7 @@ class StateChanges(TypedDict, total=False):
     plan_options: PlanOptions
     ring_events: tuple[RingEvent, ...]
     interrupted: str
+    reboot: RebootStatus | None
     lost_journal: str
     no_earlier_conf: str
     member_edit: MemberEdit | None

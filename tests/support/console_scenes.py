@@ -17,7 +17,7 @@ from corotui.rollout.overrides import Override, Refusal
 from corotui.workflow.state import NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states as states
 from tests.support import incident_samples as samples
-from tests.support import overviews, reviews
+from tests.support import overviews, reboot_states, reviews
 from tests.support.states import NAMES, NOW, facts
 
 FINGERPRINT = "SHA256:1hCwNQV9mXDvGZL5sRP3hHcu2zFQk2Q0eZqzT1pLbCE"
@@ -172,6 +172,10 @@ PANES: tuple[Scene, ...] = (
     Scene("overview-stale", overviews.database(age=42)),
     Scene("overview-large", overviews.large()),
     Scene("overview-proxmox", overviews.proxmox()),
+    Scene("reboot-running", reboot_states.rebooting()),
+    Scene("reboot-followed", reboot_states.followed()),
+    Scene("reboot-failed", reboot_states.failed()),
+    Scene("reboot-failed-in-setup", replace(reboot_states.failed(), step=Step.ROLLOUT)),
     Scene("details-service", overviews.failed_group(), ("down", "down", "down", "enter")),
     Scene("details-node", overviews.failed_group(), ("enter",)),
     Scene("ring-empty", _without_ring(busy=False), pane="ring"),
@@ -224,6 +228,8 @@ DIALOGS: tuple[Scene, ...] = (
     Scene("dialog-add-qdevice", states.ring(), ("v",)),
     Scene("dialog-move", overviews.database(), ("down", "down", "down", "m")),
     Scene("dialog-maintenance", overviews.database(), ("M",)),
+    Scene("dialog-reboot", overviews.database(), ("O",)),
+    Scene("dialog-recover-reboot", reboot_states.failed(), ("O",)),
     Scene("dialog-quit", states.rolling(), ("q",)),
     Scene("dialog-difference", states.configured(), ("D",)),
     Scene(

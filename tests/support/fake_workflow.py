@@ -34,6 +34,8 @@ from corotui.rollout.model import (
 )
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.qdevice.plan import DeviceRequest, QdevicePlan, QdeviceStep
+from corotui.rollout.reboot.model import RebootPlan, RebootRequest
+from corotui.rollout.reboot.plan_text import plan_sentences
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.earlier_files import Files
 from corotui.workflow.edit import Edit
@@ -43,6 +45,7 @@ from corotui.workflow.setup_errors import remedy_commands
 from corotui.workflow.state import MemberEdit, NodeStatus, Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 from tests.support.console_states import CONF
+from tests.support.reboot_states import CYCLES
 from tests.support.states import NOW
 
 DONE = Outcome(RolloutStatus.DONE, "Done.")
@@ -70,6 +73,7 @@ class FakeWorkflow(Workflow):
     edit = nodes = members = rollout = ring = doctor = incidents = resilience = property(lambda self: self)
     qdevice = property(lambda self: FakeQdevice(self))
     actions = property(lambda self: FakeActions(self))
+    reboots = property(lambda self: FakeReboots(self))
     fixes = property(lambda self: FakeFixes(self))
     pull = property(lambda self: FakePull(self))
     recovery = property(lambda self: FakeRecovery(self))
@@ -282,6 +286,20 @@ class FakeActions:
 
     async def execute(self, approved: Approved[ActionPlan]) -> Outcome:
         await self.workflow._work("action", approved.plan.request)
+        return DONE
+
+
+@dataclass
+class FakeReboots:
+    workflow: FakeWorkflow
+
+    async def plan(self, request: RebootRequest) -> RebootPlan:
+        await self.workflow._work("plan_reboot", request)
+        cycles = tuple(cycle for cycle in CYCLES if not request.nodes or cycle.node in request.nodes)
+        return RebootPlan(request, cycles, tuple(plan_sentences(request, cycles, ())))
+
+    async def execute(self, approved: Approved[RebootPlan]) -> Outcome:
+        await self.workflow._work("reboot", approved.plan.request)
         return DONE
 
 

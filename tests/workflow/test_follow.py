@@ -10,8 +10,10 @@ import pytest
 from corotui.cluster.events import ProgressState
 from corotui.directory import Directory
 from corotui.rollout.history.journal import RESOURCES, Journal, RunState, interrupted_rollout
+from corotui.rollout.reboot.model import RebootStep
 from corotui.workflow.state import WorkflowState
 from corotui.workflow.workflow import Workflow
+from tests.support import reboot_states
 
 
 async def wait_for_state(workflow: Workflow, condition: Callable[[WorkflowState], object]) -> None:
@@ -48,6 +50,24 @@ async def test_change_whose_process_is_gone_is_interrupted(workflow: Workflow, d
         await wait_for_state(workflow, lambda state: state.progress)
     await following
     assert workflow.state.interrupted == "Restart"
+
+
+async def test_reboot_of_another_process_is_followed_with_its_own_steps_until_it_is_killed(
+    workflow: Workflow, directory: Directory
+) -> None:
+    with Journal(directory) as journal, directory.lock():
+        run = journal.begin("Reboot", reboot_states.RECORD.to_json())
+        journal.add_entries(run, RebootStep.COMMAND, ProgressState.RUNNING, ["node3"])
+        following = asyncio.create_task(workflow.ring.follow())
+        await wait_for_state(workflow, lambda state: state.progress)
+        reboot = workflow.state.running_reboot
+        assert workflow.state.progress.steps == reboot.steps == tuple(RebootStep)
+        assert [node.name for node in reboot.nodes] == ["node1", "node3", "node2"]
+        assert (reboot.absent_node.name, reboot.step) == ("node3", RebootStep.COMMAND)
+    await following
+    reboot = workflow.state.interrupted_reboot
+    assert (reboot.node, reboot.absent_node) == ("node3", None)
+    assert reboot.cause
 
 
 def test_unfinished_change_is_reported_as_interrupted_while_another_command_runs(directory: Directory) -> None:

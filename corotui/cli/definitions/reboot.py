@@ -8,10 +8,9 @@ import re
 from corotui.cli.definitions.arguments import add_flag, add_move_overrides, add_service_options
 from corotui.cli.definitions.command import Group
 from corotui.cli.parser import Parser
+from corotui.cluster.commands import operator_command_fault
 
 GROUP = Group("Patch")
-
-_MAX_COMMAND = 10_000  # characters
 
 
 @GROUP.command(
@@ -57,9 +56,8 @@ def reboot(parser: Parser) -> None:
 
 def _shell_command(text: str) -> str:
     """Parse a command for the nodes. An empty shell variable must not silently skip the patching or the check."""
-    is_printable = text.replace("\n", "").replace("\t", "").isprintable()
-    if not text.strip() or len(text) > _MAX_COMMAND or not is_printable:
-        raise argparse.ArgumentTypeError(f"must be a command of 1 to {_MAX_COMMAND} printable characters")
+    if fault := operator_command_fault(text):
+        raise argparse.ArgumentTypeError(fault)
     return text
 
 

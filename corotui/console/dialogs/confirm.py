@@ -90,7 +90,7 @@ def quit_dialog(work: str) -> Sheet:
 
     if_stopped = (
         "If you stop the operation, it ends at the next safe point. A rollout applies to all nodes or to none, and a "
-        "rolling restart ends after the current node."
+        "rolling restart or reboot ends after the current node."
     )
     if_left = (
         "If you let it run, it continues in this terminal, even if the terminal is lost. Open the console again to "

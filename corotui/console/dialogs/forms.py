@@ -53,6 +53,18 @@ class Form(Dialog[None]):
             self.problem = str(error)
             self.update_content()
 
+    def refuse(self, field: str, problem: str) -> UsageError:
+        """Focus an invalid field, and return the error to raise."""
+        self.form.edit(field)
+        return UsageError(problem, changed="")
+
+    def is_yes(self, field: str) -> bool:
+        """Return the value of a field for yes or no, which may be empty for no. Raises UsageError."""
+        value = self.form.values[field].lower()
+        if value not in ("yes", "no", "y", "n", ""):
+            raise self.refuse(field, f'"{field}" must be yes or no.')
+        return value in ("yes", "y")
+
 
 def typed_directory(text: str, here: Path) -> Path:
     """Return the absolute form of a directory that the operator typed, relative to `here`.

@@ -15,7 +15,7 @@ from corotui.cluster.node_list import NodeList, parse_node_list
 from corotui.cluster.phrasing import format_count
 from corotui.console.dialogs.forms import Form
 from corotui.console.render.layout import RenderContext, Row, mark
-from corotui.console.widgets import FormFields
+from corotui.console.widgets import YES_OR_NO, FormFields
 from corotui.errors import UsageError
 
 
@@ -57,7 +57,7 @@ class NodeListForm(Form):
         }
         title = f"Edit the ssh settings of {changed.name}" if changed else title
         text = "Tab or ↓: next field. Space: switch sudo. Enter: save. Esc: cancel."
-        fields = FormFields(self.HINTS, values, multiline=("host",))
+        fields = FormFields(self.HINTS, values, multiline=("host",), choices={"sudo": YES_OR_NO})
         super().__init__(title, text, "save", fields, lambda values: save(self._parse(values)))
         self._changed = changed
         self._preview: NodeList | None = None
@@ -82,37 +82,30 @@ class NodeListForm(Form):
         notes = [row for note in self._preview.notes for row in context.text(note, first=mark("needs"))]
         return [*notes, *context.text(f"{format_count(len(nodes), 'node')}: {listed}")]
 
-    def _refuse(self, field: str, problem: str) -> UsageError:
-        self.form.edit(field)
-        return UsageError(problem, changed="")
-
     def _parse(self, values: Mapping[str, str]) -> NodeList:
         if not values["host"]:
-            raise self._refuse("host", "Enter a host name or address.")
+            raise self.refuse("host", "Enter a host name or address.")
         try:
             listed = parse_node_list([values["host"]])
         except UsageError as error:
             error.changed = ""
-            raise self._refuse("host", str(error)) from None
+            raise self.refuse("host", str(error)) from None
         if values["name"] and len(listed.entries) > 1:
-            raise self._refuse("name", "A name applies to one node. Leave it empty, and write NAME=HOST in the list.")
+            raise self.refuse("name", "A name applies to one node. Leave it empty, and write NAME=HOST in the list.")
         for field, fault in (("name", name_fault), ("user", user_fault), ("key", path_fault), ("through", jump_fault)):
             if values[field] and (problem := fault(values[field])):
-                raise self._refuse(field, f"{values[field]!r} {problem}.")
+                raise self.refuse(field, f"{values[field]!r} {problem}.")
         ssh = self._ssh(values)
         return replace(listed, entries=tuple(self._completed(entry, values["name"], ssh) for entry in listed.entries))
 
     def _ssh(self, values: Mapping[str, str]) -> Ssh:
         port = values["port"]
         if port and not (port.isascii() and port.isdigit() and 0 < int(port[:6]) < 65536):
-            raise self._refuse("port", f"{port!r} is not a valid port. Use a number from 1 to 65535.")
-        sudo = values["sudo"].lower()
-        if sudo not in ("yes", "no", "y", "n", ""):
-            raise self._refuse("sudo", "sudo must be yes or no.")
+            raise self.refuse("port", f"{port!r} is not a valid port. Use a number from 1 to 65535.")
         return Ssh(
             user=values["user"] or None,
             port=int(port) if port else None,
-            sudo=sudo in ("yes", "y"),
+            sudo=self.is_yes("sudo"),
             jump=values["through"] or None,
             key=values["key"] or None,
         )

@@ -135,6 +135,7 @@ _ALL = (
     _action("maintenance", "M"),
     _action("move", "m"),
     _action("clean-up", "C"),
+    _action("reboot", "O"),
     _disruptive("restart", "R", "ring"),
     _disruptive("stop", "s", "ring"),
     _disruptive("start", "t", "ring"),

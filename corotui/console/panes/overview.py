@@ -13,26 +13,31 @@ from corotui.console.actions import action_keys
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.panes.details import render_subject
+from corotui.console.reboot import reboot_key
 from corotui.console.render.grid import GridItem, render_grid
 from corotui.console.render.header import is_planned_work
-from corotui.console.render.layout import WIDE, LazyRow, RenderContext, Row, StyledLine, sections
+from corotui.console.render.layout import BLANK_ROW, WIDE, LazyRow, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.overview import (
     HEALTHY_NODES,
+    render_condition,
     render_nodes,
     render_problems,
     stale_services_time,
 )
+from corotui.console.render.reboot import is_explained, planned_condition, render_interruption, render_reboot
 from corotui.console.render.ring import as_planned, render_corosync, render_events
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
 from corotui.ring.model import Ring
 from corotui.ring.overview.grid import GridRow
 from corotui.ring.overview.model import Overview, TroubleKind
-from corotui.workflow.state import WorkflowState
+from corotui.ring.overview.nodes import OverviewNode
+from corotui.workflow.state import RebootStatus, WorkflowState
 
 _MAX_UNFOLDED_ROWS = 12  # with more services and resources, only the services that need attention start unfolded
 _MIN_EVENTS_HEIGHT = 4  # lines, including the rule
 _MIN_HEIGHT = 12  # lines of the pane below which the events are hidden
+_TALL_OUTPUT_LINES = 5  # lines of a failed command that a tall pane shows
 _TALL = 30  # lines of the pane from which it shows more problems, and a wide pane also shows the details
 
 
@@ -61,11 +66,17 @@ class OverviewPane(ClusterPane):
     # Rendering
 
     def title(self) -> str:
-        return ""  # the navigation line names the screen
+        reboot = self.state.reboot
+        return "" if reboot is None else reboot.title  # the navigation line names the screen
 
     def summary(self, state: WorkflowState) -> str:
         filter_text = self.row_list.filter_text
-        return f"filter: {filter_text}" if filter_text else ""
+        if filter_text:
+            return f"filter: {filter_text}"
+        progress = state.progress
+        if state.running_reboot is None or progress is None or progress.in_this_process:
+            return ""
+        return f"run by {progress.operator or 'another corotui'}"
 
     @property
     def _is_tall(self) -> bool:
@@ -76,14 +87,35 @@ class OverviewPane(ClusterPane):
         overview = self.console.overview
         if ring is None or overview is None:
             return context.text("Querying the nodes." if state.nodes else "Press 1 to add nodes.")
+        reboot = state.reboot
+        if reboot is not None:
+            ring = replace(ring, findings=tuple(item for item in ring.findings if not is_explained(item, reboot)))
         problems = render_problems(ring, overview, context, most=6 if self._is_tall else 2)
         if any(trouble.kind is TroubleKind.COROSYNC_STOPPED for trouble in overview.troubles):
             problems += context.note("Press t to start corosync, or 1 to set up the cluster.")
         is_open = HEALTHY_NODES in self._toggled or bool(self.row_list.filter_text)
-        nodes = render_nodes(ring, overview.nodes, context, is_open=is_open)
+        nodes = render_nodes(ring, overview.nodes, context, is_open=is_open, condition=self._render_condition)
         services = self._render_services(ring, overview, context)
-        rows = sections([*self.render_operation_note(state, context), *problems], nodes, services)
-        return [LazyRow(partial(_planned, row), row.about) for row in rows] if is_planned_work(state) else rows
+        note = [] if state.running_reboot else self.render_operation_note(state, context)
+        rows = sections([*note, *problems], nodes, services)
+        if is_planned_work(state, overview.troubles):
+            rows = [LazyRow(partial(_planned, row), row.about) for row in rows]
+        if reboot is None:
+            return rows
+        return [*self._render_reboot(reboot, context), *([] if note or problems else [BLANK_ROW]), *rows]
+
+    def _render_reboot(self, reboot: RebootStatus, context: RenderContext) -> list[Row]:
+        rows = render_reboot(reboot, context)
+        if not reboot.is_running:
+            return rows + render_interruption(reboot, context, _TALL_OUTPUT_LINES if self._is_tall else 0)
+        if self.console.stoppable and self.workflow.stop_requested():
+            rows += context.text("The reboot stops after the current node.", style="needs", first=mark("needs"))
+        return rows
+
+    def _render_condition(self, node: OverviewNode) -> StyledLine:
+        reboot = self.state.reboot
+        planned = "" if reboot is None else planned_condition(node.name, node.condition, reboot)
+        return StyledLine(mark("busy"), planned) if planned else render_condition(node)
 
     def _render_services(self, ring: Ring, overview: Overview, context: RenderContext) -> list[Row]:
         """Return the grid, or the link matrix of a cluster without services."""
@@ -121,6 +153,8 @@ class OverviewPane(ClusterPane):
         width, height = self.last_size
         has_preview = self._is_tall and width >= WIDE
         least = height * 2 // 5 if has_preview else min(_MIN_EVENTS_HEIGHT, 2 + len(self.state.ring_events))
+        if self.state.reboot is not None and not has_preview:
+            least = 0  # the services matter more
         below = max(least, height - len(self.row_list.rows) - 2) if height >= _MIN_HEIGHT else 0
         self._below.styles.height = below
         self._preview.display = has_preview
@@ -149,7 +183,9 @@ class OverviewPane(ClusterPane):
         # Beside a list of services, a bare "start" would seem to mean the selected service.
         labels = {"R": "restart nodes", "s": "stop node", "t": "start nodes"}
         corosync = [replace(key, label=labels.get(key.key, key.label)) for key in self.corosync_keys(state, node)]
-        return (*actions, self._fold_key(), *corosync, self.discover_key())
+        reboot = reboot_key(self.console, node)
+        others = (self._fold_key(), *corosync, self.discover_key())
+        return (reboot, *actions, *others) if state.interrupted_reboot else (*actions, reboot, *others)
 
     def _fold_key(self) -> KeyBinding:
         selected = self.selected

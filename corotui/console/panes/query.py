@@ -13,6 +13,14 @@ from corotui.workflow.state import Step, WorkflowState
 SETTLE_TIME = 3.0  # seconds without a change of the cluster before an outdated result is refreshed
 
 
+def _render_reboot_note(state: WorkflowState, context: RenderContext) -> list[Row]:
+    nodes = () if state.reboot is None else state.reboot.nodes
+    texts = [
+        f"A reboot has taken {node.name} out of service, which affects this result." for node in nodes if node.is_out
+    ]
+    return context.text(*texts, first=mark("busy"))
+
+
 class QueryPane(StepPane):
     """A pane that runs `query_nodes` when it is shown, as soon as no other operation is running."""
 
@@ -64,6 +72,11 @@ class QueryPane(StepPane):
         return self.first_shown_at(self.result(state))
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        if state.running_reboot is not None and self.console.stoppable:
+            return context.text("This screen is available after the reboot. The overview shows the cluster meanwhile.")
+        return sections(_render_reboot_note(state, context), self._render_aged_result(state, context))
+
+    def _render_aged_result(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         rows = self.render_result(state, context)
         if not self.is_outdated:
             return rows

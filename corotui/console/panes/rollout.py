@@ -19,16 +19,18 @@ from corotui.console.panes.base import StepPane, why_not_interrupted
 from corotui.console.render.impact import render_impact, render_outages
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.progress import render_progress
+from corotui.console.render.reboot import render_interruption, render_reboot
 from corotui.rollout.history.journal import COMMIT, LEAVE, UNDO, RunState
 from corotui.rollout.model import ABSENT, KeyAction, NodePlan, Plan
 from corotui.rollout.new_nodes import ManualStep
 from corotui.rollout.plan.report import diffs_by_content
-from corotui.workflow.state import Progress, Step, WorkflowState
+from corotui.workflow.state import Progress, RebootStatus, Step, WorkflowState
 
 if TYPE_CHECKING:
     from corotui.workflow.pull import PullPlan
 
 _LIVE_LINES = 40  # log lines shown beside the progress
+_OUTPUT_LINES = 5  # lines of a reboot's failed command
 _ACTIVE_STATES = (ProgressState.FAILED, ProgressState.RUNNING, ProgressState.WAITING)
 
 
@@ -39,6 +41,8 @@ def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[L
     """
     progress = state.rollout_progress
     plan = state.plan
+    if state.reboot is not None:
+        return _render_reboot(state.reboot, context)
     if progress is not None and progress.running:
         under_way = partial(_render_progress, progress)
         if context.width < WIDE:
@@ -58,6 +62,14 @@ def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[L
             text = "Creating the plan."
         return sections(above, [] if state.interrupted else context.text(text))
     return sections(above, context.side_by_side(partial(render_plan, plan), partial(render_diffs, plan)))
+
+
+def _render_reboot(reboot: RebootStatus, context: RenderContext) -> list[Row]:
+    rows = [*context.text(reboot.title, style="strong"), *render_reboot(reboot, context)]
+    if reboot.is_running:
+        return rows
+    text = "Enter continues the reboot. x brings the current node back and ends it. F ends it without any change."
+    return sections(rows, render_interruption(reboot, context, _OUTPUT_LINES), context.note(text))
 
 
 def _render_interrupted(state: WorkflowState, context: RenderContext) -> list[Row]:
@@ -206,6 +218,8 @@ def describe_changes(progress: Progress) -> str:
     leaving = progress.cells.get(LEAVE, {})
     states = [cell.state for node, cell in commits.items() if node]
     if all(state is ProgressState.TODO for state in states):
+        if COMMIT not in progress.steps:  # a reboot or an everyday action changes the nodes from its first step
+            return ""
         if progress.running:
             return "The nodes are not changed until the commit step."
         return "No node was changed." if progress.error else ""
@@ -255,7 +269,7 @@ class RolloutPane(StepPane):
         progress = state.rollout_progress
         if progress is not None and progress.running:
             stop = KeyBinding("escape", "stop", self.console.stop, "stop at the next safe point")
-            return (stop,) if self.console.stoppable else ()
+            return (stop,) if self.console.stoppable and not state.running_reboot else ()
         reason = self.console.refusal()
         no_conf = "" if state.conf is not None else "There is no corosync.conf yet."
         no_file = "" if nodes_by_conf(state) else "No node has a corosync.conf."
@@ -273,7 +287,9 @@ class RolloutPane(StepPane):
         go_back = partial(self.confirm_change, partial(changes.plan_restore, self.console))
         restore = KeyBinding("b", "roll back", go_back, about_restore, reason or state.no_earlier_conf)
         roll_back = partial(self.start, partial(changes.recover, self.console, undo=True))
-        undo = KeyBinding("x", "undo rollout", roll_back, about_undo, not_interrupted)
+        undo = KeyBinding(
+            "x", "undo reboot" if state.reboot else "undo rollout", roll_back, about_undo, not_interrupted
+        )
         if state.interrupted:
             close = partial(self.confirm_change, partial(changes.plan_forget, self.console))
             forget = KeyBinding("F", "forget", close, about_forget, reason)

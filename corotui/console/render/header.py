@@ -17,6 +17,7 @@ from corotui.console.render.layout import (
     spread,
 )
 from corotui.console.render.overview import stale_services_time
+from corotui.console.render.reboot import describe_reboot, is_planned_outage, without_planned
 from corotui.pacemaker.services import ServiceState
 from corotui.ring.model import Ring
 from corotui.ring.overview.grid import RowKind
@@ -45,12 +46,17 @@ def render_header(
     overview = overview or make_overview(ring)
     members = _describe_members(ring)
     stale = _describe_age(ring, context.now)
-    if not stale and not overview.troubles:
+    if not stale and not overview.troubles and state.reboot is None:
         left = StyledLine(branded, "   ", mark("up"), "healthy")
         right = StyledLine(_describe_services(overview), f"{members} ")
         return spread(left, right if left.width + right.width < context.width else f"{members} ", context.width)
-    glyph, style = _look(state, overview.troubles, is_stale=bool(stale))
-    texts = _describe_troubles(overview.troubles, ring, stale)
+    troubles: Sequence[Trouble] = overview.troubles
+    facts = [stale] if stale else []
+    if state.reboot is not None:
+        troubles = without_planned(troubles, state.reboot)
+        facts.append(describe_reboot(state.reboot))
+    glyph, style = _look(state, troubles, is_stale=bool(stale))
+    texts = _describe_troubles(troubles, ring, facts)
     lefts = [StyledLine(" ", name, f"   {GLYPHS[glyph][0]} {text}") for text in texts]
     for left in lefts:
         if left.width + len(members) + 2 < context.width:
@@ -61,15 +67,19 @@ def render_header(
 
 def _look(state: WorkflowState, troubles: Sequence[Trouble], *, is_stale: bool) -> tuple[str, StyleName]:
     """Return the glyph and the style of the bar. Planned work is never red."""
-    if is_planned_work(state) and not is_stale:
+    if is_planned_work(state, troubles) and not is_stale:
         return "busy", "working"
     if troubles and troubles[0].severity is Severity.ERROR:
         return "failed", "alarm"
     return ("old" if is_stale else "needs"), "caution"
 
 
-def is_planned_work(state: WorkflowState) -> bool:
+def is_planned_work(state: WorkflowState, troubles: Sequence[Trouble]) -> bool:
     """True while a change is running and nothing has failed, so that an outage is part of the plan."""
+    reboot = state.running_reboot
+    if reboot is not None:
+        errors = [trouble for trouble in without_planned(troubles, reboot) if trouble.severity is Severity.ERROR]
+        return all(is_planned_outage(trouble, reboot) for trouble in errors) and not _has_failure(state.ring)
     progress = state.rollout_progress
     return progress is not None and progress.running and not _has_failure(state.ring)
 
@@ -82,13 +92,12 @@ def _has_failure(ring: Ring | None) -> bool:
     return has_unclean or any(item.failed or item.blocked for item in ring.pacemaker.needed_resources)
 
 
-def _describe_troubles(troubles: Sequence[Trouble], ring: Ring, stale: str) -> list[str]:
-    """Return the alternative texts, longest first. Each has the worst trouble, and the age of stale data."""
-    age = [stale] if stale else []
+def _describe_troubles(troubles: Sequence[Trouble], ring: Ring, facts: Sequence[str]) -> list[str]:
+    """Return the alternative texts, longest first. Each has the worst trouble and the other `facts`."""
     named = [describe_trouble(trouble, ring) for trouble in troubles[:_MAX_TROUBLES]]
     counted = [describe_trouble(trouble, ring, counts=True) for trouble in troubles[:1]]
-    forms = [[*named[:count], *age] for count in range(len(named), 0, -1)]
-    return [_SEPARATOR.join(form) for form in (*forms, [*counted, *age])]
+    forms = [[*named[:count], *facts] for count in range(len(named), 0, -1)]
+    return [_SEPARATOR.join(form) for form in (*forms, [*counted, *facts])]
 
 
 def _describe_age(ring: Ring, now: float) -> str:

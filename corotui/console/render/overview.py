@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
@@ -107,7 +107,14 @@ def _render_remarks(node: OverviewNode, *, is_proxmox: bool) -> StyledLine:
     return StyledLine(faint(f"{role}, " if role else ""), ("no SSH", "needs"))
 
 
-def render_nodes(ring: Ring, nodes: Sequence[OverviewNode], context: RenderContext, *, is_open: bool) -> list[Row]:
+def render_nodes(
+    ring: Ring,
+    nodes: Sequence[OverviewNode],
+    context: RenderContext,
+    *,
+    is_open: bool,
+    condition: Callable[[OverviewNode], StyledLine] = render_condition,
+) -> list[Row]:
     """Return a row for each node. In a large cluster, one row stands for the healthy nodes unless `is_open`."""
     healthy = [node for node in nodes if node.is_healthy]
     is_large = len(nodes) > MAX_UNFOLDED_NODES and len(healthy) > 1
@@ -119,7 +126,7 @@ def render_nodes(ring: Ring, nodes: Sequence[OverviewNode], context: RenderConte
         listed += healthy
     columns: list[Column[OverviewNode]] = [
         Column("node", lambda node: StyledLine((node.name, "strong"))),
-        Column("state".ljust(len("! in standby")), render_condition),
+        Column("state".ljust(len("! in standby")), condition),
     ]
     numbers = sorted({link.link for node in nodes for link in node.links})
     columns += [Column(f"link {number}", partial(_render_link, number=number)) for number in numbers]

@@ -22,9 +22,12 @@ def render_progress(progress: Progress, context: RenderContext) -> list[Row]:
 
 
 def describe_wait(progress: Progress, now: float) -> str:
-    """Return the current wait with its elapsed time and timeout, or ""."""
+    """Return the current wait with its obstacle, elapsed time and timeout, or ""."""
     waiting = progress.waiting
-    return "" if waiting is None else f"Waiting for {waiting.what}  {format_wait(waiting.at, waiting.limit, now)}"
+    if waiting is None:
+        return ""
+    obstacle = f" ({waiting.detail.rstrip('.')})" if waiting.detail else ""
+    return f"Waiting for {waiting.what}  {format_wait(waiting.at, waiting.limit, now)}{obstacle}"
 
 
 def _render_table(progress: Progress, nodes: tuple[str, ...], first: int, context: RenderContext) -> list[Row]:
