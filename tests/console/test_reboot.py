@@ -114,7 +114,7 @@ async def test_escape_stops_only_on_the_overview_and_a_second_stop_is_confirmed(
         (("colon", *"recover", "enter", "x"), ("recover", True)),
         (("O", "F"), ("forget", "from the console")),
         (("5", "enter"), ("recover", False)),
-        (("t",), ("apply",)),
+        (("t",), ("execute",)),
         (("S",), ("action",)),
     ],
 )

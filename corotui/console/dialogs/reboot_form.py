@@ -61,7 +61,7 @@ class RebootForm(Form):
 
     def _parse(self, values: Mapping[str, str]) -> RebootRequest:
         return RebootRequest(
-            self._nodes(values["nodes"]),
+            self._parse_nodes(values["nodes"]),
             command=self._command("command"),
             check=self._command("check"),
             if_needed=self.is_yes("if needed"),
@@ -69,7 +69,7 @@ class RebootForm(Form):
             report_path=self._report_path(values["report"]),
         )
 
-    def _nodes(self, text: str) -> tuple[str, ...]:
+    def _parse_nodes(self, text: str) -> tuple[str, ...]:
         if text == ALL_NODES:
             return ()
         words = text.replace(",", " ").split()
