@@ -6,9 +6,9 @@
     python -m tests.screenshots --only reboot --name NAME     # the same
 
 The part "setup" starts three bare nodes with two links, sets up a cluster with key presses, blocks a node's firewall
-and runs the doctor. The parts "overview" and "reboot" start replicated PostgreSQL, and isolate its primary or reboot its
-nodes. All remove their nodes again, and have the same requirements as `corotui practice`. The cluster list shows
-example data.
+and runs the doctor. The parts "overview" and "reboot" start replicated PostgreSQL, and isolate its primary or reboot
+its nodes. All remove their nodes again, and have the same requirements as `corotui practice`. The cluster list
+shows example data.
 """
 
 from __future__ import annotations
