@@ -89,6 +89,10 @@ class Camera:
         await self._pilot.press(*keys)
         await self.idle()
 
+    async def begin(self, key: str) -> None:
+        """Press a key without waiting for the resulting work."""
+        await self._pilot.press(key)
+
     @property
     def text(self) -> str:
         """The text in the editor."""
@@ -178,7 +182,7 @@ async def take_setup(camera: Camera) -> None:
     await camera.take("rollout-plan")
     await camera.press("enter")
     await camera.take("rollout-prompt")
-    await camera._pilot.press("y")
+    await camera.begin("y")
     await camera.until(lambda state: _reached(state, "start"))
     await camera.take("rollout")
     await camera.until(lambda state: state.step is Step.RING)

@@ -8,13 +8,14 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from corotui.cluster.finding import Finding
+from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import lines_of
 from corotui.console.gate import PlanDialog, plan_and_confirm
 from corotui.console.render.findings import remedy_title
 from corotui.console.session import Session
 from corotui.errors import UsageError
 from corotui.rollout.approval import Approved
-from corotui.rollout.model import Outcome, Plan, Request, RolloutStatus
+from corotui.rollout.model import Outcome, Plan, Request, RolloutStatus, ServiceRequest
 from corotui.workflow.state import Step
 
 if TYPE_CHECKING:  # the console opens sooner without the planners
@@ -88,6 +89,23 @@ async def plan_request(console: Session, request: Request, *, move_resources: bo
         prepare = partial(plan_request, console, request, move_resources=True)
         on_move = partial(console.background.start, partial(plan_and_confirm, console, prepare))
     return PlanDialog(plan.title, plan, workflow.rollout.execute, (*plan.summary, *plan.warnings), on_move=on_move)
+
+
+async def plan_start(console: Session) -> PlanDialog[Plan] | None:
+    """Plan the start of the stopped nodes, except those that an interrupted reboot keeps stopped.
+
+    Raises UsageError if only such nodes are stopped.
+    """
+    state = console.state
+    held = () if state.interrupted_reboot is None else state.interrupted_reboot.held_nodes
+    if not held:
+        return await plan_request(console, ServiceRequest("start"))
+    others = tuple(name for name in state.node_names if name not in held)
+    dialog = await plan_request(console, ServiceRequest("start", others)) if others else None
+    if dialog is None:
+        what = f"The interrupted reboot keeps {format_list(held)} stopped, and no other node needs a start."
+        raise UsageError(what, changed="", next_step="Type :recover to continue or undo the reboot.")
+    return dialog
 
 
 async def plan_action(console: Session, request: ActionRequest) -> PlanDialog[ActionPlan]:

@@ -53,7 +53,9 @@ def reboot_status(run: RunRecord, entries: Sequence[JournalEntry], *, is_running
     is_explained = run.state is RunState.OPEN and record.stops
     cause = record.stops[-1] if is_explained else _UNEXPLAINED
     output = current.output if current is not None and current.exit_code else ()
-    return RebootStatus(run.title, run.began, steps, nodes, node, step, cause=cause, output=output)
+    return RebootStatus(
+        run.title, run.began, steps, nodes, node, step, cause=cause, output=output, held_nodes=run.held_nodes
+    )
 
 
 def _node_status(

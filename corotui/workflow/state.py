@@ -206,6 +206,8 @@ class RebootStatus:
     """Why the reboot was interrupted; empty while it is running."""
     output: tuple[str, ...] = ()
     """The last lines of the operator's command, if it has failed."""
+    held_nodes: tuple[str, ...] = ()
+    """The nodes on which the interrupted reboot keeps corosync from starting."""
 
     @property
     def absent_node(self) -> NodeRebootStatus | None:

@@ -15,6 +15,7 @@ from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext, plain_text
 from corotui.console.render.reboot import render_reboot
 from corotui.console.session import READONLY_REASON
+from corotui.rollout.model import ServiceRequest
 from corotui.rollout.reboot.model import NodeCycle, RebootRequest, RebootStep
 from corotui.rollout.reboot.record import NodeProgress
 from corotui.workflow.state import WorkflowState
@@ -125,6 +126,21 @@ async def test_interrupted_reboot_allows_its_recovery_and_repairs(keys, call) ->
         assert call[0] not in ui.called
         await ui.press("y")
         assert call in [made[: len(call)] for made in ui.workflow.calls]
+
+
+async def test_start_leaves_out_the_node_that_the_interrupted_reboot_keeps_stopped() -> None:
+    async with console(reboot_states.failed()) as ui:
+        await ui.press("t")
+        assert ("plan_request", ServiceRequest("start", ("node1", "node2"))) in ui.workflow.calls
+        assert ui.app.screen is ui.session.screen
+
+
+@pytest.mark.parametrize("key", "RsUA")
+async def test_interrupted_reboot_refuses_other_changes_before_their_plans(key: str) -> None:
+    async with console(reboot_states.failed()) as ui:
+        ui.workflow.service_plan = console_states.planned().plan
+        await ui.press(key)
+        assert "plan_request" not in ui.called
 
 
 def switchover(step: RebootStep) -> WorkflowState:

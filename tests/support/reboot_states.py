@@ -30,7 +30,10 @@ RECORD = RebootRecord(
     "ann@bastion",
     NOW - 200,
     CYCLES,
-    nodes=(NodeProgress("node1", is_finished=True), NodeProgress("node3", is_drained=True, is_stopped=True)),
+    nodes=(
+        NodeProgress("node1", is_finished=True),
+        NodeProgress("node3", is_drained=True, is_stopped=True, is_held=True),
+    ),
 )
 """node1 is finished, and node3 is out of service."""
 

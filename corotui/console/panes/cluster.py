@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from corotui.cluster.model import Node
-from corotui.console.changes import plan_device, plan_request
+from corotui.console.changes import plan_device, plan_request, plan_start
 from corotui.console.dialogs.node_form import NodeForm
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane
@@ -28,11 +28,15 @@ class ClusterPane(StepPane):
 
     def corosync_keys(self, state: WorkflowState, node: str) -> Sequence[KeyBinding]:
         """Return the keys that restart, stop, upgrade or extend corosync. `node` is the selected node, or ""."""
-        busy = self.console.refusal()
+        no_start = self.console.refusal()
+        busy = no_start
+        if not busy and state.interrupted_reboot is not None:
+            busy = "The reboot was interrupted. Type :recover to continue, undo or forget it."
         no_node = busy or ("" if node in state.node_names else "Select a node first.")
         no_ring = busy or ("" if state.ring is not None else "Wait until the cluster state has been read.")
         device = "remove qdevice" if _has_device(state) else "add qdevice"
         about_device = "add or remove a quorum device; shows the impact first"
+        start = partial(self.confirm_change, partial(plan_start, self.console))
 
         def service(key: str, label: str, request: Request, text: str, reason: str = busy) -> KeyBinding:
             confirm = partial(self.confirm_change, partial(plan_request, self.console, request))
@@ -41,7 +45,7 @@ class ClusterPane(StepPane):
         return (
             service("R", "restart", ServiceRequest("restart"), "restart all nodes, one at a time"),
             service("s", "stop", ServiceRequest("stop", (node,)), "stop corosync on the selected node", no_node),
-            service("t", "start", ServiceRequest("start"), "start corosync on stopped nodes"),
+            KeyBinding("t", "start", start, "start corosync on stopped nodes; shows the impact first", no_start),
             KeyBinding("v", device, self._change_device, about_device, no_ring),
             service("U", "upgrade", UpgradeRequest(), "upgrade corosync, one node at a time"),
             service("A", "new key", KeyRotationRequest(), "replace the authkey on all nodes"),
