@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import islice
 
 from corotui.cluster.events import Purpose
@@ -40,6 +40,10 @@ class HaGuest:
     node: str
     state: str
     """The manager's own word, such as started, migrate, fence or error."""
+    is_running: bool = False
+    """True if the state is started, and the node has confirmed the start."""
+    request: str = field(default="", compare=False)
+    """The ID of the manager's last request to the node. Each attempt of a migration has a new one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +72,9 @@ def parse_ha(sections: Mapping[str, OutputSection], now: float) -> HaStatus:
     guests = []
     for name, value in islice(as_object(document.get("service_status")).items(), _MAX_GUESTS):
         fields = as_object(value)
-        guests.append(HaGuest(_word(name), _word(fields.get("node")), _word(fields.get("state"))))
+        state = _word(fields.get("state"))
+        is_running = state == "started" and bool(fields.get("running"))
+        guests.append(HaGuest(_word(name), _word(fields.get("node")), state, is_running, _word(fields.get("uid"))))
     node_time = parse_int(text_of(sections, "now").strip())
     written = document.get("timestamp")
     is_recent = node_time is not None and isinstance(written, int) and node_time - written <= MASTER_IDLE_AFTER

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.cluster.events import Purpose
 from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState, as_object, load_json, parse_pmxcfs
 from corotui.ring.proxmox_ha import MASTER_IDLE_AFTER
 from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
@@ -79,11 +80,21 @@ class ProxmoxHa:
     """False if the status files could not be read. `is_armed` then comes from watchdog-mux alone."""
     pmxcfs: Pmxcfs | None = None
     """The state of /etc/pve, where HA keeps its locks."""
+    name: str = ""
+    """The node's name in Proxmox VE."""
+    is_maintenance_requested: bool = False
+    """True if the master has accepted a request for maintenance mode. The request outlasts a reboot."""
+    is_online: bool = False
+    """True if the master would place guests on the node."""
+    is_lrm_running: bool = False
+    """True if pve-ha-lrm is active and keeps its status file up to date."""
+    is_lrm_armed: bool = False
+    """True if pve-ha-lrm holds the watchdog. Unlike `is_armed`, this ignores the master's watchdog."""
 
 
-async def fetch_proxmox(shell: Shell) -> ProxmoxHa | None:
+async def fetch_proxmox(shell: Shell, purpose: Purpose = Purpose.WORK) -> ProxmoxHa | None:
     """Return the state of Proxmox HA on a node. Raises the errors of `FramedScript.run`."""
-    return parse_proxmox(await _SCRIPT.run(shell))
+    return parse_proxmox(await _SCRIPT.run(shell, purpose=purpose))
 
 
 def parse_proxmox(sections: Mapping[str, OutputSection]) -> ProxmoxHa | None:
@@ -107,6 +118,11 @@ def parse_proxmox(sections: Mapping[str, OutputSection]) -> ProxmoxHa | None:
         can_enter_maintenance="node_maintenance" in values,
         is_readable=all(name in sections and sections[name].is_complete for name in _FILES),
         pmxcfs=pmxcfs,
+        name=values.get("Name", ""),
+        is_maintenance_requested=bool(as_object(status.entry_in("node_request")).get("maintenance")),
+        is_online=status.entry_in("node_status") == "online",
+        is_lrm_running=status.is_lrm_running,
+        is_lrm_armed=status.is_node_armed,
     )
 
 
@@ -132,6 +148,15 @@ class _Status:
     @property
     def is_in_maintenance(self) -> bool:
         return self.node.get("mode") == "maintenance"
+
+    def entry_in(self, table: str) -> object:
+        """Return the node's entry in a table of manager_status, or None."""
+        return as_object(self.manager.get(table)).get(self.values.get("Name", ""))
+
+    @property
+    def is_lrm_running(self) -> bool:
+        age = self._age(self.node)
+        return self.values.get("lrmActiveState") == "active" and age is not None and age <= MASTER_IDLE_AFTER
 
     @property
     def is_node_armed(self) -> bool:

@@ -127,7 +127,8 @@ async def wait_for_states(
     is_reported = False
 
     async def check(name: str) -> PmxcfsState:
-        return await _usable_state(run, name, must_write=name in quorate)
+        probe_id = f"{run.file_id}-{run.plan.names.index(name)}"
+        return await probe_state(await run.shell(name), probe_id, must_write=name in quorate)
 
     async for _ in attempts(RECONNECT_LIMIT, _PAUSE):
         states = await on_each(waiting, check)
@@ -156,9 +157,8 @@ async def wait_for_states(
     return NodeResults[PmxcfsState]({name: results[name] for name in names})
 
 
-async def _usable_state(run: RolloutRun, name: str, *, must_write: bool) -> PmxcfsState:
+async def probe_state(shell: Shell, probe_id: str, *, must_write: bool = True) -> PmxcfsState:
     """Return OK if pmxcfs on the node does what is required of it, otherwise the state that prevents that."""
-    shell = await run.shell(name)
     state = await read_state(shell)
     if state in DOWN_STATES:
         return state
@@ -166,7 +166,7 @@ async def _usable_state(run: RolloutRun, name: str, *, must_write: bool) -> Pmxc
         return PmxcfsState.OK
     if state in (PmxcfsState.LOCAL, PmxcfsState.FAILED):
         return state  # a write would not reach the other nodes
-    result = await _PROBE.run(shell, f"{run.file_id}-{run.plan.names.index(name)}", purpose=Purpose.POLL)
+    result = await _PROBE.run(shell, probe_id, purpose=Purpose.POLL)
     if result.ok:
         return PmxcfsState.OK
     return PmxcfsState.BLOCKED if result.exit_code == TIMEOUT_EXIT_CODE else PmxcfsState.READ_ONLY

@@ -15,6 +15,7 @@ from corotui.rollout.reboot import gates
 from corotui.rollout.reboot.drain import Drain, NoDrain, StandbyDrain
 from corotui.rollout.reboot.model import NodeCycle, RebootStep
 from corotui.rollout.reboot.patching import Patching
+from corotui.rollout.reboot.proxmox_drain import MaintenanceDrain
 from corotui.rollout.reboot.record import NodeProgress
 from corotui.rollout.reboot.run import RebootRun, SurpriseError
 from corotui.rollout.reboot.system import (
@@ -46,7 +47,8 @@ class NodeReboot:
         self._node = cycle.node
         self._shell = run.shell(cycle.node)
         self._patching = Patching(run, cycle)
-        self._drain: Drain = NoDrain()
+        self._proxmox = MaintenanceDrain(run, cycle) if cycle.is_proxmox else None
+        self._drain: Drain = self._proxmox or NoDrain()
         if cycle.pacemaker_name and not cycle.keeps_standby:
             self._drain = StandbyDrain(run, cycle)
         self._state = BootState()
@@ -153,6 +155,9 @@ class NodeReboot:
         """True unless an earlier process has stopped the stack. An operator or a boot may have started it since."""
         if not self._progress.is_stopped:
             return True
+        if self._proxmox:
+            await self._proxmox.check_before_repeating()
+            return False
         if await service.runs_pacemaker(NodePlan(self._node), self._shell):
             return True
         if any(view.name == self._node and view.running for view in (await self._run.query_ring()).nodes):
@@ -163,6 +168,11 @@ class NodeReboot:
         run = self._run
         cycle = self._cycle
         async with run.step(RebootStep.STOP, self._node) as step:
+            if self._proxmox:
+                await self._proxmox.require_dispensable()
+                run.update(self._node, is_stopped=True)  # from now on, a package or the reboot may stop corosync
+                step.detail = "no guest runs; corosync keeps running until the reboot"
+                return
             await gates.require_quorum_without(run, self._node)
             await self._read_state()
             run.update(self._node, is_stopped=True)
@@ -190,6 +200,8 @@ class NodeReboot:
                 step.detail = "no reboot is needed"
                 step.is_skipped = True
                 return
+            if self._proxmox:
+                await self._proxmox.require_dispensable()
             run.update(self._node, rebooted_from=self._state.boot_id)
             await request_reboot(self._shell)
             await run.access.disconnect(self._node)
@@ -244,7 +256,7 @@ class NodeReboot:
     async def _bring_back(self, *, verifies: bool) -> None:
         """Start the stack if it is stopped, and let the node run services. With `verifies`, wait for their health."""
         run = self._run
-        if self._progress.is_held:
+        if self._progress.is_held or (self._proxmox and run.request.command):
             await self._patching.wait_for_end()
             await self._patching.release()
         if self._progress.is_stopped:
@@ -284,6 +296,8 @@ class NodeReboot:
         limit = service.LIMIT + cycle.start_delay
         await run.wait(f"corosync to start on {self._node}", limit, service.change_corosync(plan, self._shell))
         await run.until(f"{self._node} to join the cluster", _JOIN_LIMIT, self._find_absence)
+        if self._proxmox:
+            await self._proxmox.wait_until_back()
         if cycle.runs_pacemaker:
             limit = service.START_LIMIT + cycle.start_delay
             await run.wait(f"Pacemaker to start on {self._node}", limit, service.start_pacemaker(plan, self._shell))

@@ -14,7 +14,7 @@ from functools import partial
 from typing import Protocol
 
 from corotui.cluster.phrasing import format_list
-from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
+from corotui.errors import WorkError
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.commands import scenario_commands
 from corotui.pacemaker.graph import ActionKind
@@ -125,20 +125,8 @@ class StandbyDrain:
         now = self._last or await self._observe(Scenario())
         if now is None:
             raise WorkError(UNKNOWN_STATE.text, changed="")
-        await self._run_commands(list(scenario_commands(scenario, now.cib, time.time())))
+        await run.run_on_any(self._nodes, list(scenario_commands(scenario, now.cib, time.time())), _COMMAND_LIMIT)
         self._active_at = time.monotonic()
-
-    async def _run_commands(self, lines: Sequence[str]) -> None:
-        failure: CorotuiError = WorkError("No node with Pacemaker is reachable", changed="")
-        for name in self._nodes:
-            try:
-                for line in lines:
-                    (await self._run.shell(name).run(line, privileged=True, timeout=_COMMAND_LIMIT)).expect()
-            except (WorkError, NodeUnreachableError) as error:
-                failure = error
-            else:
-                return
-        raise failure
 
     async def _find_remaining(self) -> str:
         """Return what keeps the node from being empty. Raises SurpriseError once Pacemaker has given up."""

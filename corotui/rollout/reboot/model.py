@@ -71,7 +71,7 @@ class NodeCycle:
     pacemaker_name: str = ""
     """The name under which the node is put in standby, or "" if Pacemaker has no resources."""
     keeps_standby: bool = False
-    """True if an operator has put the node in standby, which the reboot leaves in effect."""
+    """True if an operator has put the node in standby or in HA maintenance mode, which the reboot leaves in effect."""
     leaving: tuple[ServiceMove, ...] = ()
     """The interruptions when the node is emptied."""
     returning: tuple[ServiceMove, ...] = ()
@@ -87,6 +87,11 @@ class NodeCycle:
     """The systemd units that must not start while the operator's command runs."""
     key_path: str = ""
     is_proxmox: bool = False
+    """True if corosync keeps running until the reboot, because Proxmox VE's packages need a writable /etc/pve."""
+    ha_name: str = ""
+    """The name under which the node is put in maintenance mode, or "" if Proxmox HA has no guests."""
+    guests: tuple[str, ...] = ()
+    """The guests that Proxmox HA moves away and back, such as "vm:101"."""
 
 
 @dataclass(frozen=True, slots=True)

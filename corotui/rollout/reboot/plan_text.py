@@ -8,6 +8,7 @@ from corotui.cluster.phrasing import excerpt, format_list
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.actions.subjects import describe_place
 from corotui.rollout.reboot.model import NodeCycle, RebootRequest, ServiceMove
+from corotui.rollout.reboot.proxmox_state import containers_of
 
 _MAX_NAMES = 8
 _MAX_PLACES = 3
@@ -39,6 +40,17 @@ def describe_moves(moves: Sequence[ServiceMove]) -> str:
     return format_list(phrases)
 
 
+def describe_guest_moves(guests: tuple[str, ...]) -> str:
+    """Return a phrase in the infinitive, such as "migrate vm:101 and restart ct:200 on another node"."""
+    containers = containers_of(guests)
+    phrases = []
+    if machines := [name for name in guests if name not in containers]:
+        phrases.append(f"migrate {format_list(machines, most=_MAX_NAMES)}")
+    if containers:
+        phrases.append(f"restart {format_list(containers, most=_MAX_NAMES)} on another node")
+    return format_list(phrases)
+
+
 def describe_made(moves: Sequence[ServiceMove], state: Pacemaker) -> str:
     """Return where the interrupted services are now, such as "db is promoted on node2"."""
     names = {move.service for move in moves}
@@ -66,6 +78,8 @@ def plan_sentences(request: RebootRequest, cycles: Sequence[NodeCycle], skipped:
 
 
 def _describe_cycle(cycle: NodeCycle) -> str:
+    if cycle.is_proxmox:
+        return _describe_guests(cycle)
     parts = []
     if cycle.leaving:
         parts.append(describe_moves(cycle.leaving))
@@ -76,11 +90,21 @@ def _describe_cycle(cycle: NodeCycle) -> str:
     return "; ".join(parts) or "no service is interrupted"
 
 
+def _describe_guests(cycle: NodeCycle) -> str:
+    moves = describe_guest_moves(cycle.guests) or "no guest is running"
+    if cycle.keeps_standby:
+        return f"{moves}; stays in maintenance mode"
+    return f"{moves}; after the reboot, HA moves each guest back" if cycle.guests else moves
+
+
 def _node_steps(request: RebootRequest, cycles: Sequence[NodeCycle]) -> Iterator[str]:
     stack = "Pacemaker and corosync" if any(cycle.runs_pacemaker for cycle in cycles) else "corosync"
     if any(cycle.pacemaker_name for cycle in cycles):
         yield "move the services away"
-    yield f"stop {stack}"
+    if any(cycle.ha_name for cycle in cycles):
+        yield "wait in HA maintenance mode until the guests have left"
+    if not all(cycle.is_proxmox for cycle in cycles):
+        yield f"stop {stack}"
     if request.command:
         yield f"run {quoted_command(request.command)}"
     yield "reboot if that is needed" if request.if_needed and request.command else "reboot"

@@ -32,6 +32,7 @@ from corotui.rollout.reboot.job import units_to_hold
 from corotui.rollout.reboot.model import NodeCycle, RebootPlan, RebootRequest
 from corotui.rollout.reboot.moves import SimulatedCycles, simulate_cycles
 from corotui.rollout.reboot.plan_text import plan_sentences
+from corotui.rollout.reboot.proxmox_plan import plan_guests
 from corotui.rollout.reboot.system import needs_reboot, read_boot_state
 from corotui.ssh.fanout import Shells, attempts, on_each
 
@@ -75,11 +76,12 @@ async def plan_reboot(
         problems += [UNKNOWN_STATE] if sample is None else pacemaker_problems(sample.state, sample.cib.config)
     cycles = [_cycle(restart.node(name), restart, situation, sample) for name in names]
     facts = situation.inputs.facts
+    guests = await plan_guests(cycles, [name for name in situation.inputs.names if is_proxmox(facts, name)], shells)
     checks = [
         *refusals.refuse_request(request),
         *refuse_access_paths(names, {name: survey.path for name, survey in surveys.items()}, facts),
         *refusals.refuse_init_systems(names, facts),
-        *(Refusal("proxmox", "Proxmox VE is not supported yet.", cycle.node) for cycle in cycles if cycle.is_proxmox),
+        *guests.refusals,
         *refusals.refuse_problems([problem for problem in problems if problem not in accepted]),
         *restart.failed_checks,
         *refusals.refuse_impact(restart.impact),
@@ -91,8 +93,12 @@ async def plan_reboot(
         return RebootPlan(request, failed_checks=final)
     plan = RebootPlan(
         request,
-        tuple(cycles),
-        warnings=(*restart.warnings, *refusals.boot_warnings(names, situation.current, _disabled(situation))),
+        guests.cycles,
+        warnings=(
+            *restart.warnings,
+            *guests.warnings,
+            *refusals.boot_warnings(names, situation.current, _disabled(situation)),
+        ),
         failed_checks=tuple(checks),
         skipped=skipped,
         tolerated=tuple(dict.fromkeys((*accepted, *problems))),
@@ -147,6 +153,8 @@ async def read_settled(shells: Shells, node: str) -> Sample | None:
 
 def _cycle(node: NodePlan, restart: Plan, situation: Situation, sample: Sample | None) -> NodeCycle:
     stack = situation.inputs.snapshots[node.name].stack
+    if is_proxmox(situation.inputs.facts, node.name):
+        return NodeCycle(node.name, runs_pacemaker=stack.runs_pacemaker, key_path=restart.key_path, is_proxmox=True)
     cycle = NodeCycle(
         node.name,
         runs_pacemaker=stack.runs_pacemaker,
@@ -155,7 +163,6 @@ def _cycle(node: NodePlan, restart: Plan, situation: Situation, sample: Sample |
         starts_dlm=stack.dlm is not None and stack.dlm.is_service and stack.dlm.is_running,
         held_units=units_to_hold(sample.cib.config.agents.values() if sample else ()),
         key_path=restart.key_path,
-        is_proxmox=is_proxmox(situation.inputs.facts, node.name),
     )
     if sample is None or not stack.runs_pacemaker:
         return cycle

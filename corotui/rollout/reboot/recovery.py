@@ -29,7 +29,7 @@ from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot.execute import RebootContext, run_to_end, with_plan
 from corotui.rollout.reboot.model import NodeCycle, RebootPlan
 from corotui.rollout.reboot.moves import moves_of
-from corotui.rollout.reboot.plan_text import describe_moves, plan_sentences, quoted_command
+from corotui.rollout.reboot.plan_text import describe_guest_moves, describe_moves, plan_sentences, quoted_command
 from corotui.rollout.reboot.planner import plan_reboot
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, read_reboot
 from corotui.rollout.reboot.run import RebootRun
@@ -179,13 +179,17 @@ def _remaining_steps(record: RebootRecord, current: NodeProgress, cycle: NodeCyc
     elif current.after is None and not undo:
         if cycle.leaving:
             yield describe_moves(cycle.leaving)
-        if not current.is_stopped:
+        if cycle.guests and not current.is_stopped:
+            yield describe_guest_moves(cycle.guests)
+        if not current.is_stopped and not cycle.is_proxmox:
             yield "stop the stack"
         if request.command and not current.has_run_command:
             again = " again" if current.exit_code else ", or wait for it if it is running"
             yield f"run {quoted_command(request.command)}{again}"
         yield "reboot if that is needed" if request.if_needed and request.command else "reboot"
     yield "bring it back into the cluster"
+    if cycle.ha_name and current.is_drained:
+        yield "end its maintenance mode, so that HA moves its guests back"
     if cycle.returning:
         yield describe_moves(cycle.returning)
 

@@ -17,6 +17,7 @@ from corotui.rollout.deviations import Deviation
 from corotui.rollout.downtime import ServiceDowntime
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.proxmox.steps import HaPause, PauseMethod
 from corotui.rollout.reboot.job import HOLD_FILE
 from corotui.rollout.reboot.outages import MeasuredOutage
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord
@@ -48,6 +49,8 @@ def describe_end(end: RebootEnd) -> Outcome:
     outcome = Outcome(RolloutStatus.DONE, "", deviations=end.deviations, down_services=down)
     if not end.errors:
         sentences = [*_describe_progress(record), *_describe_outages(outages)]
+        if any(cycle.guests for cycle in record.cycles):
+            sentences.append("Outages of guests are not measured.")
         if end.is_undo:
             return replace(outcome, status=RolloutStatus.UNDONE, what=" ".join(("The reboot was ended.", *sentences)))
         # A problem that the operator has accepted must not turn the result into a failure.
@@ -81,7 +84,7 @@ def describe_causes(end: RebootEnd) -> list[str]:
 def _describe_cluster(end: RebootEnd) -> Iterator[str]:
     current = end.record.current
     if current is not None:
-        yield f"{current.node} {_describe_node(current, end.ring)}."
+        yield f"{current.node} {_describe_node(current, end.ring, end.record)}."
     ring = end.ring
     if ring is None or not ring.any_reachable:
         yield "The state of the cluster is unknown, because no node responds."
@@ -96,7 +99,7 @@ def _describe_cluster(end: RebootEnd) -> Iterator[str]:
         yield "The state of the services is unknown."
 
 
-def _describe_node(progress: NodeProgress, ring: Ring | None = None) -> str:
+def _describe_node(progress: NodeProgress, ring: Ring | None, record: RebootRecord) -> str:
     """Return the state of a node that is out of service, as a clause to follow its name."""
     view = next((view for view in ring.nodes if view.name == progress.node), None) if ring else None
     if view is None:
@@ -105,7 +108,9 @@ def _describe_node(progress: NodeProgress, ring: Ring | None = None) -> str:
         state = "does not respond"
     else:
         state = "is a member" if ring is not None and view.name in ring.members else "is out of the cluster"
-    if progress.is_drained:
+    if progress.is_drained and any(cycle.ha_name for cycle in record.cycles):
+        state += ", and may stay in HA maintenance mode until the reboot is continued or ended"
+    elif progress.is_drained:
         state += ", and runs no services until the reboot is continued or ended"
     return state
 
@@ -120,7 +125,10 @@ def describe_leftovers(record: RebootRecord) -> tuple[tuple[str, str], ...]:
             steps.append(f"run `rm {HOLD_FILE}` on it once the command has ended")
         if progress.is_stopped:
             steps.append(f"run `{command('corotui', 'start', cycle.node)}`")
-        if progress.is_drained:
+        if progress.is_drained and cycle.ha_name:
+            (line,) = HaPause(PauseMethod.MAINTENANCE, (cycle.ha_name,)).resume_commands
+            steps.append(f"run `{line}` on any node")
+        elif progress.is_drained:
             steps.append(f"run `{command('corotui', 'unstandby', cycle.node)}`")
         state = f"the node is out of service; to bring it back, {format_list(steps)}"
         left.append((cycle.node, state if steps else "the node has not been rebooted"))

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from corotui.cluster.events import ProgressState, Purpose
 from corotui.cluster.phrasing import format_age
-from corotui.errors import CorotuiError, WorkError
+from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
 from corotui.ring.query import query_ring
@@ -99,6 +99,19 @@ class RebootRun:
     def shell(self, node: str) -> Shell:
         """Return the shell of a node. The supervisor does not notice if its connection is lost."""
         return self.access.shells.shell(node)
+
+    async def run_on_any(self, nodes: Sequence[str], lines: Sequence[str], timeout: float) -> None:
+        """Run commands for the whole cluster on the first of these nodes on which they succeed."""
+        failure: CorotuiError = WorkError("No node is reachable", changed="")
+        for name in nodes:
+            try:
+                for line in lines:
+                    (await self.shell(name).run(line, privileged=True, timeout=timeout)).expect()
+            except (WorkError, NodeUnreachableError) as error:
+                failure = error
+            else:
+                return
+        raise failure
 
     def save(self) -> None:
         """Write the record to the journal."""
