@@ -92,6 +92,15 @@ class KnownSecrets:
 KNOWN_SECRETS = KnownSecrets()
 
 
+def without_secrets(text: str, secrets: Iterable[str], placeholder: str) -> str:
+    """Replace all forms of the given secrets in a text, even if they are short or ordinary words."""
+    forms: set[str] = set()
+    for secret in filter(None, map(str.strip, secrets)):
+        forms |= _forms(secret) | {repr(secret)[1:-1], repr(secret.encode(errors="replace"))[2:-1], secret.strip('"')}
+    longest_first = sorted(filter(None, forms), key=len, reverse=True)
+    return re.sub("|".join(map(re.escape, longest_first)), placeholder, text) if longest_first else text
+
+
 def _forms(password: str) -> set[str]:
     """Return a password as it appears in plain text, XML, JSON, a URL, a shell command and sudo's log."""
     return {

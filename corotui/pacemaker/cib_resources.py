@@ -43,6 +43,8 @@ class Primitive:
     config: ResourceConfig
     parameters: Mapping[str, str] = field(repr=False)
     """All parameters, including passwords."""
+    is_undecided: bool = False
+    """True if a parameter depends on a rule that could not be evaluated."""
 
 
 def read_primitives(root: ET.Element, sets: PairSets) -> Iterator[Primitive]:
@@ -64,7 +66,8 @@ def read_primitives(root: ET.Element, sets: PairSets) -> Iterator[Primitive]:
             agent = ":".join(filter(None, (attribute_of(sources[-1], part) for part in ("class", "provider", "type"))))
             parameters = _values(sets, sources, "instance_attributes")
             config = _config(sets, sources, meta, parameters, action_defaults)
-            yield Primitive(name, agent, replace(config, agent=agent), parameters)
+            is_undecided = any(sets.undecided(source.findall("instance_attributes")) for source in sources)
+            yield Primitive(name, agent, replace(config, agent=agent), parameters, is_undecided)
 
 
 def _values(sets: PairSets, sources: Sequence[ET.Element], tag: str) -> dict[str, str]:

@@ -18,10 +18,14 @@ _UNKNOWN_ZONE = 14 * 3600
 
 
 class PairSets:
-    """Reads the sets of one CIB at one point in time (Pacemaker Explained, "Rules" and "Reusing Rules")."""
+    """Reads the sets of one CIB at one point in time (Pacemaker Explained, "Rules" and "Reusing Rules").
 
-    def __init__(self, root: ET.Element, now: float) -> None:
+    With `node`, rules that compare the node's name are evaluated too.
+    """
+
+    def __init__(self, root: ET.Element, now: float, node: str = "") -> None:
         self._root = root
+        self._node = node
         self._now = now
 
     @cached_property
@@ -79,11 +83,13 @@ class PairSets:
         return None if None in results else needs_all
 
     def _holds(self, condition: ET.Element, depth: int) -> bool | None:
-        """Evaluate a rule or an expression. Return None if it depends on more than fixed dates."""
+        """Evaluate a rule or an expression. Return None if it depends on more than fixed dates and the node."""
         if condition.tag == "rule" and depth < _MAX_RULE_DEPTH:
             rule = self.resolve(condition)
             return self._combine(rule, depth + 1, needs_all=rule.get("boolean-op") != "or")
         operation = condition.get("operation", "in_range")
+        if self._node and condition.get("attribute") == "#uname" and operation in ("eq", "ne"):
+            return (condition.get("value", "").lower() == self._node.lower()) == (operation == "eq")
         if condition.tag != "date_expression" or operation == "date_spec":
             return None
         results: set[bool | None] = set()

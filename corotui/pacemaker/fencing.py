@@ -161,7 +161,7 @@ def _users(
     users = []
     gap = CoverageGap.BANNED
     for node in executors:
-        is_allowed = not _is_banned(cib, status, device.name, node)
+        is_allowed = not is_banned(cib, status, device.name, node)
         reported = reports.get(node, {}).get(target)
         if reported is None:
             if is_allowed:
@@ -173,8 +173,8 @@ def _users(
     return users, None if users else gap
 
 
-def _is_banned(cib: Cib, status: Pacemaker | None, device: str, node: str) -> bool:
-    """A fencer registers a device only if its score on the node is at least 0 (fenced_scheduler.c)."""
+def is_banned(cib: Cib, status: Pacemaker | None, device: str, node: str) -> bool:
+    """True if the device has a negative score on the node, whose fencer then ignores it (fenced_scheduler.c)."""
     names = {device}
     for resource in status.fence_devices if status else ():
         if resource.name == device:

@@ -1,0 +1,14 @@
+"""Fixtures for the tests of fence agents."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.fence_agents import MockNodes
+
+
+@pytest.fixture
+def nodes(tmp_path: Path) -> MockNodes:
+    return MockNodes(tmp_path)
