@@ -33,6 +33,8 @@ class Setup:
     nodes: int = 3
     watchdog: int = 20
     """SBD's watchdog timeout in seconds. The default is below the quorum device's sync_timeout of 30 s."""
+    start_delay: int = 0
+    """SBD_DELAY_START in seconds."""
     quorum_option: str = ""
     """A line for the quorum section of corosync.conf."""
 
@@ -133,7 +135,7 @@ def _sbd_settings(setup: Setup) -> str:
         "SBD_DEVICE": SHARED_DISK if setup.disk else "",
         "SBD_PACEMAKER": "yes",
         "SBD_STARTMODE": "always",
-        "SBD_DELAY_START": "no",
+        "SBD_DELAY_START": setup.start_delay or "no",
         "SBD_WATCHDOG_DEV": "/dev/watchdog",
         "SBD_WATCHDOG_TIMEOUT": setup.watchdog,
         "SBD_TIMEOUT_ACTION": "flush,reboot",

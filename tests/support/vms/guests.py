@@ -28,15 +28,17 @@ from tests.support.vms.image import CACHE, GUESTS, GuestImage, ensure_guest_imag
 SHARED_DISK = "/dev/vdb"
 LIMIT = 600.0
 """Seconds to wait for anything in a guest. Emulation on a busy machine is very slow."""
-SLOWDOWN = 2
+SLOWDOWN = int(os.environ.get("VMS_SLOWDOWN", "2"))
 """How much slower than real time the guests' clocks and watchdogs run. At full speed, an emulated CPU is too slow for
 Pacemaker, which kills its own daemons if they take more than about 20 s to start."""
 _SLOW_CLOCK = ("env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME=+0 x{1 / SLOWDOWN}")
 _QEMU = (*_SLOW_CLOCK, "qemu-system-x86_64", "-nodefaults", "-display", "none")
 _KERNEL_OPTIONS = (
     "root=/dev/vda rw console=ttyS0 quiet panic=1 net.ifnames=0 "
+    # On a busy machine, the kernel's test of the timer panics, and its calibration of the TSC is far off.
+    "no_timer_check tsc=unstable "
     # The other options save emulation time. At fixed addresses, qemu can reuse the code that it has translated.
-    "nokaslr norandmaps mitigations=off tsc=reliable lsm=capability audit=0 cryptomgr.notests init_on_alloc=0"
+    "nokaslr norandmaps mitigations=off lsm=capability audit=0 cryptomgr.notests init_on_alloc=0"
 )
 
 
@@ -91,12 +93,22 @@ class Guest:
         return self.run("cat /proc/sys/kernel/random/boot_id").strip()
 
     def resets(self) -> list[float]:
-        """Return the guest's clock time at each reset that qemu reported, whether by the watchdog or by the kernel."""
-        lines = self.path("events").read_text().split("\n")[:-1]
-        events = [event for event in map(json.loads, lines) if event.get("event") == "RESET"]
-        times = [event["timestamp"]["seconds"] + event["timestamp"]["microseconds"] / 1e6 for event in events]
+        """Return the guest's clock time at each reset that qemu reported. An orderly reboot also ends in a reset."""
         # After a reset, the firmware immediately resets the machine again.
-        return [at for previous, at in pairwise([0.0, *times]) if at - previous > 3]
+        return [at for previous, at in pairwise([0.0, *self._event_times("RESET")]) if at - previous > 3]
+
+    def watchdog_resets(self) -> list[float]:
+        """Return the guest's clock time at each expiry of its watchdog."""
+        return self._event_times("WATCHDOG")
+
+    def was_rebooted_in_order(self) -> bool:
+        """True if systemd ended the previous boot. sbd can also reset a guest with SysRq, before the watchdog does."""
+        return bool(self.run("journalctl -q -b -1 _PID=1 UNIT=reboot.target JOB_RESULT=done").strip())
+
+    def _event_times(self, name: str) -> list[float]:
+        lines = self.path("events").read_text().split("\n")[:-1]
+        events = [event for event in map(json.loads, lines) if event.get("event") == name]
+        return [event["timestamp"]["seconds"] + event["timestamp"]["microseconds"] / 1e6 for event in events]
 
     def control(self, command: str, **arguments: object) -> None:
         """Send a QMP command to qemu, such as `stop`, `cont` or `set_link`."""
@@ -177,9 +189,9 @@ def _known_host(guest: Guest, image: GuestImage) -> str:
 
 
 def _start(stack: ExitStack, arguments: Sequence[str | Path]) -> None:
-    process = stack.enter_context(
-        subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *arguments], stdin=subprocess.DEVNULL)
-    )
+    # Linux divides the CPU time among sessions, so guests in one session would have only one share together.
+    words = ["setpriv", "--pdeathsig", "KILL", *arguments]
+    process = stack.enter_context(subprocess.Popen(words, stdin=subprocess.DEVNULL, start_new_session=True))
     stack.callback(process.kill)
 
 

@@ -8,10 +8,10 @@ INITRD=No apt-get -q -y --no-install-recommends install linux-image-amd64 tiny-i
     sbd dlm-controld corosync-qdevice corosync-qnetd
 mktirfs -o /boot/initrd -m no -M no --include-modules=virtio_pci,virtio_blk,crc32c_generic,ext4 "$(ls /usr/lib/modules)"
 
-# The guests have no route to a package archive. A local archive offers corosync as installed and with a higher version.
+# The guests have no route to a package archive. A local archive offers the stack, and corosync with a higher version too.
 mkdir /var/local/archive
 cd /var/local/archive
-apt-get -q download corosync
+apt-get -q download corosync pacemaker sbd
 dpkg-deb -R corosync_*.deb newer
 sed -i 's/^Version: .*/&+newer/' newer/DEBIAN/control
 dpkg-deb -Znone -b newer .
@@ -52,6 +52,7 @@ systemctl mask logd.service
 rm /usr/bin/timedatectl
 echo PCMK_logfile=none >/etc/default/pacemaker
 ln -sf /usr/local/sbin/fence-agent /usr/sbin/fence_sbd
+dpkg-divert --quiet --local --no-rename /usr/sbin/fence_watchdog # the link must survive a reinstallation
 ln -sf /usr/local/sbin/fence-agent /usr/sbin/fence_watchdog
 ln -sf /dev/null /etc/systemd/system-generators/systemd-sysv-generator
 ln -sf /bin/true /usr/lib/systemd/systemd-sysv-install
