@@ -117,6 +117,8 @@ def test_score_from_before_the_reboot_counts_only_after_a_monitor_or_a_change() 
     assert unconfirmed_scores(old, now, "node3", 15.0) == ["db"]
     assert unconfirmed_scores(old, now, "node3", 20.0) == []
     assert unconfirmed_scores({"db": -1000}, now, "node3", 0.0) == []
+    missed = CibCopy(text.replace('"990"', '"-1000"').encode()).config
+    assert unconfirmed_scores(old, missed, "node3", 0.0) == ["db"]
 
 
 @newest_only

@@ -10,7 +10,7 @@ from corotui.cluster.text import one_line
 from corotui.errors import CorotuiError, WorkError
 from corotui.ring.quorum import forecast_stop
 from corotui.rollout.execute.settling import IDLE_LIMIT
-from corotui.rollout.reboot.health import describe_problems
+from corotui.rollout.reboot.health import BUSY, describe_problems
 from corotui.rollout.reboot.job import CheckResult, run_check
 from corotui.rollout.reboot.plan_text import quoted_command
 from corotui.rollout.reboot.run import RebootRun, SurpriseError
@@ -31,6 +31,9 @@ async def wait_until_healthy(run: RebootRun, find_other_obstacle: Callable[[], A
     async def find_obstacle() -> str:
         obstacle = describe_problems(await run.find_problems())
         run.raise_if_disturbed()
+        sample = run.supervisor.last
+        if not obstacle and sample is not None and sample.state.in_transition:
+            obstacle = BUSY  # an instance that is starting has no problem yet
         if not obstacle and find_other_obstacle is not None:
             obstacle = await find_other_obstacle()
         if obstacle:

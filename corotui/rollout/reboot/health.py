@@ -19,6 +19,7 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import describe_membership_problem
 from corotui.ring.model import NodeView, Ring
 
+BUSY = "Pacemaker is still running actions"
 _MAX_LISTED = 3
 
 

@@ -27,11 +27,12 @@ def lasting_scores(cib: Cib, node: str) -> dict[str, int]:
 
 
 def unconfirmed_scores(old: Mapping[str, int], cib: Cib, node: str, seconds: float) -> list[str]:
-    """Return the resources whose score may still be the `old` one, `seconds` after the node's instances started."""
+    """Return the resources whose monitor may not have seen the node's instance, which started `seconds` ago."""
     unconfirmed = []
     for resource, score in lasting_scores(cib, node).items():
         interval = cib.config(resource).monitor_interval
         is_monitor_due = interval > 0 and seconds < min(interval + _MONITOR_DURATION, _LONGEST_WAIT)
-        if score == old.get(resource) and is_monitor_due:
+        is_renewed = score >= 0 and score != old.get(resource)
+        if is_monitor_due and not is_renewed:
             unconfirmed.append(resource)
     return unconfirmed
