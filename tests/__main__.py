@@ -15,7 +15,7 @@ import sys
 from corotui import bootstrap
 
 # Debian packages that the tests need: for practice nodes, an SSH server, terminal sessions, manual pages, shell
-# completion and Ansible inventories.
+# completion, and Ansible inventories and playbooks.
 PACKAGES = (
     "debootstrap",
     "systemd-container",

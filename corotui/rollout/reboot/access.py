@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from corotui.cluster.commands import command
 from corotui.cluster.model import Node
+from corotui.cluster.phrasing import format_list
 from corotui.facts.model import NodeFacts
 from corotui.rollout.overrides import Refusal
 from corotui.ssh.openssh import resolve_target
@@ -14,6 +16,8 @@ from corotui.ssh.shell import Shell
 
 OWN_MACHINE = "own-machine"
 JUMP_HOST = "jump-host"
+_MAX_NAMES = 8
+_CLIENT = re.compile(r"^client=(\S{1,100})", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,44 +38,45 @@ async def read_access_path(node: Node, shell: Shell, *, shares_kernel: bool) -> 
     if node.local or shares_kernel:
         return AccessPath(is_local=True)
     target = await resolve_target(node.host, node.ssh, None)
-    connection = (await shell.run('echo "$SSH_CONNECTION"')).text.split()  # sudo would remove the variable
+    # sudo would remove the variable, and the login shell may print other text first.
+    result = await shell.run('echo; echo "client=$SSH_CONNECTION"')
+    client = _CLIENT.search(result.text)
     jumps = tuple((jump.host, jump.port) for jump in target.jumps)
-    return AccessPath(False, (target.host, target.port), jumps, connection[0] if connection else "")
+    return AccessPath(False, (target.host, target.port), jumps, client[1] if client else "")
 
 
 def refuse_access_paths(
     chosen: Sequence[str], paths: Mapping[str, AccessPath], facts: Mapping[str, NodeFacts]
 ) -> Iterator[Refusal]:
     """Yield a refusal for each chosen node that corotui needs in order to watch the reboot. Pure."""
+    behind = {name: _nodes_behind(name, paths, facts) for name in chosen}
+    possible = [name for name in chosen if not paths[name].is_local and not behind[name]]
+    # A complete command would lack the operator's options, such as --run.
+    alternative = f" To reboot only the other nodes, name them: {command(*possible)}" if possible else ""
     for name in chosen:
-        others = [other for other in chosen if other != name]
-        alternative = (
-            f" To reboot only the other nodes, run `{command('corotui', 'reboot', *others)}`." if others else ""
-        )
         if paths[name].is_local:
             what = "corotui runs on this node, so it could not watch the reboot."
             yield Refusal(OWN_MACHINE, what, name, f"Run corotui on another machine.{alternative}")
-        elif behind := _nodes_behind(name, paths, facts):
-            what = (
-                f"corotui reaches {behind[0]} through this node, so it could not watch the cluster during the reboot."
-            )
+        elif behind[name]:
+            others = format_list(behind[name], most=_MAX_NAMES)
+            what = f"corotui reaches {others} through this node, so it could not watch the cluster during the reboot."
             yield Refusal(JUMP_HOST, what, name, f"Use a jump host outside the cluster.{alternative}")
 
 
 def _nodes_behind(name: str, paths: Mapping[str, AccessPath], facts: Mapping[str, NodeFacts]) -> list[str]:
-    addresses = _addresses(facts[name])
-    names = {facts[name].hostname, facts[name].fqdn, *addresses}
     behind = []
     for other, path in paths.items():
         if other == name:
             continue
-        is_jump = any(jump == paths[name].destination or jump[0] in names for jump in path.jumps)
-        # Several nodes can have the same private address, for example on a bridge for containers.
-        is_client = path.client in addresses and path.client not in _addresses(facts[other])
-        if is_jump or is_client:
+        # Several nodes can have the same name or address, such as localhost or that of a bridge for containers.
+        own = _identifiers(facts[name]) - _identifiers(facts[other])
+        is_jump = any(jump == paths[name].destination or jump[0].lower() in own for jump in path.jumps)
+        if is_jump or path.client in own:
             behind.append(other)
     return behind
 
 
-def _addresses(facts: NodeFacts) -> set[str]:
-    return {str(address.ip) for _, address in facts.routable_addresses()}
+def _identifiers(facts: NodeFacts) -> set[str]:
+    """Return the host names and addresses of a node."""
+    names = {name.lower() for name in (facts.hostname, facts.fqdn) if name}
+    return names | {str(address.ip) for _, address in facts.routable_addresses()}

@@ -34,6 +34,7 @@ from corotui.rollout.reboot.moves import SimulatedCycles, simulate_cycles
 from corotui.rollout.reboot.plan_text import plan_sentences
 from corotui.rollout.reboot.proxmox_plan import plan_guests
 from corotui.rollout.reboot.system import needs_reboot, read_boot_state
+from corotui.rollout.reboot.versions import with_version_checks
 from corotui.ssh.fanout import Shells, attempts, on_each
 
 _PATIENCE = 30.0
@@ -107,6 +108,7 @@ async def plan_reboot(
         expected_ring=expected,
     )
     plan = await _with_prediction(plan, predictor, sample, shells)
+    plan = await with_version_checks(plan, situation, shells)
     return replace(plan, summary=tuple(plan_sentences(request, plan.cycles, skipped)))
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line
-from corotui.errors import CommandTimeoutError, NodeUnreachableError, WorkError
+from corotui.errors import CommandStoppedError, CommandTimeoutError, NodeUnreachableError, WorkError
 from corotui.source.package_managers import Apt, Dnf
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
@@ -40,27 +40,46 @@ fi
     reuse_shell=True,
 )
 
+# Prints yes or no, or nothing if the answer is unknown.
 # Debian creates /run/reboot-required only if unattended-upgrades is installed, so the kernels are compared too. A
-# kernel that was installed after the boot has a newer inode than the running one, and may have the same name.
-# `needs-restarting -r` exits with 1 (dnf-needs-restarting(8)), and `zypper needs-rebooting` with 102 (zypper(8)).
+# kernel that was installed after the boot has a newer inode, and may have the name of the running one. Otherwise only
+# the running flavor (amd64, cloud-amd64, pve) is compared, because the boot loader has already passed over the others.
+# proxmox-boot-tool stores a pinned kernel in /etc/kernel. A container runs the kernel of its host.
+# `needs-restarting -r` exits with 1 if a reboot is required, but also after any error (plugins/needs_restarting.py of
+# dnf-plugins-core). dnf5 has only the subcommand. `zypper needs-rebooting` exits with 102 (zypper(8)).
 _NEEDS_REBOOT = RemoteScript(
-    """\
+    r"""
+debian() {
+  if systemd-detect-virt --quiet --container; then echo no; return; fi
+  running=$(uname -r)
+  flavor=$(echo "$running" | sed 's/^[^-]*\(-[0-9][^-]*\)*//')
+  pinned=$(cat /etc/kernel/next-boot-pin /etc/kernel/proxmox-boot-pin | awk 'NF { print $1; exit }')
+  booted=$(sed -n 's/^btime //p' "$PROC/stat")
+  fresh=$(find /boot/ -maxdepth 1 -name "vmlinu[xz]-${pinned:-*}" -newerct "@$booted") || return
+  newest=$(ls /boot/ | sed -n "s/^vmlinu[xz]-\([^-]*\(-[0-9][^-]*\)*\)$flavor\$/\1/p" | sort -V | tail -n 1)
+  if [ -n "$fresh" ]; then echo yes
+  elif [ -z "$newest" ]; then return
+  elif [ "${pinned:-$newest$flavor}" = "$running" ]; then echo no
+  else echo yes
+  fi
+}
+red_hat() {
+  hint=$(limit 100 "$@" -r)
+  case $?:$hint in 0:*) echo no ;; 1:*"Reboot is required"*) echo yes ;; esac
+}
+export LC_ALL=C
 if [ -e /run/reboot-required ] || [ -e /run/reboot-needed ]; then
   echo yes
 elif [ -e /etc/debian_version ]; then
-  booted=$(sed -n 's/^btime //p' "$PROC/stat")
-  newest=$(ls /boot/vmlinu[xz]-* 2>/dev/null | sort -V | tail -n 1)
-  if [ -z "$newest" ]; then echo no
-  elif [ "${newest#/boot/vmlinu?-}" != "$(uname -r)" ] || [ "$(stat -c %Z "$newest")" -gt "$booted" ]; then echo yes
-  else echo no
-  fi
-elif command -v zypper >/dev/null; then
-  limit 100 zypper --non-interactive needs-rebooting >/dev/null 2>&1
+  debian
+elif [ ! -e /etc/redhat-release ] && command -v zypper >/dev/null; then
+  limit 100 zypper --non-interactive needs-rebooting >/dev/null
   case $? in 0) echo no ;; 102) echo yes ;; esac
 elif command -v needs-restarting >/dev/null; then
-  limit 100 needs-restarting -r >/dev/null 2>&1
-  case $? in 0) echo no ;; 1) echo yes ;; esac
-fi
+  red_hat needs-restarting
+else
+  red_hat dnf needs-restarting
+fi </dev/null 2>/dev/null
 """,
     timeout=120.0,
     name="needs-reboot",
@@ -109,7 +128,7 @@ async def read_packages(shell: Shell) -> dict[str, str]:
     """Return the version of each installed package; empty if that is unknown. Raises NodeUnreachableError."""
     try:
         result = await _PACKAGES.run(shell)
-    except CommandTimeoutError:
+    except CommandStoppedError:
         return {}
     return parse_packages(result.text) if result.ok and not result.truncated else {}
 
@@ -121,7 +140,7 @@ def parse_packages(text: str) -> dict[str, str]:
         name, _, version = one_line(line, limit=MAX_NAME).partition(" ")
         if version and version not in versions.setdefault(name, []):
             versions[name].append(version)
-    return {name: ", ".join(found) for name, found in versions.items() if found}
+    return {name: ", ".join(sorted(found)) for name, found in versions.items() if found}
 
 
 def package_changes(before: Mapping[str, str], after: Mapping[str, str]) -> tuple[PackageChange, ...]:
@@ -134,7 +153,7 @@ async def needs_reboot(shell: Shell) -> bool | None:
     """Return whether the distribution requires a reboot, or None if it does not say. Raises NodeUnreachableError."""
     try:
         answer = (await _NEEDS_REBOOT.run(shell)).text.strip()
-    except CommandTimeoutError:
+    except CommandStoppedError:
         return None
     return {"yes": True, "no": False}.get(answer)
 
