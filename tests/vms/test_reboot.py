@@ -10,9 +10,11 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
+from tests.support.nodes.cli_runner import printed_plan
 from tests.support.vms.actions import Lab, run_corotui
-from tests.support.vms.clusters import DISKLESS
+from tests.support.vms.clusters import DISKLESS, DLM_SERVICE, Setup
 from tests.support.vms.guests import Guest, ResetWatch, booted_guests, run_on_all, wait_until
+from tests.support.vms.replay import REFUSED
 
 pytestmark = [pytest.mark.vms, pytest.mark.timeout(2 * 3600)]
 
@@ -80,3 +82,17 @@ def test_reboot_with_diskless_sbd_resets_no_node(lab: Lab, tmp_path: Path) -> No
     wait_until(victim.watchdog_resets, f"the watchdog of {victim.name}")
     victim.boot_id()
     assert not victim.was_rebooted_in_order()
+
+
+@pytest.mark.parametrize("setup", [DISKLESS, DLM_SERVICE], ids=["diskless-pair", "dlm-service"])
+def test_reboot_that_would_reset_a_node_is_refused(setup: Setup, tmp_path: Path) -> None:
+    pair = replace(setup, nodes=2, quorum_option="two_node: 1")
+    with booted_guests(pair.nodes) as guests:
+        lab = Lab.form(guests, pair, tmp_path / "cluster")
+        daemons = run_on_all(guests, "pidof corosync pacemakerd")
+
+        done = run_corotui(guests, "reboot", lab.directory, "--allow-pacemaker", "--yes", "--json")
+
+        assert done.returncode == REFUSED, done.stdout + done.stderr
+        assert {refusal["code"] for refusal in printed_plan(done)["refusals"]} == {"reset"}, done.stdout
+        assert run_on_all(guests, "pidof corosync pacemakerd") == daemons
