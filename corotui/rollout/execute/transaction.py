@@ -10,7 +10,7 @@ from math import ceil
 
 from corotui.cluster.events import EventSink, ProgressState, ignore_event
 from corotui.cluster.finding import TRANSIENT_CODES, Severity
-from corotui.cluster.phrasing import format_count
+from corotui.cluster.phrasing import format_count, format_list
 from corotui.directory import Directory
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, known_errors
 from corotui.messages.start_reasons import causal_lines
@@ -457,8 +457,14 @@ def raise_if_interrupted(journal: Journal, *, is_repair: bool = False, starts: S
     interrupted = journal.unfinished_run()
     if interrupted is None:
         return
-    if is_repair and interrupted.allows_repairs and set(starts).isdisjoint(interrupted.held_nodes):
-        return
+    if is_repair and interrupted.allows_repairs:
+        held = [name for name in starts if name in interrupted.held_nodes]
+        if not held:
+            return
+        raise RefusedError(
+            f"The interrupted reboot keeps {format_list(held)} stopped, because the node may be patched in part.",
+            next_step="Run `corotui recover` to continue, or `corotui recover --undo` to bring the node back as it is.",
+        )
     raise RefusedError(
         f"An earlier rollout ({interrupted.title}) was interrupted.",
         next_step="Run `corotui recover` to finish it or roll it back. If both fail, run `corotui recover --forget`.",
