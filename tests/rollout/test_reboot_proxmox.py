@@ -91,6 +91,10 @@ async def test_plan_begins_with_empty_node_and_ends_with_master() -> None:
         ({"guests": {"vm:102": FakeGuest("node2", "error")}}, {(HA, None)}),
         ({"guests": {"vm:102": FakeGuest("node2", "fence")}}, {(HA, None)}),
         ({"guests": {"vm:102": FakeGuest("node2", "recovery")}}, {(HA, None)}),
+        ({"guests": {"vm:102": FakeGuest("node2", "hibernate")}}, {(HA, None)}),
+        ({"guests": {"vm:102": FakeGuest("node2", "")}}, {(HA, None)}),
+        ({"guests": {"vm:102": FakeGuest("")}}, {(HA, None)}),
+        ({"guests": {"vm:102": FakeGuest("node2", "request_stop")}}, set()),
         ({"is_disarmed": True}, {(HA, None)}),
         ({"master_age": 100}, {(HA, None)}),
         ({"has_maintenance_command": False}, {(HA, name) for name in NAMES}),
@@ -246,6 +250,7 @@ async def test_node_whose_command_failed_stays_in_maintenance() -> None:
     ((_, advice),) = describe_leftovers(reboot.record)
     assert "ha-manager crm-command node-maintenance disable node1" in advice
     assert "unstandby" not in advice
+    assert advice.index("the command has ended") < advice.index("ha-manager")
     await reboot.node().undo()
     assert_at_home(proxmox)
 

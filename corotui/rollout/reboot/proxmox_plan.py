@@ -95,6 +95,8 @@ def _refuse_ha(surveys: Mapping[str, GuestSurvey]) -> Iterator[Refusal]:
         yield Refusal(HA, "Proxmox HA has no active master, so it would not move its guests.", next_step=_SEE_STATUS)
     elif failed := ha.describe_failed():
         yield Refusal(HA, f"The cluster is already degraded: {failed}.", next_step=_SEE_STATUS)
+    elif unknown := ha.describe_unknown():
+        yield Refusal(HA, f"corotui cannot tell what HA would do: {unknown}.", next_step=_SEE_STATUS)
     for name, survey in surveys.items():
         if not survey.ha.node.can_enter_maintenance:
             what = "The installed ha-manager has no `crm-command node-maintenance`."

@@ -18,6 +18,8 @@ from corotui.stack.proxmox import ProxmoxHa, fetch_proxmox
 _MAX_NAMES = 8
 _FAILED = ("error", "fence", "recovery")
 _MOVING = ("migrate", "relocate", "request_start_balance")
+_PASSING = (*_MOVING, "request_start", "request_stop", "freeze")
+_KNOWN = ("started", "stopped", *_PASSING, *_FAILED)
 _GUEST_LINE = re.compile(r"\s*\d+\s", re.ASCII)
 # The name of a virtual machine can be "VM 100", so its status is counted from the end of the line.
 _VM = re.compile(r"\s*(\d{1,9}) .* ([a-z-]+) +[\d.]+ +[\d.]+ +\d+ *", re.ASCII)
@@ -58,6 +60,10 @@ class HaView:
         """Return a clause about the guests that HA has given up or is recovering, or ""."""
         return _describe_states([guest for guest in self.status.guests if guest.state in _FAILED])
 
+    def describe_unknown(self) -> str:
+        """Return a clause about the guests whose state or node corotui cannot interpret, or ""."""
+        return _describe_states([guest for guest in self.status.guests if guest.state not in _KNOWN or not guest.node])
+
     def describe_unsettled(self, expected: tuple[str, ...] = ()) -> str:
         """Return a clause about the guests that neither run nor are stopped, or "". The `expected` guests must run."""
         if not self.status.is_current:
@@ -76,7 +82,7 @@ def _describe_states(guests: list[HaGuest]) -> str:
     items = []
     for guest in guests:
         state = "starting" if guest.state == "started" else guest.state  # as in `ha-manager status`
-        items.append(f"{guest.name} in the state {state}")
+        items.append(f"{guest.name} in the state {state or 'unknown'}")
     return f"HA has {format_list(items, most=_MAX_NAMES)}"
 
 

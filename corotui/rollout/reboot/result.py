@@ -123,8 +123,11 @@ def describe_leftovers(record: RebootRecord) -> tuple[tuple[str, str], ...]:
         steps = []
         if progress.is_held:
             steps.append(f"run `rm {HOLD_FILE}` on it once the command has ended")
+        elif progress.is_stopped and cycle.is_proxmox and record.request.command and not progress.has_run_command:
+            steps.append("make sure that the command has ended")
         if progress.is_stopped:
-            steps.append(f"run `{command('corotui', 'start', cycle.node)}`")
+            condition = " if corosync is stopped" if cycle.is_proxmox else ""
+            steps.append(f"run `{command('corotui', 'start', cycle.node)}`{condition}")
         if progress.is_drained and cycle.ha_name:
             (line,) = HaPause(PauseMethod.MAINTENANCE, (cycle.ha_name,)).resume_commands
             steps.append(f"run `{line}` on any node")
