@@ -11,6 +11,7 @@ from corotui.cluster.redaction import redact
 from corotui.cluster.text import parse_int
 from corotui.fencing.devices import DeviceSettings
 from corotui.fencing.metadata import AgentMetadata
+from corotui.pacemaker.cib_secrets import STORED_ELSEWHERE
 from corotui.pacemaker.values import is_true, parse_seconds
 
 READ_ONLY_ACTIONS = frozenset({"status", "monitor", "list", "list-status"})
@@ -27,7 +28,6 @@ _NOT_IDENTIFYING = re.compile(
     r"|(plug_)?separator|\w+_(path|script|timeout|wait|prompt)"
 )
 """The parameters that do not select a machine."""
-_STORED_ELSEWHERE = "lrm://"  # the value of a parameter that cibsecret manages
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ class AgentCall:
         if is_true(values.get("port_as_ip", "")):
             return self.plug
         host = values.get("ip") or values.get("ipaddr", "")
-        return "" if host == _STORED_ELSEWHERE else redact(host)
+        return "" if host == STORED_ELSEWHERE else redact(host)
 
     @property
     def port(self) -> int | None:
@@ -75,7 +75,7 @@ class AgentCall:
     @property
     def stored_parameters(self) -> list[str]:
         """The parameters whose values cibsecret keeps in files on the node."""
-        return [name for name, value in self.parameters.items() if value == _STORED_ELSEWHERE]
+        return [name for name, value in self.parameters.items() if value == STORED_ELSEWHERE]
 
     @property
     def secrets(self) -> list[str]:
@@ -96,7 +96,7 @@ class AgentCall:
             if parameter is None or parameter.is_secret or parameter.type in ("boolean", "second"):
                 continue
             if name not in ("plug", "port") and not _NOT_IDENTIFYING.fullmatch(name):
-                selectors.append((name, self.device if value == _STORED_ELSEWHERE else value))
+                selectors.append((name, self.device if value == STORED_ELSEWHERE else value))
         uses_name = self.metadata.parameter("nodename") or not self.metadata.host_argument
         if uses_name and not self.plug and not self.host:
             selectors.append(("nodename", self.parameters.get("nodename", "")))

@@ -13,7 +13,8 @@ from corotui.cluster.redaction import password_spans
 _ELEMENT = re.compile(r"<(nvpair|node|primitive|template|group|clone|master|bundle)\s([^<]*)")
 _ATTRIBUTE = re.compile(r"""\b(name|value|id|uname|type)=(?:"([^"]*)"|'([^']*)')""")
 _NAMING_PARAMETERS = ("cluster-name", "remote-node", "pcmk_host_list")
-_STORED_ELSEWHERE = "lrm://"  # the value of a parameter that cibsecret manages
+STORED_ELSEWHERE = "lrm://"
+"""The value of a parameter that cibsecret manages."""
 
 
 def remember_secrets(xml: str) -> None:
@@ -38,6 +39,6 @@ def _passwords_and_names(xml: str) -> tuple[list[str], list[str]]:
             names.append(value)
         elif not is_secret_name(name):
             passwords += [value[start:end] for start, end in password_spans(value)]
-        elif value != _STORED_ELSEWHERE:
+        elif value != STORED_ELSEWHERE:
             passwords.append(value)
     return passwords, names

@@ -123,6 +123,6 @@ def _refuse_node(cycle: NodeCycle, surveys: Mapping[str, GuestSurvey]) -> Iterat
 def _warnings(cycles: Sequence[NodeCycle]) -> Iterator[str]:
     if containers := [name for cycle in cycles for name in containers_of(cycle.guests)]:
         yield (
-            f"Containers cannot migrate live. HA will restart {list_guests(containers)} on the way to another node, "
-            "and again on the way back."
+            f"Containers cannot migrate live. HA will restart {list_guests(containers)} on another node, and "
+            "again on the original node after its reboot."
         )

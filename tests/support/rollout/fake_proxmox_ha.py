@@ -67,9 +67,9 @@ class FakeProxmox:
         self.on_request(request)
         node = request.node
         match request.command.split()[:5]:
-            case ["ha-manager", "crm-command", "node-maintenance", verb, name]:
-                self.changes.append(f"{verb} {name}")
-                self.queue.append(f"{verb}-node-maintenance {name}")
+            case ["ha-manager", "crm-command", "node-maintenance", action, name]:
+                self.changes.append(f"{action} {name}")
+                self.queue.append(f"{action}-node-maintenance {name}")
             case _ if request.command.endswith("systemctl reboot"):
                 self._disrupt("reboot", node)
             case ["sh", "-c", *_]:
@@ -111,8 +111,8 @@ class FakeProxmox:
                 self._migrate(guest, guest.home)
                 guest.home = ""
         for line in self.queue:
-            verb, name = line.split()
-            if verb.startswith("enable"):
+            action, name = line.split()
+            if action.startswith("enable"):
                 self.requested.add(name)
             else:
                 self.requested.discard(name)
