@@ -5,19 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from corotui.cluster.finding import Evidence, Finding, Remedy
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.fencing.matrix import PowerCell, PowerMatrix, PowerProblem, PowerReason
 
 _MOST_NAMES = 4
 _MOST_EVIDENCE = 6
+_FAILURE_EFFECT = "This would make the fencing of {targets} fail."
 
 
 @dataclass(frozen=True, slots=True)
 class _Wording:
     code: str
     what: str
-    """A sentence with the fields devices, nodes, targets, agents, addresses and plugs."""
+    """A sentence with the fields devices, nodes, targets, agents and addresses."""
     advice: str = ""
     why: str = ""
 
@@ -119,7 +120,7 @@ _WORDINGS = {
     ),
     PowerReason.RULE: _Wording(
         "fence-not-queried",
-        "{devices} was not queried from {nodes}",
+        "{nodes} did not query {devices}",
         why="A parameter depends on a rule that corotui cannot evaluate.",
     ),
     PowerReason.SKIPPED: _Wording(
@@ -141,6 +142,11 @@ def power_findings(matrix: PowerMatrix) -> tuple[Finding, ...]:
     return tuple(map(_finding, matrix.problems))
 
 
+def not_queried(reason: str) -> Finding:
+    """Return the finding for a cluster whose fence devices could not be queried at all."""
+    return Finding(Severity.WARNING, "fence-not-queried", "The fence devices were not queried.", why=reason)
+
+
 def _finding(problem: PowerProblem) -> Finding:
     wording = _WORDINGS[problem.reason]
     fields = {
@@ -150,15 +156,14 @@ def _finding(problem: PowerProblem) -> Finding:
         "agents": _names(cell.agent for cell in problem.cells),
         "addresses": _names(cell.address for cell in problem.cells) or "of the device",
     }
-    why = wording.why.format_map(fields) or f"Fencing of {fields['targets']} would fail there."
+    why = (wording.why or _FAILURE_EFFECT).format_map(fields)
     if problem.working_nodes:
         why += f" The same query succeeds from {_names(problem.working_nodes)}."
     remedies = (Remedy("correct the fence device", manual=wording.advice.format_map(fields)),) if wording.advice else ()
     return Finding(
         problem.severity,
         wording.code,
-        wording.what.format_map(fields),
-        place=problem.devices[0] if len(problem.devices) == 1 else "",
+        f"{wording.what.format_map(fields)}.",
         why=why,
         evidence=tuple(_evidence(problem.cells))[:_MOST_EVIDENCE],
         remedies=remedies,

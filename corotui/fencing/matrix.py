@@ -65,6 +65,7 @@ class PowerCell:
     """What one node reads from one device about one target."""
 
     node: str
+    """The node that runs the agent."""
     target: str
     device: str
     agent: str
@@ -107,6 +108,8 @@ class PowerMatrix:
     cells: tuple[PowerCell, ...] = ()
     problems: tuple[PowerProblem, ...] = ()
     """The problems, errors first. `corotui.fencing.findings` turns them into findings."""
+    unreachable: tuple[str, ...] = ()
+    is_fencing_enabled: bool = True
 
     @property
     def passed(self) -> bool:

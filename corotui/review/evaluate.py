@@ -25,18 +25,18 @@ def make_review(
 ) -> Review:
     """Return the review of the failures in `simulations`.
 
-    `other_findings` come from `corotui check`. Each entry in `acknowledged` is a finding code, or CODE:NODE.
+    `other_findings` come from `corotui check` and the fence devices; a code that the review reports itself is omitted.
+    Each entry in `acknowledged` is a finding code, or CODE:NODE.
     """
     outcomes = tuple(evaluate_failure(evidence, failure, simulation) for failure, simulation in simulations.items())
-    findings = by_severity(
-        (
-            *(finding for outcome in outcomes for finding in _outcome_findings(evidence, outcome)),
-            *cluster_findings(evidence),
-            *pacemaker_findings(evidence, outcomes),
-            *sbd_findings(evidence),
-            *other_findings,
-        )
+    own = (
+        *(finding for outcome in outcomes for finding in _outcome_findings(evidence, outcome)),
+        *cluster_findings(evidence),
+        *pacemaker_findings(evidence, outcomes),
+        *sbd_findings(evidence),
     )
+    codes = {finding.code for finding in own}
+    findings = by_severity((*own, *(finding for finding in other_findings if finding.code not in codes)))
 
     def is_acknowledged(finding: Finding) -> bool:
         return finding.code in acknowledged or f"{finding.code}:{finding.node}" in acknowledged

@@ -15,6 +15,7 @@ from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
+from corotui.workflow.power import PowerQueries
 
 _CHECK_CODES = frozenset(
     {
@@ -37,9 +38,10 @@ class Resilience(Operations):
     shells: NodeShells
     local: LocalState
     nodes: Nodes
+    power: PowerQueries
 
-    async def review(self) -> Review:
-        """Query the nodes and return the review. Changes nothing.
+    async def review(self, *, queries_devices: bool = False) -> Review:
+        """Query the nodes, and with `queries_devices` also the fence devices, and return the review. Changes nothing.
 
         Raises the nodes' errors if none of them responds, and RefusedError if there is no corosync.conf.
         """
@@ -64,6 +66,8 @@ class Resilience(Operations):
             checked: list[Finding] = []
             for findings in collect_findings(facts, state.cluster.install, conf).values():
                 checked += [finding for finding in findings if finding.code in _CHECK_CODES]
+            if queries_devices:
+                checked += await self.power.findings()
             review = make_review(evidence, simulations, checked, state.cluster.acknowledged)
             self.store.update(review=review)
             return review

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from corotui.workflow.incidents import Incidents
     from corotui.workflow.members import Members
     from corotui.workflow.nodes import Nodes
+    from corotui.workflow.power import PowerQueries
     from corotui.workflow.pull import Pull
     from corotui.workflow.qdevice import Qdevice
     from corotui.workflow.reboots import Reboots
@@ -89,7 +90,14 @@ class Workflow(StateStore):
         """Reviews what happens if one component fails."""
         from corotui.workflow.review import Resilience
 
-        return Resilience(self, self.shells, self.local, self.nodes)
+        return Resilience(self, self.shells, self.local, self.nodes, self.power)
+
+    @cached_property
+    def power(self) -> PowerQueries:
+        """Queries the fence devices for the power state of the nodes."""
+        from corotui.workflow.power import PowerQueries
+
+        return PowerQueries(self, self.shells)
 
     @cached_property
     def edit(self) -> Edit:

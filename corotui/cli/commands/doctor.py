@@ -38,6 +38,7 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         raise UsageError("--node requires --fix. A diagnosis always examines all nodes.", changed="")
     options = {"--from": args.files, "--at": args.at, "--fix": args.fix, "--prove": args.prove}
     options["--run-agents"] = args.run_agents
+    options["--fence-devices"] = args.fence_devices
     given = [option for option, value in options.items() if value]
     if given[1:] and given[0] in ("--from", "--at"):
         raise UsageError(f"{given[1]} cannot be combined with {given[0]}.", changed="")
@@ -62,6 +63,8 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
             else:
                 failed = not await _attempt(workflow.doctor.verify_fix(chosen), out)
         findings = workflow.state.doctor or ()
+        if args.fence_devices and not interrupted:
+            findings = (*findings, *await workflow.power.findings({finding.code for finding in findings}))
     if at is not None:
         out.document({"at": at, "findings": findings})
         out.findings(findings, certainty=True)

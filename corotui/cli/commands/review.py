@@ -12,7 +12,7 @@ from corotui.cli.host import open_cluster
 from corotui.cli.output import Output
 from corotui.cli.session import print_note
 from corotui.console.render.review import describe_acknowledged, render_outcomes
-from corotui.errors import FileError
+from corotui.errors import FileError, UsageError
 from corotui.pacemaker.files import find_cib, open_input
 from corotui.pacemaker.offline import load_cluster, local_shell, with_planned_actions
 from corotui.review.from_file import review_file
@@ -21,11 +21,13 @@ from corotui.review.model import Review
 
 async def review(args: argparse.Namespace, out: Output) -> int:
     """Print the review. The exit code is 1 if a finding is an error, and 3 if a node is unreachable."""
+    if args.files and args.fence_devices:
+        raise UsageError("--fence-devices cannot be combined with --from.", changed="")
     if args.files:
         result = await _review_files(args.files, out)
     else:
         async with open_cluster(args, out, evaluate=False) as workflow:
-            result = await workflow.resilience.review()
+            result = await workflow.resilience.review(queries_devices=args.fence_devices)
     out.document(result.to_json())
     out.lines([row.line.plain.rstrip() for row in render_outcomes(result.outcomes, out.context())])
     if result.findings:

@@ -15,6 +15,8 @@ from corotui.logs.past_times import TIME_FORMS
 
 GROUP = Group("Troubleshoot")
 
+_FENCE_DEVICES = "also query the fence devices from each node, as `corotui fencing status` does"
+
 
 @GROUP.command(
     module="doctor",
@@ -60,6 +62,7 @@ def doctor(parser: Parser) -> None:
     )
     add_flag(parser, "--prove", help="first test UDP connectivity between all pairs of nodes")
     add_flag(parser, "--run-agents", help="run the monitor action of resources that Pacemaker does not monitor")
+    add_flag(parser, "--fence-devices", help=_FENCE_DEVICES)
     parser.add_argument("--at", metavar="TIME", help="diagnose the incident at TIME, such as 03:12")
     parser.add_argument("--fix", metavar="CODE", help="apply the first suggested fix for each finding with this code")
     parser.add_argument("--node", metavar="NODE", help="with --fix, change only this node")
@@ -136,6 +139,7 @@ def review(parser: Parser) -> None:
         metavar="FILE",
         help="review a CIB, alone or in a support archive; - is standard input",
     )
+    add_flag(parser, "--fence-devices", help=_FENCE_DEVICES)
 
 
 @GROUP.command(

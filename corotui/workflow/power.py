@@ -1,0 +1,42 @@
+"""Queries the cluster's fence devices for the power state of the nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+from corotui.cluster.finding import Finding
+from corotui.errors import CorotuiError, is_known_error, known_errors
+from corotui.fencing.findings import not_queried, power_findings
+from corotui.fencing.live import query_configured_devices
+from corotui.fencing.matrix import PowerMatrix
+from corotui.ring.expected import names_from_conf
+from corotui.workflow.node_shells import NodeShells
+from corotui.workflow.operations import Operations
+
+
+@dataclass
+class PowerQueries(Operations):
+    """Runs the fence agents with read-only actions."""
+
+    shells: NodeShells
+
+    async def matrix(self) -> PowerMatrix:
+        """Return what each node reads from each device. Raises the errors of `query_configured_devices`."""
+
+        def show_progress(done: int, total: int) -> None:
+            self.store.update(busy=f"querying the fence devices ({done} of {total})")
+
+        async with self.store.busy("querying the fence devices"):
+            names = names_from_conf(self.state.conf, self.state.cluster.nodes)
+            return await query_configured_devices(await self.shells.open(), names, show_progress)
+
+    async def findings(self, known_codes: Collection[str] = ()) -> tuple[Finding, ...]:
+        """Return the findings of the matrix, except those with `known_codes`. A failed query becomes a finding."""
+        try:
+            matrix = await self.matrix()
+        except (CorotuiError, ExceptionGroup) as error:
+            if not is_known_error(error):
+                raise
+            return (not_queried(known_errors(error)[0].what),)
+        return tuple(finding for finding in power_findings(matrix) if finding.code not in known_codes)
