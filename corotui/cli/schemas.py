@@ -8,6 +8,7 @@ from typing import Any
 
 from corotui.cli.output import VERSION
 from corotui.facts.pmxcfs import Pmxcfs
+from corotui.fencing.matrix import PowerCell
 from corotui.incidents.json_form import schema_definitions
 from corotui.ring.json_form import json_schema
 from corotui.ring.model import DeviceView, NodeView, event_schema
@@ -23,6 +24,7 @@ def load_schemas() -> dict[str, Any]:  # Any: JSON
     known["$defs"]["NodeView"] = json_schema(NodeView)
     known["$defs"]["DeviceView"] = json_schema(DeviceView)
     known["$defs"]["Pmxcfs"] = json_schema(Pmxcfs)
+    known["$defs"]["PowerCell"] = json_schema(PowerCell)
     known["$defs"]["RingEvent"] = event_schema()
     known["$defs"].update(schema_definitions())
     known["documents"]["change"] = _change_document()

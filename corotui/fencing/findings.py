@@ -171,7 +171,8 @@ def _finding(problem: PowerProblem) -> Finding:
 
 
 def _names(names: Iterable[str]) -> str:
-    return format_list([name for name in dict.fromkeys(names) if name], most=_MOST_NAMES)
+    in_order = sorted(set(filter(None, names)), key=lambda name: (len(name), name))
+    return format_list(in_order, most=_MOST_NAMES)
 
 
 def _evidence(cells: Iterable[PowerCell]) -> Iterator[Evidence]:

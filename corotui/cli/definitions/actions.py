@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from corotui.cli.definitions.arguments import add_pacemaker_overrides, add_service_options
 from corotui.cli.definitions.command import Group
+from corotui.cli.definitions.fence_status import add_status_subcommand
 from corotui.cli.parser import Parser
 
 GROUP = Group("Pacemaker")
@@ -102,3 +103,14 @@ resources. Fix the cause first: Pacemaker may then start the resource, or move i
 def cleanup(parser: Parser) -> None:
     _add_arguments(parser, "DIR|SERVICE", "cluster directory, then a service or resource (default: all)")
     parser.add_argument("--node", metavar="NODE", help="clear only the failures on this node")
+
+
+@GROUP.command(
+    module="fencing",
+    summary="Check the fence devices",
+    description="Pacemaker recovers the resources of a lost node only after a fence device has switched the node off.",
+    examples={"corotui fencing status db": "Check the fence devices"},
+)
+def fencing(parser: Parser) -> None:
+    parser.add_subcommands(dest="action", required=True)
+    add_status_subcommand(parser)
