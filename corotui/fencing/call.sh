@@ -20,10 +20,10 @@ missing_secrets() {
     done
 }
 
-# Prints the agent's stdout, and its stderr after a failure. The agents disable their own timeouts if the fencer calls them.
+# Prints the agent's stdout, and its stderr after a failure.
 call_agent() {
     {
-        errors=$(agent_input | $runner "$seconds" env LC_ALL=C PCMK_service=pacemaker-fenced "$agent" 2>&1 >&4 4>&-)
+        errors=$(agent_input | $runner "$seconds" env LC_ALL=C PCMK_service="$caller" "$agent" 2>&1 >&4 4>&-)
         agent_code=$?
     } 4>&1
     [ "$agent_code" = 0 ] || printf '\n%s\n' "$errors"

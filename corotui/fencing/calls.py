@@ -42,6 +42,8 @@ class AgentCall:
     seconds: int
     plug: str = ""
     """The device's name for the target, or "" if the agent does not use one."""
+    keeps_timeouts: bool = False
+    """True if the agent applies its own timeouts, which it disables if the fencer calls it."""
 
     @property
     def _values(self) -> dict[str, str]:

@@ -27,6 +27,7 @@ from corotui.ssh.fanout import Shells, gather_or_raise
 _TOTAL_SECONDS = 600
 _AGENTS_PER_NODE = 3
 _MAX_QUERIES_PER_DEVICE = 4
+_POSSIBLY_PLUG = (PowerReason.PLUG, PowerReason.PARAMETERS, PowerReason.UNEXPLAINED)
 _OFF = 2  # the exit code of `status`
 
 
@@ -151,7 +152,7 @@ class _MatrixRun:
         self.outlets.setdefault((cell.device, cell.target), set()).update(call.outlets)
         cell = _evaluate(cell, call, await self._run(cell.node, settings, call))
         can_list = "list" in metadata.actions and listing.action == "list"
-        may_lack_plug = cell.state is PowerState.OFF or cell.reason in (PowerReason.PLUG, PowerReason.UNEXPLAINED)
+        may_lack_plug = cell.state is PowerState.OFF or cell.reason in _POSSIBLY_PLUG
         if call.plug and can_list and may_lack_plug:
             reply = await self._list(cell.node, settings, listing)
             if reply is not None and reply.exit_code == 0 and listed_plugs(reply) and not _lists(reply, call.plugs):
@@ -174,8 +175,19 @@ class _MatrixRun:
             if queue.risks_lockout(call.device, node) or time.monotonic() - self._started > _TOTAL_SECONDS:
                 return None
             reply = await run_agent(self.shells.shell(node), call)
+            if reply.timed_out and reply.path.is_alive:
+                reply = await self._explain_hang(node, call, reply)
             queue.record(call.device, node, None if _state(call, reply) else explain_failure(call, reply).reason)
             return reply
+
+    async def _explain_hang(self, node: str, call: AgentCall, hung: AgentReply) -> AgentReply:
+        """Return a reply that shows why an agent hung. Only its own timeout makes it report what it has received."""
+        if explain_failure(call, hung).reason is not PowerReason.TIMEOUT:
+            return hung
+        reply = await run_agent(self.shells.shell(node), replace(call, keeps_timeouts=True))
+        if _state(call, reply) or explain_failure(call, reply).reason is PowerReason.UNEXPLAINED:
+            return hung
+        return reply
 
 
 def _query_limit(settings: DeviceSettings, call: AgentCall) -> int:

@@ -38,7 +38,9 @@ _MESSAGES = (
 """What the libraries and tools below the agents print. The first row that matches any line decides."""
 _PATTERNS = tuple((reason, re.compile(pattern, re.IGNORECASE)) for reason, pattern in _MESSAGES)
 _SILENCE = re.compile(r"timed out|timeout:|no response from|get auth capabilities error", re.IGNORECASE)
-_NOISE = re.compile(r"please use '-h'|executing: |running command: |sent: |deprecationwarning|^\s*$", re.IGNORECASE)
+_NOISE = re.compile(
+    r"please use '-h'|executing: |running command: |sent: |deprecationwarning|^(killed)?\s*$", re.IGNORECASE
+)
 _GENERIC = re.compile(r"unable to obtain correct plug status|unable to connect/login to fencing device", re.IGNORECASE)
 _LOG_PREFIX = re.compile(r"^\d{4}-\d\d-\d\d [\d:,]+ [A-Z]+: ")
 _MAX_LINES = 2000

@@ -31,6 +31,7 @@ _SCRIPT = FramedScript(read_script("corotui.fencing", "call.sh"), name="fence-qu
 _SECRET_DIRECTORY = "/var/lib/pacemaker/lrm/secrets"  # noqa: S105 - a path
 _EXAMINATION_SECONDS = 60
 _HOST = re.compile(r"[A-Za-z0-9:][\w.:%-]{0,254}", re.ASCII)
+_MAX_QUOTE = 160
 _NOT_FOUND = 2  # the exit code of getent
 _VERBOSITY = {"verbose": "1", "verbose_level": "2"}
 """At level 2, agents also make the tools that they run verbose."""
@@ -69,7 +70,8 @@ class AgentReply:
         """Return a line of the output without secrets, or "" if it could contain an unknown secret."""
         if self.secrets is None:
             return ""
-        return one_line(redact(without_secrets(line, self.secrets, REDACTED)).strip(), limit=200)
+        text = one_line(redact(without_secrets(line, self.secrets, REDACTED)).strip(), limit=1 << 16)
+        return text if len(text) <= _MAX_QUOTE else f"…{text[-_MAX_QUOTE:]}"  # nested errors end with the cause
 
 
 async def run_agent(shell: Shell, call: AgentCall) -> AgentReply:
@@ -96,6 +98,7 @@ def _variables(call: AgentCall) -> dict[str, str]:
     return {
         "agent": f"{AGENT_DIRECTORY}/{call.metadata.name}",
         "action": call.action,
+        "caller": "corotui" if call.keeps_timeouts else "pacemaker-fenced",
         "input": _input_lines(passed),
         "verbose": _input_lines(verbosity) if call.action == "status" else "",
         "stored": " ".join(stored),

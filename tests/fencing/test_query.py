@@ -162,9 +162,16 @@ async def test_path_explains_a_silent_device(stubs: dict[str, str], reason: Powe
 
 async def test_hung_agent_is_stopped(nodes: MockNodes) -> None:
     nodes.install("node1", '[ "$(value plug)" != 2 ] || sleep 30')
-    matrix = await nodes.matrix(with_switch(pcmk_status_timeout="2"))
+    matrix = await nodes.matrix(with_switch(pcmk_status_timeout="1", pcmk_action_limit="-1"))
     assert reasons(matrix) == [PowerReason.TIMEOUT]
     assert max(cell.seconds for cell in matrix.cells) < 20
+
+
+async def test_hung_agent_is_run_again_with_its_own_timeouts(nodes: MockNodes) -> None:
+    hang = '[ "$PCMK_service" != pacemaker-fenced ] || sleep 30'
+    nodes.install("node1", f"{hang}; echo 'Permission denied, please try again.' >&2; exit 1")
+    matrix = await nodes.matrix(with_switch(pcmk_status_timeout="1", pcmk_host_map="node2:2"))
+    assert [cell.reason for cell in matrix.cells if cell.node == "node1"] == [PowerReason.CREDENTIALS]
 
 
 async def test_missing_agent_is_reported_for_its_node(nodes: MockNodes) -> None:
