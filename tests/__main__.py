@@ -14,11 +14,12 @@ import sys
 
 from corotui import bootstrap
 
-# Debian packages that the tests need: for practice nodes, an SSH server, terminal sessions, manual pages, shell
-# completion, and Ansible inventories and playbooks.
+# Debian packages that the tests need: for practice nodes and their BMCs, an SSH server, terminal sessions, manual
+# pages, shell completion, and Ansible inventories and playbooks.
 PACKAGES = (
     "debootstrap",
     "systemd-container",
+    "openipmi",
     "nftables",
     "iproute2",
     "openssh-server",

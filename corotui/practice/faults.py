@@ -6,6 +6,7 @@ The scripts receive these environment variables:
     ADDRESS  the target node's address on link 0
     PEER     the next node's address on link 0
     SPARE    an unused address on link 0
+    BMC      the address of the target node's BMC, if it has one
     GATEWAY  the gateway's address on link 0
     PORTS    the knet ports, one per link (`5405` or `5405-5406`)
     LAST     the network device of the last link
@@ -67,8 +68,10 @@ class Fault:
     nft_table: tuple[str, str] | None = None
     """The family and body of an nft table on the host, which filters traffic outside the nodes.
 
-    $VETHS, $PEER_VETHS, $ADDRESS, $SPARE, $PEER and $PORTS are substituted.
+    $VETHS, $PEER_VETHS, $ADDRESS, $SPARE, $PEER, $BMC and $PORTS are substituted.
     """
+    needs_bmc: bool = False
+    """True if the fault can be injected only into a node that has a BMC."""
     needs_corosync: bool = True
     """True if the fault can be injected only while corosync is running on the node."""
     needs_file: str = ""
@@ -1010,12 +1013,49 @@ PACEMAKER_FAULTS = (
         heal_steps=on_node(remove_firewall("input")),
         edited_files=(FENCE_AGENT,),
         edited_nodes=NodeScope.ALL,
+        needs_file=FENCE_AGENT,
         needs_unit="pacemaker",
         needs_nodes=3,
     ),
 )
 
 
-FAULTS = (*FIREWALL_FAULTS, *NETWORK_FAULTS, *CONFIGURATION_FAULTS, *MACHINE_FAULTS, *DAEMON_FAULTS, *PACEMAKER_FAULTS)
+# These three faults have no steps. `bmc.apply_faults` implements them.
+BMC_PASSWORD_CHANGED = "bmc-password-changed"  # noqa: S105 - this is the name of a fault
+BMC_SWAPPED = "bmc-swapped"
+POWER_STAYS_OFF = "power-stays-off"
+
+
+def _bmc_fault(name: str, title: str, *, dropped: str = "", needs_nodes: int = 1) -> Fault:
+    """Return a fault of the node's BMC. `dropped` is an nft match for packets that do not reach the BMC."""
+    nft_table = None
+    if dropped:
+        nft_table = ("ip", f'chain bmc {{ type filter hook input priority 0;\niifname != "lo" {dropped} drop;\n}}\n')
+    return Fault(name, title, nft_table=nft_table, needs_bmc=True, needs_corosync=False, needs_nodes=needs_nodes)
+
+
+BMC_FAULTS = (
+    _bmc_fault("bmc-silent", "the node's BMC does not respond to any node", dropped="ip daddr $BMC"),
+    _bmc_fault(
+        "bmc-unreachable",
+        "the next node cannot reach the node's BMC, but all other nodes can",
+        dropped="ip saddr $PEER ip daddr $BMC",
+        needs_nodes=2,
+    ),
+    _bmc_fault(BMC_PASSWORD_CHANGED, "the node's BMC no longer accepts the configured login"),
+    _bmc_fault(BMC_SWAPPED, "the BMCs of the node and the next node switch each other's power", needs_nodes=2),
+    _bmc_fault(POWER_STAYS_OFF, "the node's BMC can turn the power off, but not on again"),
+)
+
+
+FAULTS = (
+    *FIREWALL_FAULTS,
+    *NETWORK_FAULTS,
+    *CONFIGURATION_FAULTS,
+    *MACHINE_FAULTS,
+    *DAEMON_FAULTS,
+    *PACEMAKER_FAULTS,
+    *BMC_FAULTS,
+)
 
 FAULTS_BY_NAME = {fault.name: fault for fault in FAULTS}

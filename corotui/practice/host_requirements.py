@@ -22,6 +22,7 @@ _PROGRAMS = {  # maps each program to its Debian and Ubuntu package
     "systemd-nspawn": "systemd-container",
     "unshare": "util-linux",
 }
+_BMC_PROGRAMS = {"ipmi_sim": "openipmi"}
 _PRIVATE = ["unshare", "--mount", "--uts", "--ipc", "--net", "--pid", "--fork"]
 # Tests the kernel features that practice nodes need. The network tests are skipped if ip or nft is not installed yet.
 _PROBE = """
@@ -63,9 +64,10 @@ def find_program(program: str) -> str | None:
     return shutil.which(program, path=search_path(os.environ.get("PATH", "")))
 
 
-def missing_packages() -> list[str]:
-    """Return the Debian packages of the required programs that are not installed."""
-    return sorted({package for program, package in _PROGRAMS.items() if not find_program(program)})
+def missing_packages(*, bmc: bool = False) -> list[str]:
+    """Return the Debian packages of the required programs that are not installed. `bmc` includes the BMC simulator."""
+    programs = _PROGRAMS | _BMC_PROGRAMS if bmc else _PROGRAMS
+    return sorted({package for program, package in programs.items() if not find_program(program)})
 
 
 def unmet_requirements() -> list[str]:
@@ -76,7 +78,7 @@ def unmet_requirements() -> list[str]:
     return obstacles() or [f"The package {package} is missing." for package in missing_packages()]
 
 
-def ensure_requirements(*, confirm: Callable[[str], bool], report: EventSink = ignore_event) -> None:
+def ensure_requirements(*, confirm: Callable[[str], bool], bmc: bool = False, report: EventSink = ignore_event) -> None:
     """Check that practice nodes can run here, and install missing packages if `confirm` returns True.
 
     Raises RefusedError if practice nodes cannot run or if installing the packages is not permitted.
@@ -84,7 +86,7 @@ def ensure_requirements(*, confirm: Callable[[str], bool], report: EventSink = i
     instances.root()  # fail first with the error that shows the sudo command
     if reasons := obstacles():
         raise RefusedError(" ".join(reasons))
-    packages = missing_packages()
+    packages = missing_packages(bmc=bmc)
     if not packages:
         return
     names = " ".join(packages)

@@ -432,10 +432,10 @@ def set_up_node(cluster: InstanceRecord, node: PracticeNode, host_key: KeyPair) 
     place_file(root, "/etc/ssh/ssh_host_ed25519_key", host_key.private, 0o600)
     place_file(root, "/etc/ssh/ssh_host_ed25519_key.pub", host_key.public)
     if shape.postgresql and node.name != QNETD:
-        pacemaker.set_up_pacemaker(root, postgresql.configuration(cluster))
+        pacemaker.set_up_pacemaker(root, postgresql.configuration(cluster), has_bmc=shape.bmc)
         postgresql.set_up_postgresql(cluster, node)
     elif shape.pacemaker and node.name != QNETD:
-        pacemaker.set_up_pacemaker(root, pacemaker.EXAMPLE_RESOURCES)
+        pacemaker.set_up_pacemaker(root, pacemaker.EXAMPLE_RESOURCES, has_bmc=shape.bmc)
     place_file(root, "/etc/ssh/practice_key.pub", Path(f"{cluster.key}.pub").read_bytes())
     settings = _SSHD.format(
         root="prohibit-password" if shape.user == "root" else "no", password="yes" if shape.password_sudo else "no"

@@ -16,7 +16,7 @@ from corotui.cluster.phrasing import last_part
 from corotui.cluster.text import bounded_text, lines_of
 from corotui.conf.constants import BASE_PORT
 from corotui.errors import RefusedError, UsageError, WorkError
-from corotui.practice import faults, instances, lifecycle, network, nspawn, standbys
+from corotui.practice import bmc, faults, instances, lifecycle, network, nspawn, standbys
 from corotui.practice.faults import FAULTS_BY_NAME, Fault, FaultStep, NodeScope
 from corotui.practice.instances import ActiveFault, Drill, InstanceRecord
 from corotui.practice.model import DEFAULT_NAME, name_flag
@@ -146,6 +146,7 @@ def heal(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> tuple
         record = nspawn.start(record, off)
         nspawn.wait_for_ssh(record, off)
         _parallel(record, [node.name for node in record.machines], _wait_for_boot)
+        record = bmc.apply_faults(record, ())
         healed = record.faults
         restarted: set[str] = set()
         for item in reversed(healed):
@@ -192,8 +193,13 @@ def _service(record: InstanceRecord, node: str, action: ServiceCommand) -> None:
 
 
 def _check_injectable(record: InstanceRecord, fault: Fault, node: str) -> None:
-    record.to_practice().node(node)
+    target = record.to_practice().node(node)
     flag = name_flag(record.name)
+    if fault.needs_bmc and not target.bmc:
+        raise RefusedError(
+            f"The fault {fault.name} requires a BMC, but {node} has none.",
+            next_step="To create nodes with BMCs, run: corotui practice up --name NAME --bmc",
+        )
     if any(item.fault == fault.name and item.node == node for item in record.faults):
         raise RefusedError(
             f"The fault {fault.name} is already active on {node}.",
@@ -236,6 +242,8 @@ def _inject(record: InstanceRecord, fault: Fault, node: str) -> None:
         run(
             ["nft", "-f", "-"], stdin=f"table {family} {network.fault_table(record, fault.name, node)} {{\n{filled}}}\n"
         )
+    if fault.needs_bmc:
+        bmc.apply_faults(record, record.faults)
     if fault.powers_off:
         nspawn.stop(record, [node])
 
@@ -282,15 +290,15 @@ def _affected_nodes(fault: Fault, record: InstanceRecord, node: str) -> set[str]
 
 
 def _variables(record: InstanceRecord, fault: Fault, node: str) -> dict[str, str]:
-    number = [item.name for item in record.machines].index(node)
-    own = record.machines[number]
-    peer = record.nodes[(number + 1) % len(record.nodes)]
+    own = record.to_practice().node(node)
+    peer = record.next_node(node)
     last = BASE_PORT + record.shape.links - 1
     return {
         "NODE": node,
         "ADDRESS": own.host,
         "SPARE": network.address(record.slot, 0, 100 + own.number),
         "PEER": peer.host,
+        "BMC": own.bmc,
         "GATEWAY": network.gateway(record.slot),
         "PORTS": str(BASE_PORT) if last == BASE_PORT else f"{BASE_PORT}-{last}",
         "LAST": f"eth{record.shape.links - 1}",

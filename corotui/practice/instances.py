@@ -187,6 +187,8 @@ class InstanceRecord:
     """True if `up` finished creating the cluster."""
     qnetd: PracticeNode | None = None
     """The corosync-qnetd host, if any."""
+    bmc_password_file: str = ""
+    """The path of the file that contains the password of the BMCs, or "" if the nodes have none."""
 
     @property
     def machines(self) -> tuple[PracticeNode, ...]:
@@ -203,7 +205,13 @@ class InstanceRecord:
             key=Path(self.key),
             password=self.password,
             qnetd=self.qnetd,
+            bmc_password_file=Path(self.bmc_password_file) if self.bmc_password_file else None,
         )
+
+    def next_node(self, machine: str) -> PracticeNode:
+        """Return the node that follows a machine in cluster order. Faults that involve two nodes use it."""
+        index = [item.name for item in self.machines].index(machine)
+        return self.nodes[(index + 1) % len(self.nodes)]
 
     def resources_of(self, node: str) -> NodeResources:
         """Return the host resources of a node. Raises KeyError for an unknown node."""

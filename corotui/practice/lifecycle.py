@@ -19,6 +19,7 @@ from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.directory.files import make_folder, read_optional, write_atomic
 from corotui.errors import RefusedError, UsageError
 from corotui.practice import (
+    bmc,
     host_requirements,
     image,
     instances,
@@ -32,7 +33,7 @@ from corotui.practice import (
 from corotui.practice.image import KeyPair
 from corotui.practice.instances import ActiveFault, InstanceRecord, NodeResources
 from corotui.practice.model import DEFAULT_NAME, QNETD, PracticeCluster, PracticeNode, Shape, name_flag, validate_name
-from corotui.practice.network import address, veth
+from corotui.practice.network import address, bmc_address, veth
 from corotui.practice.writes import ClientResult
 
 _KEY = "practice_key"
@@ -117,8 +118,10 @@ def add_nodes(record: InstanceRecord, shape: Shape, report: EventSink) -> Instan
     instances.save(grown)
     try:
         network.connect(grown, new)
+        grown = bmc.start(grown, new)
         grown = _boot(grown, new)
     except BaseException:
+        bmc.stop(instances.load(record.name) or grown, new)
         nspawn.stop(grown, names)
         nspawn.remove_roots(grown, names)
         network.disconnect(grown, new)
@@ -145,7 +148,7 @@ class NodeActivity:
 
     node: PracticeNode
     running: bool
-    """True if the node's systemd-nspawn process is running."""
+    """True if the node is powered on."""
     ssh: bool
     """True if the node's sshd responds."""
     lost_supervisor: bool = False
@@ -209,7 +212,7 @@ def up(
     """
     validate_name(name)
     shape = (shape or Shape()).validated()
-    host_requirements.ensure_requirements(confirm=confirm, report=report)
+    host_requirements.ensure_requirements(confirm=confirm, bmc=shape.bmc, report=report)
     with instances.lock(f"instance-{name}", wait=False):
         record = instances.load(name)
         if record is not None and _is_up(record):
@@ -292,7 +295,7 @@ def _is_up(record: InstanceRecord) -> bool:
     if not record.complete or record.boot != instances.boot_id():
         return False
     off = {item.node for item in record.faults if item.fault == "node-off"}
-    running = any(nspawn.is_running(record, node.name) for node in record.machines)
+    running = any(nspawn.has_supervisor(record, node.name) for node in record.machines)
     return running or off == {node.name for node in record.machines}
 
 
@@ -346,6 +349,7 @@ def _allocate(name: str, shape: Shape, images: Sequence[tuple[str, Path]], direc
             things=tuple(resources),
             password=secrets.token_urlsafe(9) if shape.password_sudo else "",
             qnetd=machines[-1] if shape.qnetd else None,
+            bmc_password_file=str(home / "bmc_password") if shape.bmc else "",
         )
         if directory is not None:
             refuse_occupied(directory)
@@ -361,7 +365,10 @@ def _bring_up(record: InstanceRecord, report: EventSink) -> InstanceRecord:
     nspawn.mount_memory(record)
     with tempfile.TemporaryDirectory(dir=record.tmpfs) as folder:
         write_cluster_directory(record, *image.key_pairs([f"{record.name} practice"], Path(folder)))
-    if record.shape.pacemaker:
+    if record.shape.bmc:
+        bmc.create_password(record)
+        record = bmc.start(record, record.nodes)
+    elif record.shape.pacemaker:
         record = pacemaker.start_fence_device(record)
     record = _boot(record, record.machines)
     if record.shape.postgresql:
@@ -399,7 +406,7 @@ def _raise_limits(extra_nodes: int = 0) -> None:
 def _take_down(record: InstanceRecord) -> None:
     """Remove all host resources of a practice cluster in dependency order, and then remove the cluster's record."""
     if record.boot == instances.boot_id():
-        processes.kill_all((), record.processes, "")  # the fence device and the client are in no node's control group
+        processes.kill_all((), record.processes, "")  # fence devices and the client are in no node's control group
         nspawn.stop(record, [node.name for node in record.machines])
         nspawn.unmount(record)
         network.remove_network(record)
@@ -484,7 +491,10 @@ def allocate_machines(
     for number, (name, (release, root)) in enumerate(zip(names, images, strict=True), first):
         full_name = f"corotui-{cluster}-{name}"
         addresses = tuple(address(slot, link, number) for link in range(shape.links))
-        machines.append(PracticeNode(name, addresses, shape.user, release))
+        has_bmc = shape.bmc and name != QNETD
+        machines.append(
+            PracticeNode(name, addresses, shape.user, release, bmc_address(slot, number) if has_bmc else "")
+        )
         resources.append(
             NodeResources(
                 node=name,

@@ -14,6 +14,9 @@ MAX_LINKS = 8  # the limit of knet
 DEFAULT_NAME = "practice"
 DEFAULT_USER = "ec2-user"
 QNETD = "qnetd"  # name of the machine that runs corosync-qnetd
+BMC_USER = "admin"
+BMC_PORT = 623
+BMC_OPTIONS = {"lanplus": "1"}  # the options that fence_ipmilan needs in addition to the address and the login
 
 _NAME = re.compile(r"[a-z][a-z0-9-]{0,19}")
 _USER = re.compile(r"[a-z_][a-z0-9_-]{0,30}")
@@ -59,9 +62,11 @@ class Shape:
     If empty, a new cluster uses the default release and an added node uses the release of the last node.
     """
     pacemaker: bool = False
-    """Whether the cluster runs Pacemaker, with two resources and a fence device."""
+    """Whether the cluster runs Pacemaker, with two resources and, unless `bmc` is set, a fence device."""
     postgresql: bool = False
     """Whether the resources are replicated PostgreSQL and its virtual IP, with a client. Implies `pacemaker`."""
+    bmc: bool = False
+    """Whether each node has a simulated BMC that switches its power."""
 
     def validated(self) -> Shape:
         """Return this Shape with its implied settings. Raises UsageError if the size or setup is invalid."""
@@ -99,7 +104,8 @@ class Shape:
         links = format_count(self.links, "link")
         sudo = ", sudo with a password" if self.password_sudo else ""
         qnetd = ", a qnetd host" if self.qnetd else ""
-        return f"{nodes}, {links}, user {self.user}{sudo}{qnetd}"
+        bmc = ", simulated BMCs" if self.bmc else ""
+        return f"{nodes}, {links}, user {self.user}{sudo}{qnetd}{bmc}"
 
     @property
     def machines(self) -> int:
@@ -118,6 +124,8 @@ class PracticeNode:
     """The SSH login user."""
     release: str = ""
     """The node's Debian release, or "" if it was not recorded."""
+    bmc: str = ""
+    """The IPv4 address of the node's simulated BMC, or "" if it has none."""
 
     @property
     def host(self) -> str:
@@ -136,6 +144,7 @@ class PracticeNode:
             "user": self.user,
             "addresses": list(self.addresses),
             "release": self.release,
+            "bmc": self.bmc or None,
         }
 
 
@@ -154,6 +163,8 @@ class PracticeCluster:
     """The SSH user's password if sudo requires one (`password_sudo`), otherwise "". It is omitted from the repr."""
     qnetd: PracticeNode | None = None
     """The corosync-qnetd host, if any. It is not a cluster member."""
+    bmc_password_file: Path | None = None
+    """The root-only file that contains the password of the BMCs, if the nodes have BMCs."""
 
     def __repr__(self) -> str:
         return f"PracticeCluster(name={self.name!r}, directory={str(self.directory)!r}, nodes={len(self.nodes)})"
@@ -177,6 +188,8 @@ class PracticeCluster:
         }
         if self.qnetd:
             out["qnetd"] = self.qnetd.to_json()
+        if self.bmc_password_file:
+            out["bmc"] = {"username": BMC_USER, "password_file": str(self.bmc_password_file), "options": BMC_OPTIONS}
         if self.password:
             out["password"] = self.password
         return out

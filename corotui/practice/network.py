@@ -19,7 +19,7 @@ from corotui.directory.files import write_atomic
 from corotui.errors import RefusedError
 from corotui.practice import instances
 from corotui.practice.instances import InstanceRecord, NodeResources
-from corotui.practice.model import MAX_LINKS, PracticeNode
+from corotui.practice.model import BMC_PORT, MAX_LINKS, PracticeNode
 from corotui.practice.subprocesses import run
 
 _FAMILIES = ("ip", "inet")
@@ -30,21 +30,28 @@ def allow_forwarding(bridges: str, comment: str) -> None:
 
     `bridges` is an interface pattern such as `cptb0l*`.
     """
+    _accept("forward", [f'iifname "{bridges}"', f'oifname "{bridges}"'], comment)
+
+
+def allow_bmc_requests(bridge_name: str, comment: str) -> None:
+    """Add host firewall rules that accept the nodes' requests to the BMCs, which run on the host."""
+    _accept("input", [f'iifname "{bridge_name}" udp dport {BMC_PORT}'], comment)
+
+
+def _accept(hook: str, matches: list[str], comment: str) -> None:
+    """Accept matching packets in each chain of the hook that drops packets by default."""
     rules = []
-    for chain in _chains():
+    for chain in _chains(hook):
         if chain.get("policy") == "drop":
             path = f"{chain['family']} {chain['table']} {chain['name']}"
-            rules += [
-                f'insert rule {path} {direction} "{bridges}" accept comment "{comment}"\n'
-                for direction in ("iifname", "oifname")
-            ]
+            rules += [f'insert rule {path} {match} accept comment "{comment}"\n' for match in matches]
     if rules:
         run(["nft", "-f", "-"], stdin="".join(rules))
 
 
-def remove_forwarding(comment: str) -> None:
-    """Remove the host's nft forwarding rules that are marked with `comment`."""
-    for chain in _chains():
+def remove_accept_rules(comment: str) -> None:
+    """Remove the host's firewall rules that are marked with `comment`."""
+    for chain in _chains("forward", "input"):
         arguments = ["list", "chain", chain["family"], chain["table"], chain["name"]]
         # The chain may disappear if another practice cluster is being removed at the same time.
         for rule in _list_nft("rule", arguments, may_be_gone=True):
@@ -53,9 +60,9 @@ def remove_forwarding(comment: str) -> None:
                 run(["nft", "delete", "rule", *chain_path, "handle", rule["handle"]])
 
 
-def _chains() -> Iterator[dict[str, str]]:
+def _chains(*hooks: str) -> Iterator[dict[str, str]]:
     for chain in _list_nft("chain", ["list", "chains"]):
-        if chain.get("hook") == "forward" and chain["family"] in _FAMILIES:
+        if chain.get("hook") in hooks and chain["family"] in _FAMILIES:
             yield chain
 
 
@@ -85,6 +92,11 @@ def subnet(slot: int, link: int) -> ipaddress.IPv4Network:
 def address(slot: int, link: int, number: int) -> str:
     """Return the address of node `number` (starting at 1) on a link."""
     return str(subnet(slot, link)[number])
+
+
+def bmc_address(slot: int, number: int) -> str:
+    """Return the address of the BMC of node `number`. The address is on link 0 and belongs to the host."""
+    return address(slot, 0, 200 + number)
 
 
 def gateway(slot: int) -> str:
@@ -144,10 +156,13 @@ def create_network(record: InstanceRecord) -> None:
     connect(record, record.machines)
     run(["nft", "-f", "-"], stdin=_rules(record))
     allow_forwarding(f"{_BRIDGES}{record.slot}l*", _comment(record))
+    if record.shape.bmc:
+        run(["nft", "-f", "-"], stdin=_bmc_rules(record))
+        allow_bmc_requests(record.bridges[0], _comment(record))
 
 
 def connect(record: InstanceRecord, machines: Iterable[PracticeNode]) -> None:
-    """Create a network namespace for each machine, with one veth pair per bridge."""
+    """Create a network namespace for each machine, with one veth pair per bridge. Add the address of its BMC."""
     for machine in machines:
         resources = record.resources_of(machine.name)
         run(["ip", "netns", "add", resources.namespace])
@@ -162,7 +177,7 @@ def remove_network(record: InstanceRecord) -> None:
     """Remove the cluster's network, skipping any parts that do not exist."""
     disconnect(record, record.machines)
     _remove_interfaces(record.bridges)
-    remove_forwarding(_comment(record))
+    remove_accept_rules(_comment(record))
     remove_table("ip", record.table)
     for item in record.faults:
         for family in ("ip", "bridge"):
@@ -170,8 +185,10 @@ def remove_network(record: InstanceRecord) -> None:
 
 
 def disconnect(record: InstanceRecord, machines: Iterable[PracticeNode]) -> None:
-    """Remove the machines' namespaces and veth pairs, if they exist."""
+    """Remove the machines' namespaces, veth pairs and BMC addresses, if they exist."""
     for machine in machines:
+        if machine.bmc:
+            run(["ip", "address", "delete", f"{machine.bmc}/32", "dev", record.bridges[0]], check=False)
         resources = record.resources_of(machine.name)
         if Path("/run/netns", resources.namespace).exists():
             run(["ip", "netns", "delete", resources.namespace])
@@ -224,6 +241,8 @@ def _host_side_commands(record: InstanceRecord, node: PracticeNode, resources: N
         mac = f"02:c0:00:{record.slot:02x}:{link:02x}:{node.number:02x}"
         lines.append(f"link add {name} type veth peer name eth{link} address {mac} netns {resources.namespace}")
         lines.append(f"link set {name} master {record.bridges[link]} up")
+    if node.bmc:
+        lines.append(f"address add {node.bmc}/32 dev {record.bridges[0]}")
     return "\n".join(lines) + "\n"
 
 
@@ -255,6 +274,32 @@ def _rules(record: InstanceRecord) -> str:
         f"add rule ip {record.table} out ip saddr {subnet(record.slot, 0)}"
         f' oifname != "{own}" masquerade\n'
     )
+
+
+def _bmc_rules(record: InstanceRecord) -> str:
+    """Return nft rules that limit access to the BMCs, and correct two differences between ipmi_sim and current BMCs."""
+    rule = f"add rule ip {record.table} bmc ip daddr {subnet(record.slot, 0)} udp dport {BMC_PORT}"
+    # ipmi_sim accepts sessions with cipher suite 0, which needs no password. Drop the request to open such a session.
+    no_authentication = f"{_ipmi_bytes(4, 2)} 0x0610 {_ipmi_bytes(28, 1)} & 0x3f == 0"
+    # Before it logs in, ipmitool requests the list of cipher suites (command 0x54), and waits 16 s for a reply.
+    # ipmi_sim 2.0.33 replies only if the request has an IPMI 1.5 header, which is two bytes shorter. Convert it.
+    lists_ciphers = f"{_ipmi_bytes(4, 6)} 0x060000000000 {_ipmi_bytes(14, 2)} 0x0a00 {_ipmi_bytes(21, 1)} 0x54"
+    convert = (
+        f"{_ipmi_bytes(4, 2)} set 0 {_ipmi_bytes(12, 2)} set 10 {_ipmi_bytes(14, 10)} set {_ipmi_bytes(16, 10)} "
+        "udp checksum set 0"
+    )
+    return (
+        f"add chain ip {record.table} bmc {{ type filter hook input priority filter; }}\n"
+        f'{rule} iifname != {{ "lo", "{record.bridges[0]}" }} drop\n'
+        f"{rule} {no_authentication} drop\n"
+        f"{rule} {lists_ciphers} {convert}\n"
+    )
+
+
+def _ipmi_bytes(offset: int, length: int) -> str:
+    """Return the nft expression for `length` bytes of a UDP packet's data, starting at byte `offset`."""
+    udp_header = 8
+    return f"@th,{(udp_header + offset) * 8},{length * 8}"
 
 
 def _local_networks() -> list[ipaddress.IPv4Network]:

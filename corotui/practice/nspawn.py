@@ -12,7 +12,7 @@ from pathlib import Path
 
 from corotui.cluster.text import bounded_text, lines_of
 from corotui.errors import WorkError
-from corotui.practice import instances, network, pacemaker
+from corotui.practice import instances, network, pacemaker, power
 from corotui.practice.instances import InstanceRecord, NodeResources
 from corotui.practice.processes import GatedProcess, cgroup_pids, is_alive, join_cgroups, kill_all, remove_cgroups
 from corotui.practice.subprocesses import run
@@ -31,17 +31,24 @@ ip -oneline address show scope global | while read -r _ device _ address _; do
 done
 """
 # Boots a node, and boots it again after a reboot (exit code 133) or if the fence device has created the file "$1".
+# If the node has the power directory "$2", the supervisor stays after a shutdown, so that the BMC can boot the node.
 # Recent systemd releases require the unified cgroup hierarchy.
 _SUPERVISE = f"""\
 reset=$1
-own=$2
-shift 2
+power=$2
+own=$3
+shift 3
 [ -e /sys/fs/cgroup/cgroup.controllers ] || mount -t cgroup2 cgroup2 /sys/fs/cgroup || exit
 while :; do
     "$@"
     code=$?
     {_DROP_ADDRESSES}
-    [ $code = 133 ] || rm "$reset" 2>&- || exit
+    if [ -d "$power" ]; then
+        [ $code = 133 ] || : >"$power/off"
+        {power.WAIT_FOR_POWER}
+    else
+        [ $code = 133 ] || rm "$reset" 2>&- || exit
+    fi
 done
 """
 SSH_LIMIT = 60.0  # seconds; a node boots in about 1 s, or longer on a busy machine
@@ -101,11 +108,12 @@ def start(cluster: InstanceRecord, names: Iterable[str]) -> InstanceRecord:
     """
     for name in names:
         resources = cluster.resources_of(name)
-        if has_lost_supervisor(cluster, name):  # a second init in the same namespaces would conflict with the first
+        if cgroup_pids(resources.cgroups):  # an earlier init or supervisor would conflict with the new one
             stop(cluster, [name])
             _remove_nspawn_leftovers(resources)
         _drop_addresses(cluster, resources)  # the supervisor may have been killed before it could do this
         network.switch_links(resources, "up")
+        power.reset_switch(cluster, name)
         gated = GatedProcess(name, _arguments(cluster, resources), Path(resources.console))
         cluster = cluster.with_process(gated.process)
         instances.save(cluster)
@@ -136,13 +144,18 @@ def _own_addresses(cluster: InstanceRecord, resources: NodeResources) -> str:
 
 
 def is_running(cluster: InstanceRecord, name: str) -> bool:
-    """True if the systemd-nspawn process that was started for the node is still running."""
+    """True if the node is powered on."""
+    return has_supervisor(cluster, name) and not power.is_switched_off(cluster, name)
+
+
+def has_supervisor(cluster: InstanceRecord, name: str) -> bool:
+    """True if the process that was started to run the node's systemd-nspawn is still running."""
     return any(process.node == name and is_alive(process) for process in cluster.processes)
 
 
 def has_lost_supervisor(cluster: InstanceRecord, name: str) -> bool:
     """True if the node's systemd-nspawn has exited but a process of the node, such as init, is still running."""
-    return not is_running(cluster, name) and bool(cgroup_pids(cluster.resources_of(name).cgroups))
+    return not has_supervisor(cluster, name) and bool(cgroup_pids(cluster.resources_of(name).cgroups))
 
 
 def wait_for_ssh(cluster: InstanceRecord, names: Iterable[str], *, limit: float = SSH_LIMIT) -> None:
@@ -180,6 +193,7 @@ def _arguments(cluster: InstanceRecord, resources: NodeResources) -> list[str]:
         "--",
         *("unshare", "--mount", "--propagation", "slave", "--"),
         *("sh", "-c", _SUPERVISE, "supervisor", str(fence_device / f"{resources.node}.reset")),
+        str(power.folder(cluster, resources.node)),
         _own_addresses(cluster, resources),
         "systemd-nspawn",
         "--quiet",

@@ -94,7 +94,7 @@ _FENCING = """\
 # place when a node joins or leaves. The unit runs only once, so that an operator can disable Pacemaker at boot.
 _FIRST_START = """\
 [Unit]
-Description=Enable Pacemaker with its resources and a fence device when the cluster is quorate
+Description=Enable Pacemaker with its resources when the cluster is quorate
 ConditionPathExists=!/etc/systemd/system/multi-user.target.wants/pacemaker.service
 
 [Service]
@@ -104,22 +104,31 @@ ExecStart=/bin/sh -c 'until first=$$(corosync-cmapctl nodelist.node.0.) && ! ech
     && corosync-quorumtool -s | grep -q "^Quorate: *Yes"; do sleep 1; done; \\
     systemctl enable --now pacemaker; \\
     until crm_mon -1 | grep -q "partition with quorum"; do sleep 1; done; \\
+    {before_resources}; \\
     cibadmin --modify --allow-create --scope configuration --xml-file /usr/share/practice-resources.xml; \\
     crm_attribute -t rsc_defaults -n resource-stickiness -v 1; \\
     rm /etc/systemd/system/multi-user.target.wants/practice-pacemaker.service'
 """
+# A node that joins later finds resources, and must not disable the fencing that the user has set up since.
+_DISABLE_FENCING = "cibadmin --query --xpath //primitive >/dev/null || crm_attribute -n stonith-enabled -v false"
 _UNITS = "/etc/systemd/system"
 
 
-def set_up_pacemaker(root: Path, services: str) -> None:
+def set_up_pacemaker(root: Path, services: str, *, has_bmc: bool) -> None:
     """Write the files that Pacemaker needs for its first start. The packages are already in the image.
 
-    `services` contains the CIB section `resources` without the fence device, and optionally `constraints`.
+    `services` contains the CIB section `resources` without the fence device, and optionally `constraints`. If the
+    node has a BMC, there is no fence device, and fencing is disabled until the user sets it up.
     """
-    sections = services.replace("</resources>", f"{_FENCING}</resources>")
-    place_file(root, "/usr/sbin/fence_practice", _AGENT.encode(), 0o755)
+    if has_bmc:
+        sections = services
+        first_start = _FIRST_START.format(before_resources=_DISABLE_FENCING)
+    else:
+        sections = services.replace("</resources>", f"{_FENCING}</resources>")
+        first_start = _FIRST_START.format(before_resources="true")
+        place_file(root, "/usr/sbin/fence_practice", _AGENT.encode(), 0o755)
     place_file(root, "/usr/share/practice-resources.xml", f"<configuration>\n{sections}</configuration>\n".encode())
-    place_file(root, f"{_UNITS}/practice-pacemaker.service", _FIRST_START.encode())
+    place_file(root, f"{_UNITS}/practice-pacemaker.service", first_start.encode())
     wanted = root / _UNITS.lstrip("/") / "multi-user.target.wants"
     with suppress(FileNotFoundError):
         (wanted / "pacemaker.service").unlink()

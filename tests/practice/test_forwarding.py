@@ -30,10 +30,10 @@ show()
 forwarding.allow_forwarding("cptb0l*", "corotui practice 0")
 forwarding.allow_forwarding("cptb1l*", "corotui practice 1")
 show()
-forwarding.remove_forwarding("corotui practice 0")
+forwarding.remove_accept_rules("corotui practice 0")
 show()
-forwarding.remove_forwarding("corotui practice 1")
-forwarding.remove_forwarding("corotui practice 1")
+forwarding.remove_accept_rules("corotui practice 1")
+forwarding.remove_accept_rules("corotui practice 1")
 show()
 """
 
@@ -59,12 +59,12 @@ forwarding.allow_forwarding("cptb0l*", "corotui practice 0")
 chains = [*forwarding._chains()]
 forwarding._chains = lambda: chains
 run(["nft", "delete", "table", "inet", "open"])
-forwarding.remove_forwarding("corotui practice 0")
+forwarding.remove_accept_rules("corotui practice 0")
 print(run(["nft", "list", "ruleset"]).stdout.decode())
 """
 
 
-def test_remove_forwarding_tolerates_concurrently_deleted_table() -> None:
+def test_remove_accept_rules_tolerates_concurrently_deleted_table() -> None:
     """This happens if another practice cluster is removed at the same time."""
     words = ["unshare", "--net", sys.executable, "-c", f"FIREWALL = {FIREWALL!r}\n{CONCURRENT_REMOVAL}"]
     output = subprocess.run(words, capture_output=True, text=True, check=False)

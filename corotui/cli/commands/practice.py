@@ -27,10 +27,10 @@ from corotui.practice.faults import FAULTS, FAULTS_BY_NAME, Fault
 from corotui.practice.injection import heal, inject
 from corotui.practice.instances import ActiveFault, Drill
 from corotui.practice.lifecycle import NodeActivity, PracticeState
-from corotui.practice.model import PracticeCluster, Shape, name_flag
+from corotui.practice.model import BMC_OPTIONS, BMC_USER, PracticeCluster, Shape, name_flag
 from corotui.practice.writes import ClientResult
 
-_SHAPE = ("nodes", "links", "installed", "user", "password_sudo", "qnetd", "release", "pacemaker", "postgresql")
+_SHAPE = ("nodes", "links", "installed", "user", "password_sudo", "qnetd", "release", "pacemaker", "postgresql", "bmc")
 """The command-line arguments that correspond to fields of Shape.
 
 Arguments that were not given are absent from the argparse namespace.
@@ -52,10 +52,23 @@ def _up(args: argparse.Namespace, out: Output) -> int:
     out.document(cluster.to_json())
     for node in (*cluster.nodes, *filter(None, [cluster.qnetd])):
         out.data(f"{node.name:8} {node.user}@{node.host}")
+    out.lines(_bmc_lines(cluster))
     out.data(f"To open the console, run: corotui {quote(str(cluster.directory))}")
     if cluster.password:
         out.data(f"The password for sudo is {cluster.password}")  # "password is X" would be redacted
     return 0
+
+
+def _bmc_lines(cluster: PracticeCluster) -> list[str]:
+    """Return what the user needs to set up fencing, or [] if the nodes have no BMCs."""
+    if cluster.bmc_password_file is None:
+        return []
+    options = " ".join(f"{name}={value}" for name, value in BMC_OPTIONS.items())
+    return [
+        *(f"BMC of {node.name}: {node.bmc}" for node in cluster.nodes),
+        f"The BMCs work with fence_ipmilan, the user name {BMC_USER} and the option {options}.",
+        f"Their password can be read from {quote(str(cluster.bmc_password_file))}",
+    ]
 
 
 def _start_cluster(args: argparse.Namespace, out: Output) -> PracticeCluster:
@@ -83,6 +96,8 @@ def _status(args: argparse.Namespace, out: Output) -> int:
     for activity in status.nodes:
         node = activity.node
         out.data(f"  {node.name:8} {node.user}@{node.host:15} {node.release:8} {_node_state(activity, flag)}")
+    if status.state is not PracticeState.STALE:
+        out.lines([f"  {line}" for line in _bmc_lines(status.cluster)])
     if status.client is not None:
         out.lines([f"  client   {line}" for line in _client_lines(status.client)])
     for item in status.faults:

@@ -161,6 +161,7 @@ def _add_shape_options(parser: Parser) -> None:
     add("--release", metavar="RELEASE", help="Debian release, or a list to alternate between, such as trixie,bookworm")
     add("--user", metavar="USER", help="SSH user (default: ec2-user); every user except root uses sudo")
     add("--qnetd", action="store_true", help="add a host with corosync-qnetd for use with `corotui qdevice`")
+    add("--bmc", action="store_true", help="give each node a simulated BMC for fence_ipmilan; you set up the fencing")
     add("--password-sudo", action="store_true", help="make sudo require a password, which SSH also accepts")
     add("--directory", type=Path, metavar="DIR", help="new or empty directory to use as the cluster directory")
     add("--yes", action="store_true", help="install missing system packages without prompting")
