@@ -20,6 +20,7 @@ PACKAGES = (
     "debootstrap",
     "systemd-container",
     "openipmi",
+    "ipmitool",
     "nftables",
     "iproute2",
     "openssh-server",

@@ -137,6 +137,7 @@ def heal(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> tuple
     """
     with instances.lock(f"instance-{name}", wait=False):
         record = lifecycle.load_running(name)
+        record = bmc.apply_faults(record, ())
         off = [node.name for node in record.machines if not nspawn.is_running(record, node.name)]
         for node_off in off:
             if nspawn.has_lost_supervisor(record, node_off):
@@ -146,7 +147,6 @@ def heal(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> tuple
         record = nspawn.start(record, off)
         nspawn.wait_for_ssh(record, off)
         _parallel(record, [node.name for node in record.machines], _wait_for_boot)
-        record = bmc.apply_faults(record, ())
         healed = record.faults
         restarted: set[str] = set()
         for item in reversed(healed):
@@ -345,7 +345,11 @@ def ring_views(record: InstanceRecord) -> dict[str, RingView]:
 def _query_ring_view(record: InstanceRecord, node: str) -> RingView:
     if not nspawn.is_running(record, node):
         return RingView()
-    return parse(lifecycle.run_in_node(record, node, ["sh", "-c", SCRIPT]).stdout.decode("utf-8", "replace"))
+    try:
+        done = lifecycle.run_in_node(record, node, ["sh", "-c", SCRIPT])
+    except RefusedError:  # the node has power, but has not started to boot
+        return RingView()
+    return parse(done.stdout.decode("utf-8", "replace"))
 
 
 def _wait_for_ring(record: InstanceRecord) -> None:

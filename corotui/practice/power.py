@@ -16,11 +16,12 @@ from corotui.directory.files import write_atomic
 from corotui.practice import instances
 from corotui.practice.instances import InstanceRecord
 
-POWER_ON_DELAY = 5
+POWER_ON_DELAY = 10
 """Seconds from power-on to boot, in place of a real machine's self-test.
 
-fence_ipmilan confirms a reboot about 3 s after power-on. Pacemaker exits if it is back in time to hear that its own
-node was fenced.
+Pacemaker exits if it is back in time to hear that its own node was fenced. That message is delivered only after
+corosync has formed a membership without the node, which by default takes 8 s with three nodes and 11 s with five.
+fence_ipmilan keeps the power off for another 2 s.
 """
 
 WAIT_FOR_POWER = f"""\

@@ -235,6 +235,7 @@ def possible(args: argparse.Namespace) -> list[str]:
         for fault in FAULTS
         if fault.needs_nodes <= args.nodes
         and fault.needs_links <= args.links
+        and not fault.needs_bmc
         and not (fault.needs_file and args.transport == "udpu")
     ]
 

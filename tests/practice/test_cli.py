@@ -6,7 +6,7 @@ import asyncio
 import json
 import os
 import sys
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import pytest
@@ -47,6 +47,11 @@ class FakeLifecycle:
         self.calls.append(("up", name, shape, directory))
         password = "s3cret" if shape.password_sudo else ""
         path = directory or Path("/made")
+        if shape.bmc:
+            nodes = (replace(NODE, bmc="10.77.0.201"),)
+            return PracticeCluster(
+                name, path, nodes, shape, path / "key", bmc_password_file=Path("/state/bmc_password")
+            )
         return PracticeCluster(name, path, (NODE,), shape, path / "key", password=password)
 
     def status(self, name: str) -> PracticeStatus | None:
@@ -120,10 +125,28 @@ def test_practice_up_with_json_flag_prints_one_json_document(
     document = json.loads(line)
     assert document["directory"] == "/made"
     assert document["nodes"] == [
-        {"name": "node1", "host": "10.77.0.1", "user": "ec2-user", "addresses": ["10.77.0.1"], "release": "trixie"}
+        {
+            "name": "node1",
+            "host": "10.77.0.1",
+            "user": "ec2-user",
+            "addresses": ["10.77.0.1"],
+            "release": "trixie",
+            "bmc": None,
+        }
     ]
     assert document["password"] == "s3cret"
     assert "A progress note." in output.err
+
+
+def test_practice_up_with_bmc_prints_address_and_login(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["practice", "up", "--bmc"]) == 0
+    text = capsys.readouterr().out
+    for value in ("10.77.0.201", "admin", "lanplus=1", "/state/bmc_password"):
+        assert value in text
+    assert main(["practice", "up", "--bmc", "--json"]) == 0
+    document = json.loads(capsys.readouterr().out)
+    assert document["nodes"][0]["bmc"] == "10.77.0.201"
+    assert document["bmc"] == {"username": "admin", "password_file": "/state/bmc_password", "options": {"lanplus": "1"}}
 
 
 def test_practice_up_prints_nodes_and_command_that_opens_the_console(

@@ -69,7 +69,8 @@ def test_fault_names_are_unique() -> None:
 
 
 def test_doctor_can_diagnose_every_fault() -> None:
-    assert FAULTS_BY_NAME.keys() == CAUSES.keys()
+    """The faults of a BMC do not affect the running cluster. They are found by querying the fence devices."""
+    assert {fault.name for fault in FAULTS if not fault.needs_bmc} == CAUSES.keys()
 
 
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name)

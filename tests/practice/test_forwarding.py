@@ -56,8 +56,8 @@ from corotui.practice import network as forwarding
 from corotui.practice.subprocesses import run
 run(["nft", "-f", "-"], stdin=FIREWALL)
 forwarding.allow_forwarding("cptb0l*", "corotui practice 0")
-chains = [*forwarding._chains()]
-forwarding._chains = lambda: chains
+chains = [*forwarding._chains("forward")]
+forwarding._chains = lambda *hooks: chains
 run(["nft", "delete", "table", "inet", "open"])
 forwarding.remove_accept_rules("corotui practice 0")
 print(run(["nft", "list", "ruleset"]).stdout.decode())

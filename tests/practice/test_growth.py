@@ -48,7 +48,7 @@ def small(sample_record: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> Ins
     monkeypatch.setattr(nspawn, "GatedProcess", gated)
     monkeypatch.setattr(processes, "cgroup_pids", lambda cgroups: set())
     monkeypatch.setattr(image, "key_pairs", lambda names, folder: [image.KeyPair(b"", b"")] * len(names))
-    monkeypatch.setattr(nspawn, "is_running", lambda record, node: True)
+    monkeypatch.setattr(nspawn, "has_supervisor", lambda record, node: True)
     monkeypatch.setattr(nspawn, "wait_for_ssh", nothing)
     return record
 
