@@ -16,6 +16,7 @@ from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_history import NodeAttribute, failed_resource
 from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.fence_edit import NO_FENCE_EDIT, FenceEdit, edit_fencing
 from corotui.pacemaker.graph import Action, ActionKind
 from corotui.pacemaker.moves import MoveConstraint
 from corotui.pacemaker.resource_config import COMMAND_CONSTRAINTS
@@ -79,6 +80,7 @@ class Scenario:
     """Whether all tickets are lost, as they are when Pacemaker stops on all nodes."""
     loses_attributes: tuple[NodeAttribute, ...] = ()
     gains_attributes: tuple[NodeAttribute, ...] = ()
+    edits_fencing: FenceEdit = NO_FENCE_EDIT
 
 
 def with_scenario(cib: CibCopy, scenario: Scenario, now: float) -> CibCopy:
@@ -106,6 +108,8 @@ def with_scenario(cib: CibCopy, scenario: Scenario, now: float) -> CibCopy:
     if scenario.quorum is not None:
         root.set("have-quorum", "1" if scenario.quorum else "0")
     _change_settings(root, scenario)
+    if scenario.edits_fencing != NO_FENCE_EDIT:
+        edit_fencing(root, cib.config, scenario.edits_fencing)
     if scenario.loses_tickets:
         _remove(status, lambda element: element.tag == "tickets")
     for lost in scenario.loses_attributes:

@@ -47,7 +47,7 @@ def install_packages(facts: NodeFacts, packages: Sequence[str]) -> tuple[str, ..
     """Return the commands that install `packages`, or none if the node's package manager is unknown."""
     match facts.os.package_tool:
         case "apt":
-            return (update_apt(packages[0]), _apt_install(packages))
+            return (update_apt(packages[0]), apt_install(packages))
         case "dnf" | "yum" as tool:
             line = dnf(tool, "-y", "install", *packages)
             hint = repository_hint(facts) if packages[0].startswith(("corosync", "pacemaker")) else ""
@@ -73,7 +73,7 @@ def install_service(facts: NodeFacts, name: str = "corosync") -> tuple[str, ...]
         return install_packages(facts, (name,))
     # Pacemaker's recommended packages would add about 200 fence agents and libraries.
     more = ("pacemaker-cli-utils", "resource-agents", "--no-install-recommends")
-    apt = _apt_install((name, *(more if name == "pacemaker" else ())))
+    apt = apt_install((name, *(more if name == "pacemaker" else ())))
     if facts.service_manager is ServiceManager.SYSTEMD:
         apt = (
             f"systemctl --runtime mask {_SERVICES} && {{ {apt}; code=$?; "
@@ -113,7 +113,7 @@ def reinstall_corosync(facts: NodeFacts) -> tuple[str, ...]:
         return ()
     match facts.os.package_tool:
         case "apt":
-            return (update_apt("corosync"), f"{_apt_install(('corosync',))} --reinstall")
+            return (update_apt("corosync"), f"{apt_install(('corosync',))} --reinstall")
         case "dnf" | "yum" as tool:
             return (with_repository(tool, dnf(tool, "-y", "reinstall", "corosync")),)
         case "zypper":
@@ -130,7 +130,7 @@ def restore_library(facts: NodeFacts, library: str) -> tuple[str, ...]:
     match facts.os.package_tool if "corosync" in facts.packages and library else "":
         case "apt":
             find = f"dpkg -S {quote(f'*/{library}')} | sed 's/:.*//' | sort -u"
-            reinstall = f"{update_apt('corosync')}; {_apt_install(())} --reinstall $package"
+            reinstall = f"{update_apt('corosync')}; {apt_install(())} --reinstall $package"
         case "dnf" | "yum" as tool:
             find = f"rpm -q --whatprovides {quote(f'{library}()(64bit)')}"
             reinstall = with_repository(tool, f"{dnf(tool, '-y', 'reinstall')} $package")
@@ -165,7 +165,8 @@ def repository_hint(facts: NodeFacts) -> str:
     return ""
 
 
-def _apt_install(packages: Sequence[str]) -> str:
+def apt_install(packages: Sequence[str]) -> str:
+    """Return the command that installs packages with apt, without prompts."""
     options = (*_APT_FETCH_OPTIONS, "-o", "DPkg::Lock::Timeout=120", "-o", "Dpkg::Options::=--force-confold")
     return "DEBIAN_FRONTEND=noninteractive " + command("apt-get", "-q", *options, "install", "-y", *packages)
 

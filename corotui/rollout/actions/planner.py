@@ -75,28 +75,39 @@ async def plan_action(request: ActionRequest, situation: Situation, shells: Shel
 async def plan_with(
     forecaster: Forecaster, request: ActionRequest, situation: Situation, shells: Shells, patience: float = 0.0
 ) -> ActionPlan:
-    """Return the plan whose steps `forecaster` chooses, or a refusal if Pacemaker's state cannot be read.
-
-    The simulation does not complete the operations that are running, so this waits up to `patience` seconds for them.
-    """
+    """Return the plan whose steps `forecaster` chooses, or a refusal if Pacemaker's state cannot be read."""
     predictor = settings_predictor(situation)
-    source = _source(predictor)
-    if source is None:
-        return ActionPlan(request, failed_checks=(_refuse_absent(situation),))
-    shell = shells.shell(source)
-    async for _ in attempts(patience, _PAUSE):
-        state, cib = await fetch_state_and_cib(shell)
-        if cib is None or not cib.history.has_pending_operations:
-            break
-    if state is None or state.standing is not PacemakerStatus.KNOWN or cib is None:
-        return ActionPlan(request, failed_checks=(_refuse_unread(source, state),))
-    subjects = Subjects(state, cib, predictor.pacemaker_names)
+    subjects = await read_subjects(situation, predictor, shells, patience)
+    if isinstance(subjects, Refusal):
+        return ActionPlan(request, failed_checks=(subjects,))
+    shell = shells.shell(subjects.state.asked)
     forecast = await forecaster(subjects, partial(simulate, shell))
     if not forecast.plan.steps:
         return forecast.plan
     plan = with_impact(forecast, subjects, predictor)
     inputs = situation.inputs
     return replace(plan, expected_ring=expected_ring(inputs.cluster.nodes, inputs.conf, inputs.target_release))
+
+
+async def read_subjects(
+    situation: Situation, predictor: Predictor, shells: Shells, patience: float = 0.0
+) -> Subjects | Refusal:
+    """Return Pacemaker's state, or a refusal if it cannot be read.
+
+    A simulation does not complete the operations that are running, so this waits up to `patience` seconds for them,
+    and for the election of a DC.
+    """
+    source = _source(predictor)
+    if source is None:
+        return _refuse_absent(situation)
+    async for _ in attempts(patience, _PAUSE):
+        state, cib = await fetch_state_and_cib(shells.shell(source))
+        is_starting = state is not None and state.standing is PacemakerStatus.STARTING
+        if not is_starting and (cib is None or not cib.history.has_pending_operations):
+            break
+    if state is None or state.standing is not PacemakerStatus.KNOWN or cib is None:
+        return _refuse_unread(source, state)
+    return Subjects(state, cib, predictor.pacemaker_names)
 
 
 def _source(predictor: Predictor) -> str | None:
