@@ -1,0 +1,186 @@
+"""Plans `corotui fencing add`: derives the devices, queries them from all nodes, and simulates them. Changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from corotui.cluster.finding import Severity
+from corotui.cluster.phrasing import format_list
+from corotui.errors import UsageError
+from corotui.fencing.devices import PowerDevice
+from corotui.fencing.findings import power_findings
+from corotui.fencing.matrix import PowerMatrix
+from corotui.fencing.query import query_power
+from corotui.pacemaker.fence_edit import DeviceDefinition, FenceEdit, with_fence_edit
+from corotui.rollout.fencing.advice import coverage_warnings, level_advice, only_link_warnings, refuse_agent
+from corotui.rollout.fencing.agents import read_agent
+from corotui.rollout.fencing.delay import busiest_node, has_delay, with_delay
+from corotui.rollout.fencing.form import form_error
+from corotui.rollout.fencing.layout import DeviceFamily, PasswordScripts, node_values, with_passwords
+from corotui.rollout.fencing.model import DEVICES, ENABLE, FencingPlan, FencingStep, ScriptFile
+from corotui.rollout.fencing.requests import AddDevicesRequest
+from corotui.rollout.fencing.scene import FencingScene, with_simulation
+from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY, is_secret_path, secret_script
+from corotui.rollout.overrides import Override, Refusal
+from corotui.rollout.qdevice.plan import device_host
+from corotui.ssh.fanout import Shells
+
+_MAX_NAMES = 8
+_LIMIT_OF_EVIDENCE = 2
+
+
+async def read_family(agent: str, name: str, scene: FencingScene) -> DeviceFamily:
+    """Return the agent's devices and form. Raises RefusedError if the agent is not installed on all nodes."""
+    return DeviceFamily.of(await read_agent(scene.shells, agent), name, scene.nodes, scene.cib)
+
+
+async def plan_addition(request: AddDevicesRequest, scene: FencingScene) -> FencingPlan:
+    """Return the plan. Raises UsageError for an invalid request, and RefusedError if a device's name is taken."""
+    family = await read_family(request.agent, request.name, scene)
+    if unsupported := refuse_agent(family.metadata):
+        return FencingPlan(request, advice=(unsupported[1],), failed_checks=(unsupported[0],))
+    if len(scene.shells.ok) < 2 and not scene.absent:
+        refusal = Refusal("fence-single-node", "A single node has no peer that could fence it.")
+        return FencingPlan(request, failed_checks=(refusal,))
+    if problems := family.form.problems(request):
+        raise form_error(*problems)
+    scripts = PasswordScripts(scene.scripts, scene.cib)
+    devices, delay = _with_race_delay(family.devices(node_values(family.form, request, scripts)), request, scene)
+    drafts = [with_passwords(device, family.metadata, scripts) for device in devices]
+    matrix = await query_devices(scene.shells, scene.nodes, drafts)
+    if refusals := power_refusals(matrix):
+        return FencingPlan(request, matrix=matrix, failed_checks=refusals)
+
+    changed = tuple(device for device in devices if device.parameters != _parameters_of(family, device.name))
+    files = tuple(_script_files(devices, scripts))
+    summary = [*_describe_scripts(files), *(_describe_device(device, family) for device in changed)]
+    steps = []
+    if changed:
+        steps.append(FencingStep(DEVICES, FenceEdit(changed)))
+        summary += delay
+    if not scene.cib.config.is_fencing_enabled:
+        steps.append(FencingStep(ENABLE, FenceEdit(enables=True)))
+        summary.append("Enable fencing.")
+    after = with_fence_edit(scene.cib, FenceEdit(changed)).config
+    own = {target: devices[0].name if len(devices) == 1 else family.device_name(node) for node, target in scene.nodes.items()}
+    inputs = scene.situation.inputs
+    plan = FencingPlan(
+        request,
+        tuple(summary),
+        f"Fencing is enabled with {format_list([device.name for device in devices], most=_MAX_NAMES)}.",
+        scripts=files,
+        steps=tuple(steps),
+        inverse=_inverse(changed, family),
+        matrix=matrix,
+        warnings=(*only_link_warnings(matrix, inputs.running_nodes, inputs.facts.values()), *coverage_warnings(after, devices)),
+        advice=tuple(level_advice(after, own, is_bmc=not family.form.has_plugs and len(devices) > 1)),
+        failed_checks=tuple(_refuse_absent(scene)),
+    )
+    plan = await with_simulation(plan, scene)
+    summary += describe_unused(plan.unused_scripts)
+    return replace(plan, summary=tuple(summary), warnings=(*plan.warnings, *_start_warnings(plan, devices, scene)))
+
+
+async def query_devices(shells: Shells, nodes: Mapping[str, str], devices: Sequence[PowerDevice]) -> PowerMatrix:
+    """Return what the reachable nodes read from the devices. Fencing levels do not exclude a device."""
+    return await query_power(shells.for_nodes(shells.ok), nodes, devices)
+
+
+def power_refusals(matrix: PowerMatrix) -> tuple[Refusal, ...]:
+    """Return a refusal for each problem of the matrix. No flag overrides them."""
+    refusals = []
+    for finding in power_findings(matrix):
+        if finding.severity is Severity.ERROR or not matrix.passed:
+            evidence = [f"{item.text.rstrip('.')}." for item in finding.evidence[:_LIMIT_OF_EVIDENCE]]
+            what = " ".join((f"{finding.what.rstrip('.')}.", *evidence))
+            refusals.append(Refusal(finding.code, what, next_step=" ".join(item.manual for item in finding.remedies)))
+    return tuple(refusals)
+
+
+def describe_unused(paths: Sequence[str]) -> list[str]:
+    """Return the sentence about the scripts that a plan deletes, if there are any."""
+    return [f"Delete {format_list(paths, most=_MAX_NAMES)}, which no device uses any more."] if paths else []
+
+
+def _parameters_of(family: DeviceFamily, name: str) -> Mapping[str, str] | None:
+    return family.existing[name].parameters if name in family.existing else None
+
+
+def _with_race_delay(
+    devices: list[DeviceDefinition], request: AddDevicesRequest, scene: FencingScene
+) -> tuple[list[DeviceDefinition], list[str]]:
+    """Return the devices, and the sentence about a new delay. A quorum device decides the race without a delay."""
+    names = list(scene.nodes.values())
+    if request.survivor and (len(names) != 2 or request.survivor not in scene.nodes):
+        raise UsageError("--survivor takes one of the nodes of a two-node cluster.")
+    is_decided = has_delay(devices) or bool(device_host(scene.situation.inputs.conf))
+    if len(names) != 2 or (is_decided and not request.survivor):
+        return devices, []
+    survivor = scene.nodes.get(request.survivor) or busiest_node(scene.state, names)
+    names.remove(survivor)
+    delayed, sentence = with_delay(devices, survivor, names[0], scene.cib)
+    return delayed, [sentence]
+
+
+def _script_files(devices: Sequence[DeviceDefinition], scripts: PasswordScripts) -> Iterator[ScriptFile]:
+    """Yield the new scripts, and the existing ones that a node lacks, for example because it was down."""
+    values = [value for device in devices for value in device.parameters.values()]
+    for path in dict.fromkeys(filter(is_secret_path, values)):
+        content = secret_script(scripts.new[path]) if path in scripts.new else scripts.script_at(path)
+        nodes = tuple(node for node, present in scripts.on_nodes.items() if present.get(path) != content)
+        if content is not None and nodes:
+            yield ScriptFile(path, nodes, content)
+
+
+def _describe_scripts(files: Sequence[ScriptFile]) -> list[str]:
+    if not files:
+        return []
+    nodes = format_list(list(dict.fromkeys(node for file in files for node in file.nodes)), most=_MAX_NAMES)
+    place = files[0].path if len(files) == 1 else f"{len(files)} files in {SECRET_DIRECTORY}"
+    return [f"Write the password to {place} on {nodes}, readable only by root."]
+
+
+def _describe_device(device: DeviceDefinition, family: DeviceFamily) -> str:
+    before = _parameters_of(family, device.name)
+    changes = []
+    for name in dict.fromkeys((*device.parameters, *(before or ()))):
+        value = device.parameters.get(name)
+        if value != (before or {}).get(name):
+            changes.append(f"no {name}" if value is None else f"{name}={value}")
+    if before is None:
+        return f"Create the device {device.name} ({device.agent}) with {', '.join(changes)}."
+    return f"Change the device {device.name} to {', '.join(changes)}."
+
+
+def _inverse(changed: Sequence[DeviceDefinition], family: DeviceFamily) -> FenceEdit:
+    existing = family.existing
+    return FenceEdit(
+        tuple(existing[device.name] for device in changed if device.name in existing),
+        tuple(device.name for device in changed if device.name not in existing),
+        None if family.cib.config.is_fencing_enabled else False,
+    )
+
+
+def _refuse_absent(scene: FencingScene) -> Iterator[Refusal]:
+    if scene.absent:
+        names = format_list(scene.absent, most=_MAX_NAMES)
+        yield Refusal(
+            "fence-node-absent",
+            f"corotui cannot reach {names}. Without the agent and its password, a node cannot fence its peers.",
+            next_step="Start the node first, or use --allow-finding fence-node-absent and repeat this command later.",
+            override=Override.FINDING,
+        )
+
+
+def _start_warnings(plan: FencingPlan, devices: Sequence[DeviceDefinition], scene: FencingScene) -> Iterator[str]:
+    written = [device.name for step in plan.steps for device in step.edit.writes]
+    running = [name for step in plan.steps for name in step.running]
+    stopped = [name for name in written if name not in running]
+    if stopped and plan.impact.is_simulated:
+        names = format_list(stopped, most=_MAX_NAMES)
+        yield f"Pacemaker will not start {names} now, for example because of a standby, so corotui cannot verify that."
+    failed = {failure.resource for failure in scene.state.failures}
+    for device in devices:
+        if device.name in failed and device.name not in written:
+            yield f"{device.name} has failed earlier. Run `corotui cleanup {device.name}`."

@@ -1,0 +1,154 @@
+"""Warns of weak fencing, proposes agents, and gives the commands for what corotui leaves to pcs and crmsh. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from ipaddress import ip_address
+
+from corotui.cluster.commands import command
+from corotui.cluster.phrasing import format_list
+from corotui.conf.document import ConfNode
+from corotui.facts.model import NodeFacts
+from corotui.fencing.matrix import PowerMatrix
+from corotui.fencing.metadata import AgentMetadata
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.fence_edit import DeviceDefinition
+from corotui.pacemaker.fencing import CoverageKind, fence_coverage, levels_for
+from corotui.rollout.fencing.model import ManualAdvice
+from corotui.rollout.overrides import Refusal
+
+_MAX_NAMES = 6
+_CLOUD_AGENTS = {
+    "ec2": {"fence_aws": "Amazon EC2"},
+    "azure": {"fence_azure_arm": "Microsoft Azure"},
+    "google": {"fence_gce": "Google Compute Engine"},
+    "openstack": {"fence_openstack": "OpenStack"},
+}
+_COMMON_AGENTS = {
+    "fence_ipmilan": "Servers with a BMC, such as iDRAC, iLO or XClarity, through IPMI",
+    "fence_redfish": "Servers with a BMC, through Redfish",
+    "fence_vmware_rest": "Virtual machines in VMware vCenter",
+    "fence_pve": "Virtual machines in Proxmox VE",
+    "fence_virsh": "Virtual machines in libvirt, through SSH",
+    "fence_apc": "Switched power distribution units from APC",
+}
+SBD_AGENTS = ("sbd", "fence_sbd", "fence_watchdog")
+SBD_ADVICE = ManualAdvice(
+    "SBD needs a watchdog on each node. Without a disk, omit it from these commands; the cluster then needs three votes.",
+    pcs=(
+        "pcs stonith sbd device setup device=DISK",
+        "pcs stonith sbd enable device=DISK",
+        "pcs cluster stop --all && pcs cluster start --all",
+        "pcs stonith create fence-sbd fence_sbd devices=DISK",
+    ),
+    crmsh=("crm cluster init sbd -s DISK",),
+)
+
+
+def proposed_agents(facts: Iterable[NodeFacts]) -> dict[str, str]:
+    """Return the agents that suit the nodes' platform, each with what it controls."""
+    for node in facts:
+        if node.cloud is not None and node.cloud.provider in _CLOUD_AGENTS:
+            return dict(_CLOUD_AGENTS[node.cloud.provider])
+    return dict(_COMMON_AGENTS)
+
+
+def refuse_sbd() -> Refusal:
+    """Return the refusal for the agents of SBD. SBD_ADVICE has the commands."""
+    return Refusal("fence-agent-unsupported", "corotui does not set up SBD.", next_step="Use pcs or crmsh.")
+
+
+def refuse_agent(metadata: AgentMetadata) -> tuple[Refusal, ManualAdvice] | None:
+    """Return why corotui cannot set up an agent, and how to do that by hand. None if it can."""
+    agent = metadata.name
+    meta = ""
+    if metadata.needs_unfencing:
+        reason = "cuts a node off from its storage instead of switching its power"
+        meta = " meta provides=unfencing"
+    elif "status" not in metadata.actions or "off" not in metadata.actions:
+        reason = "cannot both report and switch a node's power"
+    else:
+        return None
+    name = agent.replace("_", "-")
+    advice = ManualAdvice(
+        f"To create a device with {agent} by hand:",
+        pcs=(f"pcs stonith create {name} {agent} pcmk_host_list=NODES PARAMETERS{meta}",),
+        crmsh=(f"crm configure primitive {name} stonith:{agent} params pcmk_host_list=NODES PARAMETERS{meta}",),
+    )
+    what = f"{agent} {reason}, so corotui cannot test its devices."
+    return Refusal("fence-agent-unsupported", what, next_step="Use pcs or crmsh."), advice
+
+
+def only_link_warnings(matrix: PowerMatrix, nodelist: Sequence[ConfNode], facts: Iterable[NodeFacts]) -> Iterator[str]:
+    """Yield a warning if the devices are in the network of the cluster's only link."""
+    if any(len(node.addresses) != 1 for node in nodelist):
+        return
+    link = {address for node in nodelist for address in node.addresses.values()}
+    networks = set()
+    for node in facts:
+        for interface in node.interfaces:
+            if any(str(address.ip) in link for address in interface.addresses):
+                networks.update(address.network for address in interface.addresses)
+    affected = []
+    for cell in matrix.cells:
+        with suppress(ValueError):  # a host name
+            if any(ip_address(cell.address) in network for network in networks):
+                affected.append(cell.address)
+    if affected:
+        addresses = format_list(list(dict.fromkeys(affected)), most=_MAX_NAMES)
+        yield (
+            f"The nodes reach {addresses} through the cluster's only link. If that network fails, no node can be "
+            "fenced. Add a second link, or use another network for fencing."
+        )
+
+
+def coverage_warnings(after: Cib, devices: Sequence[DeviceDefinition]) -> Iterator[str]:
+    """Yield a warning for nodes that have no device, and for nodes whose levels ignore the new devices."""
+    nodes = [*after.node_names.values(), *(name for name in after.remote_nodes if name in after.agents)]
+    if uncovered := unfenceable_nodes(after, nodes):
+        yield f"No fence device covers {format_list(uncovered, most=_MAX_NAMES)}."
+    names = {device.name for device in devices}
+    ignoring = []
+    for node in after.node_names.values():
+        levels = levels_for(after, node)
+        if levels and all(names.isdisjoint(level.devices) for level in levels):
+            ignoring.append(node)
+    if ignoring:
+        listed = format_list(ignoring, most=_MAX_NAMES)
+        yield f"Pacemaker will not use the new devices for {listed} until you add them to a fencing level."
+
+
+def unfenceable_nodes(cib: Cib, nodes: Iterable[str]) -> list[str]:
+    """Return the nodes that could not be fenced if fencing were enabled."""
+    enabled = replace(cib, is_fencing_enabled=True)
+    return [node for node in nodes if fence_coverage(enabled, node).kind is CoverageKind.NONE]
+
+
+def level_advice(after: Cib, own: Mapping[str, str], *, is_bmc: bool) -> Iterator[ManualAdvice]:
+    """Yield the commands for fencing levels if a node needs them. `own` has the new device of each node."""
+    for node, name in own.items():
+        levels = levels_for(after, node)
+        others = [item.name for item in after.devices if item.name != name and item.lists(node) and not item.is_disabled]
+        if any(name in level.devices for level in levels):
+            continue
+        if levels:
+            index = str(levels[-1].index + 1)
+            what = "To add the new devices as a further level, run this for each node:"
+            pcs = command("pcs", "stonith", "level", "add", index, node, name)
+            yield ManualAdvice(what, (pcs,), ("crm configure edit fencing_topology",))
+            return
+        if others:
+            what = f"{format_list(others, most=_MAX_NAMES)} can also fence {node}, and Pacemaker may try any device first."
+        elif is_bmc and not after.relies_on_watchdog:
+            what = "A BMC loses power with its node, which then cannot be fenced. Add a second device, such as a PDU."
+        else:
+            continue
+        second = others[0] if others else "DEVICE"
+        yield ManualAdvice(
+            f"{what} To set the order, add fencing levels for each node:",
+            pcs=tuple(command("pcs", "stonith", "level", "add", *level) for level in (("1", node, name), ("2", node, second))),
+            crmsh=(command("crm", "configure", "fencing_topology", f"{node}:", name, second),),
+        )
+        return

@@ -1,0 +1,46 @@
+"""Gives a two-node cluster the delay that decides which node survives a network split. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.fence_edit import DeviceDefinition
+from corotui.pacemaker.status import Pacemaker
+from corotui.pacemaker.values import version_numbers
+from corotui.rollout.fencing.layout import with_parameters
+
+DELAY_SECONDS = 10
+"""Long enough for the surviving node to switch the other one off, even with a slow BMC."""
+_DELAY = f"{DELAY_SECONDS}s"
+_DELAYS = ("pcmk_delay_base", "pcmk_delay_max", "delay")
+_DELAY_BY_NODE = (2, 1, 2)  # the release since which pcmk_delay_base takes a value for each node
+
+
+def has_delay(devices: Sequence[DeviceDefinition]) -> bool:
+    """True if one of the devices waits before it fences."""
+    return any(name in device.parameters for device in devices for name in _DELAYS)
+
+
+def busiest_node(state: Pacemaker, names: Sequence[str]) -> str:
+    """Return the node with the most primaries, or else with the most resources, or else the first one."""
+    promoted = Counter(node for resource in state.service_resources for node in resource.promoted)
+    running = Counter(node for resource in state.service_resources for node in resource.nodes)
+    return max(names, key=lambda name: (promoted[name], running[name]))
+
+
+def with_delay(
+    devices: Sequence[DeviceDefinition], survivor: str, other: str, cib: CibCopy
+) -> tuple[list[DeviceDefinition], str]:
+    """Return the devices with a delay before the fencing of `survivor`, and a sentence for the plan."""
+    sentence = f"Delay the fencing of {survivor} by {DELAY_SECONDS} s, so that {survivor} survives a network split."
+    if len(devices) > 1:
+        delays = [_DELAY if device.banned_from == survivor else "" for device in devices]
+        changed = [with_parameters(item, {"pcmk_delay_base": delay}) for item, delay in zip(devices, delays, strict=True)]
+        return changed, sentence
+    release = cib.root.find("configuration/crm_config//nvpair[@name='dc-version']")
+    if release is not None and version_numbers(release.get("value", "")) >= _DELAY_BY_NODE:
+        return [with_parameters(devices[0], {"pcmk_delay_base": f"{survivor}:{_DELAY};{other}:0s"})], sentence
+    sentence = "Delay each fencing by a random time of up to 30 s, so that the nodes do not fence each other."
+    return [with_parameters(devices[0], {"pcmk_delay_max": "30s"})], sentence

@@ -1,0 +1,164 @@
+"""The plan of a change to fencing."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from corotui.cluster.dataclass_json import encode
+from corotui.fencing.matrix import PowerMatrix
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.fence_edit import FenceEdit, read_device
+from corotui.pacemaker.graph import Action
+from corotui.ring.expected import ExpectedRing
+from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
+from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.rollout.expectation import Expectation
+from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, InstallAgentRequest
+from corotui.rollout.impact import NO_IMPACT, Impact
+from corotui.rollout.impact_text import impact_lines
+from corotui.rollout.overrides import Refusal
+
+INSTALL, SECRETS, POWER, DEVICES, ENABLE, CLEAN_UP = ("install", "secrets", "power", "devices", "enable", "clean-up")
+"""The steps of a change to fencing, in order. The names are stored in the journal and appear in events."""
+
+
+@dataclass(frozen=True, slots=True)
+class ScriptFile:
+    """A password script that some nodes need."""
+
+    path: str
+    nodes: tuple[str, ...]
+    content: bytes = field(compare=False, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class FencingStep:
+    """One update of the CIB, and the wait for Pacemaker's reaction."""
+
+    name: str
+    edit: FenceEdit
+    basis: object = field(default=None, repr=False)
+    """The `fencing_basis` of the CIB that the step was planned for."""
+    expectation: Expectation | None = None
+    """The predicted state after the step, or None if it could not be simulated."""
+    actions: tuple[Action, ...] = ()
+    running: tuple[str, ...] = ()
+    """The devices of the edit that are running after the step."""
+
+
+def fencing_basis(cib: CibCopy, edit: FenceEdit) -> object:
+    """Return the parts of a CIB that must not change between planning an edit and making it."""
+    config = cib.config
+    written = [read_device(cib, device.name) for device in edit.writes]
+    return {device.name: device for device in config.devices}, config.levels, config.is_fencing_enabled, written
+
+
+@dataclass(frozen=True, slots=True)
+class ManualAdvice:
+    """A set-up that corotui leaves to pcs or crmsh. Words in capitals are placeholders."""
+
+    what: str
+    pcs: tuple[str, ...]
+    crmsh: tuple[str, ...]
+
+    @property
+    def lines(self) -> tuple[str, ...]:
+        """The sentence and the commands of both tools."""
+        commands = [*(f"  pcs:    {line}" for line in self.pcs), *(f"  crmsh:  {line}" for line in self.crmsh)]
+        return (self.what, *commands)
+
+
+@dataclass(frozen=True, slots=True)
+class FencingPlan:
+    """The plan that installs a fence agent, adds or changes its devices, or removes devices."""
+
+    request: FencingRequest = field(compare=False)
+    summary: tuple[str, ...] = ()
+    """One sentence per planned change."""
+    result: str = ""
+    """A sentence that reports the completed change or, if there is nothing to do, the present state."""
+    installations: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The commands that install the agent, by node."""
+    scripts: tuple[ScriptFile, ...] = ()
+    steps: tuple[FencingStep, ...] = ()
+    inverse: FenceEdit | None = None
+    """The edit that restores the previous configuration, or None if there is no rollback."""
+    unused_scripts: tuple[str, ...] = ()
+    nodes: Mapping[str, str] = field(default_factory=dict)
+    """Pacemaker's name for each node in cluster.toml."""
+    matrix: PowerMatrix | None = field(default=None, compare=False)
+    """What the nodes read from the planned devices, or None if the plan has none."""
+    warnings: tuple[str, ...] = ()
+    advice: tuple[ManualAdvice, ...] = ()
+    failed_checks: tuple[Refusal, ...] = ()
+    """The plan's refusals that are not derived from its impact, such as that of a wrong password."""
+    impact: Impact = NO_IMPACT
+    assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
+    """The state that the cluster is compared with while the plan runs."""
+    expected_ring: ExpectedRing | None = field(default=None, compare=False, repr=False)
+
+    @property
+    def title(self) -> str:
+        """The title for display and for the journal."""
+        return self.request.title
+
+    @property
+    def step_names(self) -> tuple[str, ...]:
+        """The steps that will run, in order."""
+        names = [INSTALL] if self.installations else []
+        if self.scripts:
+            names += [SECRETS, POWER]
+        names += [step.name for step in self.steps]
+        if self.unused_scripts:
+            names.append(CLEAN_UP)
+        return tuple(names)
+
+    @property
+    def conclusion(self) -> tuple[str, ...]:
+        """The last lines of a printed plan, which give the impact."""
+        return impact_lines(self.impact) if self.step_names else ()
+
+    @property
+    def refusals(self) -> tuple[Refusal, ...]:
+        """All reasons not to run the plan."""
+        return refusals_of(self)
+
+    @property
+    def is_empty(self) -> bool:
+        """True if the request is already in effect."""
+        return not self.step_names and not self.refusals
+
+    @property
+    def fingerprint(self) -> Fingerprint:
+        """A summary of the plan's inputs and actions. Comparing two summaries shows whether the plan is out of date."""
+        return {
+            "the installed agents": dict(self.installations),
+            "the password scripts": (self.scripts, self.unused_scripts),
+            "the state of Pacemaker": self.steps,
+            "the impact": self.impact,
+        }
+
+    def to_json(self) -> dict[str, object]:
+        """Return the plan as a JSON object. It holds no secret."""
+        action = "remove"
+        if isinstance(self.request, InstallAgentRequest | AddDevicesRequest):
+            action = "install" if isinstance(self.request, InstallAgentRequest) else "add"
+        edits = [step.edit for step in self.steps]
+        commands = [{"node": node, "command": line} for node, lines in self.installations.items() for line in lines]
+        return {
+            "action": action,
+            "title": self.title,
+            "empty": self.is_empty,
+            "words": list(self.summary),
+            "warnings": list(self.warnings),
+            "advice": encode(self.advice),
+            "commands": commands,
+            "devices": [encode(device) for edit in edits for device in edit.writes],
+            "removed_devices": [name for edit in edits for name in edit.removes],
+            "enables_fencing": next((edit.enables for edit in edits if edit.enables is not None), None),
+            "scripts": [{"path": script.path, "nodes": list(script.nodes)} for script in self.scripts],
+            "unused_scripts": list(self.unused_scripts),
+            "power": encode(self.matrix.cells) if self.matrix else [],
+            **gate_json(self),
+        }

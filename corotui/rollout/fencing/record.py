@@ -1,0 +1,40 @@
+"""What the journal stores about a change to fencing. It holds no secret. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from corotui.cluster.dataclass_json import decode, encode
+from corotui.pacemaker.fence_edit import FenceEdit
+from corotui.rollout.fencing.model import FencingPlan
+from corotui.rollout.fencing.requests import AddDevicesRequest
+
+_KEY = "fencing"
+
+
+@dataclass(frozen=True, slots=True)
+class FencingRecord:
+    """A change to fencing in the journal."""
+
+    agent: str = ""
+    """The agent of an addition, or "" for a removal."""
+    edits: tuple[FenceEdit, ...] = ()
+    inverse: FenceEdit | None = None
+    result: str = ""
+
+
+def fencing_record_json(plan: FencingPlan, operator: str) -> dict[str, object]:
+    """Return the journal's record of a plan."""
+    agent = plan.request.agent if isinstance(plan.request, AddDevicesRequest) else ""
+    record = FencingRecord(agent, tuple(step.edit for step in plan.steps), plan.inverse, plan.result)
+    return {_KEY: encode(record), "operator": operator}
+
+
+def read_fencing_record(saved: Mapping[str, Any]) -> FencingRecord | None:  # Any: JSON
+    """Return the record of a run, or None if the run is not a change to fencing that this release can read."""
+    try:
+        return decode(FencingRecord, saved[_KEY])
+    except (KeyError, ValueError):
+        return None

@@ -1,0 +1,137 @@
+"""Reads the state that a change to fencing is planned for, and simulates the change's steps. Changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+
+from corotui.errors import WorkError
+from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.fence_edit import with_fence_edit
+from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.simulation import Simulation, simulate
+from corotui.pacemaker.status import Pacemaker
+from corotui.ring.expected import expected_ring
+from corotui.rollout.actions.planner import read_subjects
+from corotui.rollout.expectation import Expectation, placements_of
+from corotui.rollout.fencing.model import FencingPlan, FencingStep, fencing_basis
+from corotui.rollout.impact import Rollback
+from corotui.rollout.node.fence_secrets import read_secret_scripts, used_secret_paths
+from corotui.rollout.overrides import Refusal
+from corotui.rollout.plan.assumed import assumptions_of
+from corotui.rollout.plan.prediction import Prediction, Predictor, failed_simulation
+from corotui.rollout.plan.service_impacts import simulated_impacts
+from corotui.rollout.plan.settings import settings_predictor
+from corotui.rollout.plan.situation import Situation
+from corotui.rollout.plan.stages import Stage
+from corotui.rollout.plan.takeovers import has_election
+from corotui.ssh.fanout import Shells, on_nodes
+
+_PATIENCE = 45.0
+"""Seconds for which the planning waits for a DC and for running operations. A new cluster elects its DC after 20 s."""
+
+
+@dataclass(frozen=True)  # no slots: cached properties
+class FencingScene:
+    """The cluster before a change to fencing."""
+
+    situation: Situation
+    shells: Shells
+    """The connections to the reachable nodes."""
+    state: Pacemaker
+    cib: CibCopy
+    scripts: Mapping[str, Mapping[str, bytes]] = field(repr=False)
+    """The password scripts by node and path."""
+
+    @cached_property
+    def nodes(self) -> dict[str, str]:
+        """Pacemaker's name for each node in cluster.toml, including those that are unreachable."""
+        known = settings_predictor(self.situation).pacemaker_names
+        return {view.name: known.get(view.name, view.name) for view in self.situation.current.nodes}
+
+    @property
+    def absent(self) -> list[str]:
+        """The nodes that corotui cannot reach."""
+        return [node for node in self.nodes if node not in self.shells.ok]
+
+    def unused_scripts(self, after: CibCopy) -> tuple[str, ...]:
+        """Return the scripts on the nodes that a configuration does not use."""
+        present = {path for scripts in self.scripts.values() for path in scripts}
+        return tuple(sorted(present - used_secret_paths(after)))
+
+
+async def read_scene(situation: Situation, shells: Shells) -> FencingScene | Refusal:
+    """Return the scene, or a refusal if Pacemaker's configuration cannot be changed now."""
+    subjects = await read_subjects(situation, settings_predictor(situation), shells, _PATIENCE)
+    if isinstance(subjects, Refusal):
+        return subjects
+    if not subjects.state.quorate:
+        what = "The cluster has no quorum, so corotui cannot predict which nodes Pacemaker would fence."
+        return Refusal("fencing-no-quorum", what, next_step="Run `corotui start` to start more nodes.")
+    reachable = shells.for_nodes(shells.ok)
+    scripts = await on_nodes(reachable, read_secret_scripts)
+    scripts.raise_all()
+    return FencingScene(situation, reachable, subjects.state, subjects.cib, scripts.ok)
+
+
+async def with_simulation(plan: FencingPlan, scene: FencingScene) -> FencingPlan:
+    """Return the plan with its impact. If the simulation fails, the impact is unknown."""
+    steps = []
+    cib = scene.cib
+    for step in plan.steps:
+        steps.append(replace(step, basis=fencing_basis(cib, step.edit)))
+        cib = with_fence_edit(cib, step.edit)
+    try:
+        simulations = await _simulate(steps, scene)
+    except WorkError as error:
+        prediction = Prediction(risks=(failed_simulation(scene.state.asked, error),))
+    else:
+        is_exact = not has_election(simulations) and not any(item.fenced for item in simulations)
+        steps = [_with_result(step, item, is_exact) for step, item in zip(steps, simulations, strict=True)]
+        actions = tuple(dict.fromkeys(action for simulation in simulations for action in simulation.actions))
+        services = simulated_impacts([Stage()] * len(simulations), simulations) if simulations else None
+        prediction = Prediction(actions, steps[-1].expectation if steps else None, services=services)
+    predictor = _predictor(scene.situation, cib.config)
+    impact = predictor.impact_with(prediction)
+    if plan.inverse is not None:
+        impact = replace(impact, rollback=Rollback.AUTOMATIC)
+    inputs = scene.situation.inputs
+    return replace(
+        plan,
+        steps=tuple(steps),
+        unused_scripts=scene.unused_scripts(cib),
+        nodes=scene.nodes,
+        impact=impact,
+        assumed=assumptions_of(impact, predictor.context),
+        expected_ring=expected_ring(inputs.cluster.nodes, inputs.conf, inputs.target_release),
+    )
+
+
+async def _simulate(steps: list[FencingStep], scene: FencingScene) -> list[Simulation]:
+    simulations: list[Simulation] = []
+    cib = scene.cib
+    for step in steps:
+        simulations.append(await simulate(scene.shells.shell(scene.state.asked), cib, Scenario(edits_fencing=step.edit)))
+        cib = simulations[-1].cib
+    return simulations
+
+
+def _with_result(step: FencingStep, simulation: Simulation, is_exact: bool) -> FencingStep:
+    running = {device.name for device in simulation.after.fence_devices if device.nodes}
+    return replace(
+        step,
+        expectation=Expectation(placements_of(simulation.after), is_exact, simulation.outages),
+        actions=simulation.actions,
+        running=tuple(device.name for device in step.edit.writes if device.name in running),
+    )
+
+
+def _predictor(situation: Situation, after: Cib) -> Predictor:
+    """Return a predictor that knows the new devices. Otherwise it would drop a fencing that only they make possible."""
+    snapshots = {}
+    for name, snapshot in situation.inputs.snapshots.items():
+        stack = snapshot.stack if snapshot.stack.cib is None else replace(snapshot.stack, cib=after)
+        snapshots[name] = replace(snapshot, stack=stack)
+    return settings_predictor(replace(situation, inputs=replace(situation.inputs, snapshots=snapshots)))

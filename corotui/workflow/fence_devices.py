@@ -1,0 +1,105 @@
+"""Plans and runs changes to fencing: the installation of an agent, and the addition and removal of devices."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from functools import partial
+
+from corotui.directory import Directory
+from corotui.errors import RefusedError
+from corotui.rollout.approval import Approved
+from corotui.rollout.fencing.addition import plan_addition, read_family
+from corotui.rollout.fencing.agents import AgentChoices, find_agents, plan_installation
+from corotui.rollout.fencing.execute import execute_fencing
+from corotui.rollout.fencing.form import FenceForm
+from corotui.rollout.fencing.model import FencingPlan
+from corotui.rollout.fencing.recovery import InterruptedFencing, plan_fencing_recovery, recover_fencing
+from corotui.rollout.fencing.removal import plan_removal
+from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, InstallAgentRequest
+from corotui.rollout.fencing.scene import FencingScene, read_scene
+from corotui.rollout.model import Outcome
+from corotui.rollout.overrides import Refusal
+from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.plan.situation import take_situation
+from corotui.ssh.fanout import Shells
+from corotui.workflow.node_shells import NodeShells
+from corotui.workflow.operations import Operations
+from corotui.workflow.rollout import Rollout
+from corotui.workflow.unfinished import refuse_unfinished
+
+
+@dataclass
+class FenceDevices(Operations):
+    """Sets up fencing in three parts: choose an agent, install it, and plan its devices from the filled form."""
+
+    directory: Directory
+    shells: NodeShells
+    rollout: Rollout
+
+    async def agents(self) -> AgentChoices:
+        """Return the agents that suit the platform, and those that are installed."""
+        async with self.store.busy("listing the fence agents"):
+            shells = await self.rollout.open_with_facts()
+            return await find_agents(shells.for_nodes(shells.ok) if shells.ok else shells, self.state.facts)
+
+    async def form(self, agent: str, name: str = "") -> FenceForm:
+        """Return an agent's form. Raises RefusedError if the agent is not installed, or Pacemaker is not running."""
+        async with self.store.busy(f"reading the parameters of {agent}"):
+            scene = await self._read_scene()
+            if isinstance(scene, Refusal):
+                raise RefusedError(scene.what, next_step=scene.next_step, codes=(scene.code,))
+            return (await read_family(agent, name, scene)).form
+
+    async def plan(self, request: FencingRequest) -> FencingPlan:
+        """Return the plan for a request. Changes nothing, but queries the power state from the planned devices.
+
+        Raises UsageError for an invalid request, and the error of a member that is unreachable.
+        """
+        async with self.store.busy("planning the change to fencing"):
+            scene = refuse_unfinished(self.directory) or await self._read_scene()
+            if isinstance(scene, Refusal):
+                return FencingPlan(request, failed_checks=(scene,))
+            if isinstance(request, InstallAgentRequest):
+                return await plan_installation(request, scene.shells, self.state.cluster, self.state.facts)
+            if isinstance(request, AddDevicesRequest):
+                return await plan_addition(request, scene)
+            return await plan_removal(request, scene)
+
+    async def execute(self, approved: Approved[FencingPlan]) -> Outcome:
+        """Run an approved plan. Raises PlanChangedError if the plan is out of date."""
+        plan = approved.plan
+        async with self.store.busy("changing fencing"):
+            work = execute_fencing(
+                approved,
+                await self.shells.open(),
+                self.directory,
+                self.store.report,
+                plan_again=partial(self.plan, plan.request),
+                stop=self.store.stop_request,
+            )
+            return await self.rollout.track(plan.title, work, steps=plan.step_names)
+
+    async def plan_recovery(self, change: InterruptedFencing, *, undo: bool) -> RecoveryPlan:
+        """Return the plan that finishes or rolls back an interrupted change."""
+        return await plan_fencing_recovery(change, await self._read_scene(), undo=undo)
+
+    async def recover(
+        self, approved: Approved[RecoveryPlan], plan_again: Callable[[], Awaitable[RecoveryPlan]]
+    ) -> Outcome:
+        """Run the approved recovery of a change to fencing."""
+        work = recover_fencing(
+            approved,
+            await self.shells.open(),
+            self.directory,
+            self.store.report,
+            plan_again=plan_again,
+            stop=self.store.stop_request,
+        )
+        return await self.rollout.track("Recovery", work, steps=())
+
+    async def _read_scene(self) -> FencingScene | Refusal:
+        shells = await self.rollout.open_with_facts()
+        state = self.state
+        situation = await take_situation(shells, state.cluster, state.conf, state.facts, list(shells.ok))
+        return await read_scene(situation, shells)
