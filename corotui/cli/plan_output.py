@@ -27,11 +27,16 @@ def outage_lines(out: Output, impact: Impact) -> list[str]:
 
 
 def print_summary(
-    out: Output, impact: Impact, summary: Sequence[str], warnings: Sequence[str], conclusion: Sequence[str]
+    out: Output,
+    impact: Impact,
+    summary: Sequence[str],
+    warnings: Sequence[str],
+    conclusion: Sequence[str],
+    advice: Sequence[str] = (),
 ) -> None:
-    """Print a plan that changes no file: its outages, steps, warnings and impact."""
+    """Print a plan that changes no file: its outages, steps, warnings, advice and impact."""
     marked = [f"{out.mark('warning')} {warning}" for warning in warnings]
-    out.lines(outage_lines(out, impact), [*summary, *marked], conclusion)
+    out.lines(outage_lines(out, impact), [*summary, *marked], advice, conclusion)
 
 
 def print_plan(

@@ -26,6 +26,8 @@ async def update_configuration(shell: Shell, before: CibCopy, after: CibCopy) ->
 
     Raises CibChangedError, CommandError if Pacemaker rejects the update, and the errors of `Shell.run`.
     """
+    if not _configuration_changes(before, after):
+        return
     for _ in range(_TRIES):  # Pacemaker also rejects the patch if only the status has changed
         version = (await fetch_cib(shell, live_only=True)).config.version
         if version[:2] != before.config.version[:2]:
@@ -44,9 +46,14 @@ def make_patch(before: CibCopy, after: CibCopy, version: tuple[int, ...]) -> byt
     admin_epoch, epoch, _ = version
     for tag, numbers in (("source", version), ("target", (admin_epoch, epoch + 1, 0))):
         ET.SubElement(versions, tag, dict(zip(_VERSION, map(str, numbers), strict=True)))
-    for old, new in zip(before.root.iterfind("configuration"), after.root.iterfind("configuration"), strict=True):
-        patch.extend(list(_changes(old, new, "/cib/configuration")))
+    patch.extend(_configuration_changes(before, after))
     return ET.tostring(patch)
+
+
+def _configuration_changes(before: CibCopy, after: CibCopy) -> list[ET.Element]:
+    (old,) = before.root.findall("configuration")
+    (new,) = after.root.findall("configuration")
+    return list(_changes(old, new, "/cib/configuration"))
 
 
 def _changes(old: ET.Element, new: ET.Element, path: str) -> Iterator[ET.Element]:

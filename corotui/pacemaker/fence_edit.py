@@ -116,7 +116,9 @@ def _add_device(configuration: ET.Element, config: Cib, device: DeviceDefinition
         ET.SubElement(operations, "op", id=f"{name}-{task}", name=task, interval=interval, timeout=_OPERATION_TIMEOUT)
     constraints = _section(configuration, "constraints")
     if device.banned_from:
-        ET.SubElement(constraints, "rsc_location", id=f"{name}-ban", rsc=name, node=device.banned_from, score="-INFINITY")
+        ET.SubElement(
+            constraints, "rsc_location", id=f"{name}-ban", rsc=name, node=device.banned_from, score="-INFINITY"
+        )
     if not is_true(config.options.get("symmetric-cluster", "true")):
         allowed = ET.SubElement(constraints, "rsc_location", id=f"{name}-allow", rsc=name)
         rule = ET.SubElement(allowed, "rule", id=f"{name}-allow-rule", score="0")

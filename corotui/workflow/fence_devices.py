@@ -22,7 +22,6 @@ from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import take_situation
-from corotui.ssh.fanout import Shells
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.rollout import Rollout

@@ -12,6 +12,7 @@ from corotui.rollout.approval import Approved
 from corotui.rollout.execute import forget, recovery
 from corotui.rollout.execute.forget import ForgetPlan
 from corotui.rollout.execute.run import rollout_nodes
+from corotui.rollout.fencing.recovery import interrupted_fencing
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
@@ -21,6 +22,7 @@ from corotui.rollout.reboot.recovery import interrupted_reboot
 from corotui.ssh.fanout import Shells
 from corotui.workflow import earlier_files
 from corotui.workflow.actions import Actions
+from corotui.workflow.fence_devices import FenceDevices
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
@@ -38,10 +40,13 @@ class Recovery(Operations):
     rollout: Rollout
     actions: Actions
     reboots: Reboots
+    fence_devices: FenceDevices
 
     @property
     def needs_all_nodes(self) -> bool:
-        """False for an action, which needs only the members, and for a reboot, whose node may be down."""
+        """False for an action and a change to fencing, which need only the members, and for a reboot."""
+        if interrupted_fencing(self.directory) is not None:
+            return False
         return interrupted_action(self.directory) is None and interrupted_reboot(self.directory) is None
 
     async def plan(self, *, undo: bool = False) -> RecoveryPlan:
@@ -53,6 +58,9 @@ class Recovery(Operations):
             reboot = interrupted_reboot(self.directory)
             if reboot is not None:
                 return await self.reboots.plan_recovery(reboot, undo=undo)
+            fencing = interrupted_fencing(self.directory)
+            if fencing is not None:
+                return await self.fence_devices.plan_recovery(fencing, undo=undo)
             return await recovery.plan_recovery(await self._open_shells(), self.directory, undo=undo)
 
     async def execute(self, approved: Approved[RecoveryPlan]) -> Outcome:
@@ -62,6 +70,8 @@ class Recovery(Operations):
                 return await self.actions.recover(approved, partial(self.plan, undo=approved.plan.undo))
             if approved.plan.reboot is not None:
                 return await self.reboots.recover(approved, partial(self.plan, undo=approved.plan.undo))
+            if approved.plan.fencing is not None:
+                return await self.fence_devices.recover(approved, partial(self.plan, undo=approved.plan.undo))
             outcome = await self.rollout.track("Recovery", self._recover(approved, await self._open_shells()))
             await self.rollout.refresh_after(outcome)
             return outcome

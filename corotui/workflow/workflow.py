@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from corotui.workflow.builds import Builds
     from corotui.workflow.doctor import Doctor
     from corotui.workflow.edit import Edit
+    from corotui.workflow.fence_devices import FenceDevices
     from corotui.workflow.fixes import Fixes
     from corotui.workflow.incidents import Incidents
     from corotui.workflow.members import Members
@@ -166,6 +167,13 @@ class Workflow(StateStore):
         return Reboots(self, self.directory, self.shells, self.nodes, self.rollout)
 
     @cached_property
+    def fence_devices(self) -> FenceDevices:
+        """Installs fence agents, and adds and removes fence devices."""
+        from corotui.workflow.fence_devices import FenceDevices
+
+        return FenceDevices(self, self.directory, self.shells, self.rollout)
+
+    @cached_property
     def qdevice(self) -> Qdevice:
         """Adds and removes the quorum device."""
         from corotui.workflow.qdevice import Qdevice
@@ -177,7 +185,9 @@ class Workflow(StateStore):
         """Recovers an interrupted change."""
         from corotui.workflow.recovery import Recovery
 
-        return Recovery(self, self.directory, self.shells, self.local, self.rollout, self.actions, self.reboots)
+        return Recovery(
+            self, self.directory, self.shells, self.local, self.rollout, self.actions, self.reboots, self.fence_devices
+        )
 
     async def _examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:
         """Diagnose a failed rollout. This wrapper delays importing the doctor module until a rollout fails."""

@@ -63,7 +63,10 @@ async def plan_addition(request: AddDevicesRequest, scene: FencingScene) -> Fenc
         steps.append(FencingStep(ENABLE, FenceEdit(enables=True)))
         summary.append("Enable fencing.")
     after = with_fence_edit(scene.cib, FenceEdit(changed)).config
-    own = {target: devices[0].name if len(devices) == 1 else family.device_name(node) for node, target in scene.nodes.items()}
+    own = {
+        target: devices[0].name if len(devices) == 1 else family.device_name(node)
+        for node, target in scene.nodes.items()
+    }
     inputs = scene.situation.inputs
     plan = FencingPlan(
         request,
@@ -73,7 +76,10 @@ async def plan_addition(request: AddDevicesRequest, scene: FencingScene) -> Fenc
         steps=tuple(steps),
         inverse=_inverse(changed, family),
         matrix=matrix,
-        warnings=(*only_link_warnings(matrix, inputs.running_nodes, inputs.facts.values()), *coverage_warnings(after, devices)),
+        warnings=(
+            *only_link_warnings(matrix, inputs.running_nodes, inputs.facts.values()),
+            *coverage_warnings(after, devices),
+        ),
         advice=tuple(level_advice(after, own, is_bmc=not family.form.has_plugs and len(devices) > 1)),
         failed_checks=tuple(_refuse_absent(scene)),
     )

@@ -130,7 +130,9 @@ def level_advice(after: Cib, own: Mapping[str, str], *, is_bmc: bool) -> Iterato
     """Yield the commands for fencing levels if a node needs them. `own` has the new device of each node."""
     for node, name in own.items():
         levels = levels_for(after, node)
-        others = [item.name for item in after.devices if item.name != name and item.lists(node) and not item.is_disabled]
+        others = [
+            item.name for item in after.devices if item.name != name and item.lists(node) and not item.is_disabled
+        ]
         if any(name in level.devices for level in levels):
             continue
         if levels:
@@ -140,7 +142,9 @@ def level_advice(after: Cib, own: Mapping[str, str], *, is_bmc: bool) -> Iterato
             yield ManualAdvice(what, (pcs,), ("crm configure edit fencing_topology",))
             return
         if others:
-            what = f"{format_list(others, most=_MAX_NAMES)} can also fence {node}, and Pacemaker may try any device first."
+            what = (
+                f"{format_list(others, most=_MAX_NAMES)} can also fence {node}, and Pacemaker may try any device first."
+            )
         elif is_bmc and not after.relies_on_watchdog:
             what = "A BMC loses power with its node, which then cannot be fenced. Add a second device, such as a PDU."
         else:
@@ -148,7 +152,9 @@ def level_advice(after: Cib, own: Mapping[str, str], *, is_bmc: bool) -> Iterato
         second = others[0] if others else "DEVICE"
         yield ManualAdvice(
             f"{what} To set the order, add fencing levels for each node:",
-            pcs=tuple(command("pcs", "stonith", "level", "add", *level) for level in (("1", node, name), ("2", node, second))),
+            pcs=tuple(
+                command("pcs", "stonith", "level", "add", *level) for level in (("1", node, name), ("2", node, second))
+            ),
             crmsh=(command("crm", "configure", "fencing_topology", f"{node}:", name, second),),
         )
         return

@@ -69,7 +69,9 @@ async def plan_installation(
     names = format_list(lacking, most=_MAX_NAMES)
     installations = {node: install_fence_agent(facts[node], agent) for node in lacking}
     if cluster.install.method is InstallMethod.PRESENT or not all(installations.values()):
-        reason = "cluster.toml forbids installations" if all(installations.values()) else "the package manager is unknown"
+        reason = (
+            "cluster.toml forbids installations" if all(installations.values()) else "the package manager is unknown"
+        )
         what = f"{agent} or a tool that it needs is not installed on {names}, and {reason}."
         refusal = Refusal("fence-agent-missing", what, next_step="Install the distribution's fence agents there.")
         return FencingPlan(request, failed_checks=(refusal,))

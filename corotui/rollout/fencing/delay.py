@@ -37,7 +37,9 @@ def with_delay(
     sentence = f"Delay the fencing of {survivor} by {DELAY_SECONDS} s, so that {survivor} survives a network split."
     if len(devices) > 1:
         delays = [_DELAY if device.banned_from == survivor else "" for device in devices]
-        changed = [with_parameters(item, {"pcmk_delay_base": delay}) for item, delay in zip(devices, delays, strict=True)]
+        changed = [
+            with_parameters(item, {"pcmk_delay_base": delay}) for item, delay in zip(devices, delays, strict=True)
+        ]
         return changed, sentence
     release = cib.root.find("configuration/crm_config//nvpair[@name='dc-version']")
     if release is not None and version_numbers(release.get("value", "")) >= _DELAY_BY_NODE:

@@ -56,7 +56,9 @@ def interrupted_fencing(directory: Directory) -> InterruptedFencing | None:
         return InterruptedFencing(run.id, run.title, record, journal.step_began(run.id, UNDO))
 
 
-async def plan_fencing_recovery(change: InterruptedFencing, scene: FencingScene | Refusal, *, undo: bool) -> RecoveryPlan:
+async def plan_fencing_recovery(
+    change: InterruptedFencing, scene: FencingScene | Refusal, *, undo: bool
+) -> RecoveryPlan:
     """Return the plan that finishes the change or rolls it back. Changes nothing.
 
     A change that has not reached the CIB is always rolled back, because its passwords may not be on the nodes.
@@ -69,7 +71,9 @@ async def plan_fencing_recovery(change: InterruptedFencing, scene: FencingScene 
         has_begun = bool(edits) and _is_in_effect(edits[0], scene.cib)
         rolls_back = rolls_back or not has_begun
         if not has_begun:
-            plan = FencingPlan(change.request, ("Close it. The CIB does not have the change.",), "The CIB was not changed.")
+            plan = FencingPlan(
+                change.request, ("Close it. The CIB does not have the change.",), "The CIB was not changed."
+            )
         else:
             plan = _rollback(change, scene) if rolls_back else _rest(change, scene)
         plan = await with_simulation(plan, scene)
@@ -106,8 +110,13 @@ def _rest(change: InterruptedFencing, scene: FencingScene) -> FencingPlan:
             steps.append(FencingStep(ENABLE, edit))
             summary.append("Enable fencing.")
     failed = [failure.resource for failure in scene.state.failures if failure.resource in first.device_names]
-    warnings = [f"{name} has failed. Its failures will be cleared, so that Pacemaker tries again." for name in dict.fromkeys(failed)]
-    return FencingPlan(change.request, tuple(summary), change.record.result, steps=tuple(steps), warnings=tuple(warnings))
+    warnings = [
+        f"{name} has failed. Its failures will be cleared, so that Pacemaker tries again."
+        for name in dict.fromkeys(failed)
+    ]
+    return FencingPlan(
+        change.request, tuple(summary), change.record.result, steps=tuple(steps), warnings=tuple(warnings)
+    )
 
 
 def _rollback(change: InterruptedFencing, scene: FencingScene) -> FencingPlan:

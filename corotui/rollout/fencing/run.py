@@ -84,7 +84,9 @@ class FencingRun:
             outcome = replace(outcome, status=RolloutStatus.FAILED, next_step="Run `corotui doctor`.")
             self.ends_as = RunState.FAILED
         deviations = tuple(supervisor.deviations)
-        return replace(outcome, what=" ".join(sentences), deviations=deviations, down_services=supervisor.downtime.ongoing)
+        return replace(
+            outcome, what=" ".join(sentences), deviations=deviations, down_services=supervisor.downtime.ongoing
+        )
 
     @property
     def _nodes(self) -> list[str]:
@@ -198,7 +200,9 @@ class FencingRun:
         """Clear the earlier failures of the edited devices. They would block a start, or outlive a removed device."""
         for name in dict.fromkeys(failure.resource for failure in before.history.failures):
             if name in edit.device_names:
-                await self._shell.run(command("crm_resource", "--cleanup", f"--resource={name}"), privileged=True, timeout=120)
+                await self._shell.run(
+                    command("crm_resource", "--cleanup", f"--resource={name}"), privileged=True, timeout=120
+                )
 
     async def _until_idle(self, step: FencingStep, before: CibCopy) -> tuple[Difference, ...]:
         """Wait until Pacemaker is idle, and return what differs from the plan. Raises WorkError if a device fails."""

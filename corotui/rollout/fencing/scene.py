@@ -113,7 +113,9 @@ async def _simulate(steps: list[FencingStep], scene: FencingScene) -> list[Simul
     simulations: list[Simulation] = []
     cib = scene.cib
     for step in steps:
-        simulations.append(await simulate(scene.shells.shell(scene.state.asked), cib, Scenario(edits_fencing=step.edit)))
+        simulations.append(
+            await simulate(scene.shells.shell(scene.state.asked), cib, Scenario(edits_fencing=step.edit))
+        )
         cib = simulations[-1].cib
     return simulations
 

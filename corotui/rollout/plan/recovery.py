@@ -13,6 +13,7 @@ from corotui.rollout.actions.model import ActionPlan
 from corotui.rollout.approval import Fingerprint, gate_json
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.expectation import Expectation
+from corotui.rollout.fencing.model import FencingPlan
 from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, StartOrder
 from corotui.rollout.node.snapshot import NodeSnapshot
@@ -73,6 +74,8 @@ class RecoveryPlan:
     """The steps that finish or revert an everyday action, or None for any other change."""
     reboot: RebootPlan | None = None
     """The rest of a rolling reboot, or None for any other change."""
+    fencing: FencingPlan | None = None
+    """The steps that finish or roll back a change to fencing, or None for any other change."""
 
     @property
     def fingerprint(self) -> Fingerprint:
@@ -84,7 +87,7 @@ class RecoveryPlan:
         """Sentences that describe the recovery plan to the operator."""
         if self.action is RecoveryAction.NONE:
             return ()
-        if (steps := self.everyday_action or self.reboot) is not None:
+        if (steps := self.everyday_action or self.reboot or self.fencing) is not None:
             return (f"{self.title} was interrupted.", *steps.summary, *steps.warnings)
         sentence = f"{self.title} was interrupted. {_SUMMARY[self.action]}"
         if self.sets_maintenance:

@@ -1,0 +1,133 @@
+"""`corotui fencing add` and `corotui fencing remove`."""
+
+from __future__ import annotations
+
+import argparse
+from functools import partial
+
+from corotui.cli import exit_codes
+from corotui.cli.fence_form import FormPrompter, parameter_lines, parse_key, parse_values, read_secrets
+from corotui.cli.gate import PROCEED, Change, Gate, run_command
+from corotui.cli.output import Output, has_terminal
+from corotui.cli.plan_output import print_summary
+from corotui.cli.session import open_workflow, take_directory
+from corotui.cluster.dataclass_json import encode
+from corotui.errors import UsageError
+from corotui.rollout.fencing.advice import SBD_ADVICE, refuse_agent
+from corotui.rollout.fencing.form import FormProblemKind, form_error
+from corotui.rollout.fencing.model import FencingPlan
+from corotui.rollout.fencing.requests import (
+    AddDevicesRequest,
+    FencingRequest,
+    InstallAgentRequest,
+    RemoveDevicesRequest,
+)
+from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.workflow.workflow import Workflow
+
+
+async def add_devices(args: argparse.Namespace, out: Output) -> int:
+    if args.password is not None:
+        raise UsageError(
+            "corotui takes no password as an argument. Other users can read arguments, and the shell saves them.",
+            next_step="Use --prompt password or --password-file FILE, and remove the command from your shell's history.",
+        )
+    words = take_directory(args, args.words)
+    if not words:
+        return await _list_agents(args, out)
+    agent, *parameters = words
+    values = parse_values(words if "=" in agent else parameters)
+    if "=" in agent:
+        raise UsageError(
+            "The agent must come before its parameters.", next_step="Run `corotui fencing add` to list agents."
+        )
+    if agent != "sbd" and not agent.startswith("fence_"):
+        agent = f"fence_{agent}"
+    if args.prompt and (out.json or not has_terminal()):
+        raise UsageError("--prompt needs a terminal, and does not work with --json.", next_step="Use --password-file.")
+    request = AddDevicesRequest(agent, values, read_secrets(args.password_file), args.name, args.survivor)
+    return await run_command(args, out, partial(_add, args, out, request))
+
+
+async def remove_devices(args: argparse.Namespace, out: Output) -> int:
+    devices = take_directory(args, args.words)
+    if not devices:
+        raise UsageError(
+            "`corotui fencing remove` takes at least one device.", next_step="Run `corotui fencing status`."
+        )
+    request = RemoveDevicesRequest(devices, args.disable_fencing)
+
+    async def work(gate: Gate) -> Outcome:
+        await _connect(gate.workflow)
+        return await gate.run(partial(_prepare, gate.workflow, out, request))
+
+    return await run_command(args, out, work)
+
+
+async def _connect(workflow: Workflow) -> None:
+    workflow.require_nodes()
+    await workflow.nodes.connect()
+
+
+async def _list_agents(args: argparse.Namespace, out: Output) -> int:
+    async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
+        await _connect(workflow)
+        choices = await workflow.fence_devices.agents()
+    out.document({"event": "agents", "proposed": dict(choices.proposed), "installed": list(choices.installed)})
+    proposed = [f"  {agent:18} {purpose}" for agent, purpose in choices.proposed.items()]
+    out.lines(
+        ["Agents for this platform:", *proposed],
+        [f"Installed on all nodes: {', '.join(choices.installed) or 'none'}"],
+        SBD_ADVICE.lines,
+    )
+    out.info("Run `corotui fencing add AGENT`. It installs any agent of the distribution.")
+    return exit_codes.DONE
+
+
+async def _add(args: argparse.Namespace, out: Output, request: AddDevicesRequest, gate: Gate) -> Outcome:
+    workflow = gate.workflow
+    await _connect(workflow)
+    installation = InstallAgentRequest(request.agent)
+    plan = await workflow.fence_devices.plan(installation)
+    if not plan.is_empty:
+        outcome = await gate.run(partial(_prepare, workflow, out, installation))
+        if outcome.status is RolloutStatus.INTERRUPTED or gate.interrupted:
+            return outcome
+        out.info(outcome.what)
+        gate.close()  # Ctrl+C at a prompt ends the command
+    if args.parameters:
+        form = await workflow.fence_devices.form(request.agent, request.name)
+        out.document({"event": "parameters", "agent": request.agent, "fields": encode(form.fields)})
+        out.lines(list(parameter_lines(form)))
+        return Outcome(RolloutStatus.NOTHING, "No device was changed.")
+    if has_terminal() and not out.json:
+        request = await _prompt(workflow, args, out, request)
+    return await gate.run(partial(_prepare, workflow, out, request))
+
+
+async def _prompt(
+    workflow: Workflow, args: argparse.Namespace, out: Output, request: AddDevicesRequest
+) -> AddDevicesRequest:
+    """Return the request with what the operator has entered. Errors in the arguments are reported first."""
+    form = await workflow.fence_devices.form(request.agent, request.name)
+    if refuse_agent(form.metadata):
+        return request
+    keys = [parse_key(name) for name in args.prompt]
+    problems = [*form.problems(request), *filter(None, map(form.check_secret, keys))]
+    if errors := [problem for problem in problems if problem.kind is not FormProblemKind.MISSING]:
+        raise form_error(*errors)
+    prompter = FormPrompter(out, form, request)
+    await prompter.fill(keys, offers_more=not form.current and not request.values)
+    return prompter.request
+
+
+async def _prepare(workflow: Workflow, out: Output, request: FencingRequest) -> Change[FencingPlan]:
+    """Plan a change, and print the plan."""
+    plan = await workflow.fence_devices.plan(request)
+    out.document({"event": "plan", **plan.to_json()})
+    summary = ["Nothing to do."] if plan.is_empty else list(plan.summary)
+    if plan.matrix is not None and plan.matrix.passed:
+        summary.insert(0, f"{out.mark('ok')} Each reachable node has read the power state of each peer.")
+    advice = [line for item in plan.advice for line in item.lines]
+    print_summary(out, plan.impact, summary, plan.warnings, plan.conclusion, advice)
+    return Change(plan, workflow.fence_devices.execute, "" if plan.is_empty else PROCEED)
