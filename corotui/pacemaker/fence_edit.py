@@ -53,6 +53,11 @@ class FenceEdit:
 NO_FENCE_EDIT = FenceEdit()
 
 
+def default_device_name(agent: str) -> str:
+    """Return the name of an agent's shared device, which is also the prefix of each node's own device."""
+    return agent.replace("_", "-")
+
+
 def read_device(cib: CibCopy, name: str) -> DeviceDefinition | None:
     """Return the settings of a device, or None if it is absent or uses a clone, a template, rules or references.
 

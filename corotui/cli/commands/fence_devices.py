@@ -30,7 +30,7 @@ async def add_devices(args: argparse.Namespace, out: Output) -> int:
     if args.password is not None:
         raise UsageError(
             "corotui takes no password as an argument. Other users can read arguments, and the shell saves them.",
-            next_step="Use --prompt password or --password-file FILE, and remove the command from your shell's history.",
+            next_step="Use --prompt password or --password-file FILE, and clear your shell's history.",
         )
     words = take_directory(args, args.words)
     if not words:

@@ -1,4 +1,4 @@
-"""Plans `corotui fencing add`: derives the devices, queries them from all nodes, and simulates them. Changes nothing."""
+"""Plans `corotui fencing add`: derives the devices, queries and simulates them. Changes nothing."""
 
 from __future__ import annotations
 

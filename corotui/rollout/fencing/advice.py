@@ -10,11 +10,11 @@ from ipaddress import ip_address
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import ConfNode
-from corotui.facts.model import NodeFacts
+from corotui.facts.model import IpNetwork, NodeFacts
 from corotui.fencing.matrix import PowerMatrix
 from corotui.fencing.metadata import AgentMetadata
 from corotui.pacemaker.cib import Cib
-from corotui.pacemaker.fence_edit import DeviceDefinition
+from corotui.pacemaker.fence_edit import DeviceDefinition, default_device_name
 from corotui.pacemaker.fencing import CoverageKind, fence_coverage, levels_for
 from corotui.rollout.fencing.model import ManualAdvice
 from corotui.rollout.overrides import Refusal
@@ -36,7 +36,7 @@ _COMMON_AGENTS = {
 }
 SBD_AGENTS = ("sbd", "fence_sbd", "fence_watchdog")
 SBD_ADVICE = ManualAdvice(
-    "SBD needs a watchdog on each node. Without a disk, omit it from these commands; the cluster then needs three votes.",
+    "SBD needs a watchdog on each node. It also works without a disk if the cluster has at least three votes.",
     pcs=(
         "pcs stonith sbd device setup device=DISK",
         "pcs stonith sbd enable device=DISK",
@@ -71,7 +71,7 @@ def refuse_agent(metadata: AgentMetadata) -> tuple[Refusal, ManualAdvice] | None
         reason = "cannot both report and switch a node's power"
     else:
         return None
-    name = agent.replace("_", "-")
+    name = default_device_name(agent)
     advice = ManualAdvice(
         f"To create a device with {agent} by hand:",
         pcs=(f"pcs stonith create {name} {agent} pcmk_host_list=NODES PARAMETERS{meta}",),
@@ -86,7 +86,7 @@ def only_link_warnings(matrix: PowerMatrix, nodelist: Sequence[ConfNode], facts:
     if any(len(node.addresses) != 1 for node in nodelist):
         return
     link = {address for node in nodelist for address in node.addresses.values()}
-    networks = set()
+    networks: set[IpNetwork] = set()
     for node in facts:
         for interface in node.interfaces:
             if any(str(address.ip) in link for address in interface.addresses):

@@ -143,7 +143,8 @@ class FenceForm:
         names = {item.name, item.parameter.script} - {""}
         unset = []
         for node in self.nodes:
-            if names.isdisjoint((*self.values_for(node, request), *self.secrets_for(node, request))):
+            given = (*self.values_for(node, request), *self.secrets_for(node, request))
+            if names.isdisjoint(given):
                 unset.append(node)
         return tuple(unset)
 
@@ -183,7 +184,8 @@ class FenceForm:
         own = {item.name for item in self.fields if item.is_per_node}
         shared = {}
         for name, value in devices[0].items() if devices else ():
-            if name not in own and all(device.get(name) == value for device in devices):
+            is_common = all(device.get(name) == value for device in devices)
+            if is_common and name not in own:
                 shared[name] = value
         return shared
 
@@ -215,8 +217,8 @@ class FenceForm:
             FormProblemKind.NO_SCRIPT,
             key,
             f"{agent} cannot read {key.parameter} from a script, and corotui never writes a secret to the CIB.",
-            f"If the agent can use an instance role or its own credentials file, omit {key.parameter}. Otherwise create "
-            f"the device with pcs or crmsh, and run `cibsecret set DEVICE {key.parameter} VALUE` on a node.",
+            f"If the agent can use an instance role or its own credentials file, omit {key.parameter}. Otherwise "
+            f"create the device with pcs or crmsh, and run `cibsecret set DEVICE {key.parameter} VALUE` on a node.",
         )
 
     def _missing(self, request: AddDevicesRequest) -> Iterator[FormProblem]:
@@ -242,7 +244,7 @@ def exposed_secret(key: FieldKey, value: str) -> FormProblem | None:
         FormProblemKind.EXPOSED_SECRET,
         key,
         f"The value of {name} is a secret or contains one. Other users can read arguments, and the shell saves them.",
-        f"Use --prompt {name} or --password-file {name}=FILE, and remove the command from your shell's history.",
+        f"Use --prompt {name} or --password-file {name}=FILE, and clear your shell's history.",
     )
 
 

@@ -14,7 +14,7 @@ from corotui.errors import RefusedError, UsageError
 from corotui.fencing.devices import PowerDevice, draft_device, host_options
 from corotui.fencing.metadata import AgentMetadata
 from corotui.pacemaker.cib_xml import CibCopy
-from corotui.pacemaker.fence_edit import DeviceDefinition, is_id_in_use, read_device
+from corotui.pacemaker.fence_edit import DeviceDefinition, default_device_name, is_id_in_use, read_device
 from corotui.rollout.fencing.form import PLUG, FenceForm, exposed_secret
 from corotui.rollout.fencing.requests import AddDevicesRequest, FieldKey
 from corotui.rollout.node.fence_secrets import new_secret_path, password_in, used_secret_paths
@@ -39,7 +39,7 @@ class DeviceFamily:
         if name and not _NAME.fullmatch(name):
             next_step = "Begin with a letter, and use at most 64 letters, digits, dots, hyphens and underscores."
             raise UsageError(f"{excerpt(name, 40)!r} is not a valid device name.", next_step=next_step)
-        return cls(metadata, name or metadata.name.replace("_", "-"), nodes, cib)
+        return cls(metadata, name or default_device_name(metadata.name), nodes, cib)
 
     def device_name(self, node: str) -> str:
         """Return the name of a node's own device."""

@@ -83,8 +83,8 @@ def _refuse_unfenceable(before: Cib, after: Cib) -> Iterator[Refusal]:
     if lost and after.is_fencing_enabled:
         yield Refusal(
             "node-unfenceable",
-            f"No device could fence {format_list(lost, most=_MAX_NAMES)}. If such a node fails, Pacemaker recovers none "
-            "of its resources.",
+            f"No device could fence {format_list(lost, most=_MAX_NAMES)}. If such a node fails, Pacemaker recovers "
+            "none of its resources.",
             next_step="Add other devices first with `corotui fencing add`, or use --disable-fencing or --allow-finding "
             "node-unfenceable.",
             override=Override.FINDING,

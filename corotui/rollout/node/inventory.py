@@ -12,6 +12,7 @@ from functools import partial
 
 from corotui.cluster.text import lines_of
 from corotui.errors import WorkError
+from corotui.rollout.node.fence_secrets import SECRET_DIRECTORIES, SECRET_DIRECTORY
 from corotui.ssh import file_scripts
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, describe_limits, text_of
 from corotui.ssh.shell import Shell
@@ -39,6 +40,13 @@ _DIRECTORIES = (
     "/etc/corosync/qdevice",
     "/etc/corosync/qdevice/net",
     DEVICE_DATABASE,
+    *SECRET_DIRECTORIES,
+)
+_PATTERNS = (
+    f"{SBD_DROP_INS}/*.conf",
+    f"{DEVICE_DATABASE}/*.db",
+    f"{DEVICE_DATABASE}/*.txt",
+    f"{SECRET_DIRECTORY}/*.sh",
 )
 
 _INVENTORY = FramedScript(
@@ -55,7 +63,7 @@ programs() {{
   done
 }}
 files() {{
-  for path in {" ".join(_FILES)} {SBD_DROP_INS}/*.conf {DEVICE_DATABASE}/*.db {DEVICE_DATABASE}/*.txt; do
+  for path in {" ".join((*_FILES, *_PATTERNS))}; do
     [ ! -f "$path" ] || {{ stat -L -c 'file %n %a %U %G' "$path" && print_sums "$path"; }}
   done
 }}

@@ -8,6 +8,7 @@ from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.agents import is_agent_state
 from corotui.pacemaker.cib import FenceDevice
+from corotui.pacemaker.fence_edit import default_device_name
 from corotui.pacemaker.fencing import CoverageKind, fence_coverage, levels_for
 from corotui.prerequisites.packages import install_command_to_type
 from corotui.rollout.new_nodes import ManualCommand, ManualStep, ManualStepKind
@@ -56,6 +57,10 @@ def _fence_devices(node: Newcomer) -> Iterator[ManualStep]:
     lacking = [device for device in shared if not device.lists(node.name)]
     for device in lacking:
         what = f"The fence device {device.name} does not list {node.name}, so it cannot fence the node."
+        if device.name == default_device_name(device.agent):
+            what += f" Run `corotui fencing add {device.agent} {node.name}:plug=PLUG`."
+            yield _step(ManualStepKind.FENCE_DEVICE, node, what)
+            continue
         if "pcmk_host_map" in device.options:
             what += " Replace PORT with the node's name or plug on the device."
         if device.unfences:
@@ -77,10 +82,12 @@ def _fence_devices(node: Newcomer) -> Iterator[ManualStep]:
     models = [device for device in listing if any(map(device.lists, peers)) and not device.is_kdump]
     coverage = fence_coverage(cib, node.name, node.peers.stack.status, executors=peers)
     if models and not lacking and coverage.kind is CoverageKind.NONE:
-        what = (
-            f"No fence device covers {node.name}. If the node fails, Pacemaker cannot recover its resources. Create a "
-            f"device like {models[0].name}, with the parameters of the new machine."
-        )
+        what = f"No fence device covers {node.name}. If the node fails, Pacemaker cannot recover its resources."
+        if models[0].name.startswith(f"{default_device_name(models[0].agent)}-"):
+            what += f" Run `corotui fencing add {models[0].agent}`, which prompts for the new machine's address."
+            yield _step(ManualStepKind.FENCE_DEVICE, node, what)
+            return
+        what += f" Create a device like {models[0].name}, with the parameters of the new machine."
         create = command("pcs", "stonith", "create", f"fence-{node.name}", models[0].agent)
         line = f"{create} {command(f'pcmk_host_list={node.name}')} PARAMETERS"
         yield _step(ManualStepKind.FENCE_DEVICE, node, what, (node.peers.names[0], line))
@@ -143,7 +150,8 @@ def _pacemaker(node: Newcomer) -> Iterator[ManualStep]:
 def _agents(node: Newcomer) -> Iterator[ManualStep]:
     """An agent counts only if every peer has it, because constraints may keep a resource on some nodes."""
     on_peers = frozenset.intersection(*(node.equipment_of(name).agents for name in node.peers.names))
-    missing = sorted(on_peers - node.equipment_of(node.name).agents)
+    installed = {f"stonith:{agent}" for agent in node.fence_agents}
+    missing = sorted(on_peers - node.equipment_of(node.name).agents - installed)
     if "pacemakerd" not in node.inventory.programs:
         missing = [agent for agent in missing if not agent.startswith(_WITH_PACEMAKER)]
     if missing:

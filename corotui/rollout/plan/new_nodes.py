@@ -80,12 +80,17 @@ def _installations(node: Newcomer) -> Iterator[Installation]:
         yield Installation("pacemaker", node.install_commands("pacemaker"))
     if node.gets_device and DEVICE_UNIT not in node.inventory.programs:
         yield Installation(DEVICE_UNIT, node.install_commands(DEVICE_UNIT))
+    for agent in node.fence_agents:
+        if f"stonith:{agent}" not in node.equipment_of(node.name).agents:
+            yield Installation(agent, node.install_commands(agent))
 
 
 def _files(node: Newcomer) -> Iterator[CopiedFile]:
     peers = node.peers
     if node.gets_pacemaker and (source := node.source_of(PACEMAKER_KEY)):
         yield _copy(node, "Pacemaker's authkey", source, PACEMAKER_KEY)
+    for path in node.password_scripts if node.gets_pacemaker else ():
+        yield _copy(node, "the passwords of the fence devices", node.source_of(path), path)
     if peers.sbd is not None:
         source = peers.sbd_source
         if peers.sbd.path in node.inventories[source].files:

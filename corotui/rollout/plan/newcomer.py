@@ -10,8 +10,12 @@ from functools import cached_property
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.model import InstallMethod
 from corotui.conf.document import option_value, parse
+from corotui.fencing.metadata import is_agent_name
+from corotui.pacemaker.fence_edit import default_device_name
+from corotui.prerequisites.fence_agents import install_fence_agent
 from corotui.prerequisites.packages import install_packages, install_service
 from corotui.rollout.model import STARTS
+from corotui.rollout.node.fence_secrets import is_secret_path
 from corotui.rollout.node.inventory import Equipment, Inventory
 from corotui.rollout.plan.inputs import PlanInputs, choose_service_actions
 from corotui.rollout.plan.refusals import belongs_to_cluster
@@ -147,6 +151,8 @@ class Newcomer:
         if inputs.cluster.install.method is InstallMethod.PRESENT:
             return ()
         facts = inputs.facts[self.name]
+        if is_agent_name(package):
+            return install_fence_agent(facts, package)
         return install_service(facts, package) if package == "pacemaker" else install_packages(facts, (package,))
 
     @property
@@ -159,6 +165,23 @@ class Newcomer:
         """True if the peers use Pacemaker and corotui can set it up on the node."""
         is_available = self.has_pacemaker or bool(self.install_commands("pacemaker"))
         return bool(self.peers.with_pacemaker) and is_available and "pacemaker" not in self.inventory.masked
+
+    @cached_property
+    def password_scripts(self) -> tuple[str, ...]:
+        """The paths of the peers' password scripts for fence devices."""
+        paths = {path for name in self.peers.names for path in self.inventories[name].files}
+        return tuple(sorted(filter(is_secret_path, paths)))
+
+    @cached_property
+    def fence_agents(self) -> tuple[str, ...]:
+        """The agents of the devices that `corotui fencing add` has made. Other agents may not come from a package."""
+        cib = self.peers.stack.cib
+        agents = []
+        for device in cib.devices if cib and self.gets_pacemaker else ():
+            is_own = bool(self.password_scripts) or device.name.startswith(default_device_name(device.agent))
+            if is_own and is_agent_name(device.agent) and self.install_commands(device.agent):
+                agents.append(device.agent)
+        return tuple(dict.fromkeys(agents))
 
     @cached_property
     def gets_device(self) -> bool:

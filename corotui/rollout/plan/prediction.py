@@ -14,6 +14,7 @@ from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import one_line
 from corotui.errors import WorkError
+from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_history import NodeAttribute
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fencing import CoverageGap, fence_coverage
@@ -26,6 +27,7 @@ from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import BlockedShutdown, Impact, QuorumEffect, ServiceEffect, ServiceImpact, worst_impacts
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import Plan
+from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY
 from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.maintenance import granted_tickets
 from corotui.rollout.plan.resets import ChangeContext, covers_all_nodes, stack_of
@@ -229,6 +231,7 @@ class Predictor:
         prediction = evaluate_stages(self.stages, simulations, awaited)
         warnings = (
             *outdated_parameters(original, self._named(self.impact.removed)),
+            *leftover_fencing(original.config, self._named(self.impact.removed)),
             *agent_warnings(simulations),
         )
         risks += registration_risks(original.config, simulations)
@@ -343,6 +346,25 @@ def outdated_parameters(cib: CibCopy, removed: Sequence[str]) -> tuple[str, ...]
         for node in removed
         for resource, name in cib.config.node_parameters.get(node, ())[:MAX_LISTED]
     )
+
+
+def leftover_fencing(cib: Cib, removed: Sequence[str]) -> list[str]:
+    """Return a warning for each fence device that lists a removed node, and for the node's password scripts. Pure."""
+    warnings = []
+    for device in cib.devices:
+        listed = [node for node in removed if device.hosts is not None and device.lists(node)]
+        if not listed:
+            continue
+        names = format_list(listed, most=MAX_LISTED)
+        if len(listed) == len(device.hosts or ()):
+            advice = f"Run `corotui fencing remove {device.name}` afterwards."
+        else:
+            advice = f"Remove {names} from its host list or map afterwards."
+        warnings.append(one_line(f"The fence device {device.name} can still switch off {names}. {advice}"))
+    if warnings:
+        names = format_list(removed, most=MAX_LISTED)
+        warnings.append(f"Passwords of fence devices stay on {names}, in the CIB or in {SECRET_DIRECTORY}.")
+    return warnings
 
 
 def evaluate_stages(
