@@ -193,7 +193,7 @@ class FenceForm:
         agent = self.metadata.name
         if key.node not in ("", *self.nodes):
             what = f"The cluster has no node {excerpt(key.node, _MAX_WORD)}."
-            return FormProblem(FormProblemKind.UNKNOWN_NODE, key, what, f"Use {format_list(self.nodes, most=8)}.")
+            return FormProblem(FormProblemKind.UNKNOWN_NODE, key, what, f"It has {format_list(self.nodes, most=8)}.")
         if self.find_field(key.parameter) is not None:
             return None
         if key.parameter in _HOST_OPTIONS:
@@ -230,7 +230,7 @@ class FenceForm:
             if item.parameter.is_secret and not item.parameter.script:
                 yield self._without_script(key)
                 continue
-            example = f"--password-file {key}=FILE" if item.parameter.is_secret else f"{key}=VALUE"
+            example = f"--prompt {key} or --password-file" if item.parameter.is_secret else f"{key}=VALUE"
             what = f"{self.metadata.name} needs {item.name} for {format_list(nodes, most=8)}."
             yield FormProblem(FormProblemKind.MISSING, key, what, f"Use {example}.")
 
@@ -244,15 +244,14 @@ def exposed_secret(key: FieldKey, value: str) -> FormProblem | None:
         FormProblemKind.EXPOSED_SECRET,
         key,
         f"The value of {name} is a secret or contains one. Other users can read arguments, and the shell saves them.",
-        f"Use --prompt {name} or --password-file {name}=FILE, and clear your shell's history.",
+        f"Use --prompt {name} or --password-file, and clear your shell's history.",
     )
 
 
 def form_error(*problems: FormProblem) -> UsageError:
     """Return the error that reports these problems."""
-    what = " ".join(problem.what for problem in problems)
-    next_steps = dict.fromkeys(problem.next_step for problem in problems if problem.next_step)
-    return UsageError(what, next_step=" ".join(next_steps))
+    sentences = [f"{problem.what} {problem.next_step}".rstrip() for problem in problems]
+    return UsageError(" ".join(sentences), changed="No device was changed.")
 
 
 def _display_order(item: FormField) -> tuple[bool, int]:
@@ -263,6 +262,8 @@ def _expected(parameter: AgentParameter, value: str) -> str:
     """Return what a parameter accepts, or "" if it accepts this value."""
     if len(value) > MAX_VALUE or not value.isprintable():
         return f"one line of at most {MAX_VALUE} characters"
+    if parameter.name.endswith("_script") and not re.fullmatch(r"/\S+", value):
+        return "the absolute path of a program, without arguments"
     if parameter.choices and value.lower() not in map(str.lower, parameter.choices):
         return f"one of {', '.join(parameter.choices)}"
     if parameter.type == "boolean" and value.lower() not in _BOOLEANS:

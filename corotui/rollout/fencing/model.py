@@ -115,6 +115,16 @@ class FencingPlan:
         return tuple(names)
 
     @property
+    def next_step(self) -> str:
+        """What the operator should do after the change, or ""."""
+        if self.matrix is None or not any(step.edit.writes for step in self.steps):
+            return ""
+        return (
+            "Only a real fencing shows that each address or plug belongs to its node. Put each node in standby once, "
+            "and run `stonith_admin --reboot NODE` on another node."
+        )
+
+    @property
     def conclusion(self) -> tuple[str, ...]:
         """The last lines of a printed plan, which give the impact."""
         return impact_lines(self.impact) if self.step_names else ()

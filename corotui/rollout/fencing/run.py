@@ -121,7 +121,7 @@ class FencingRun:
         left = await self._report(CLEAN_UP, self._delete_scripts()) if plan.unused_scripts else ""
         if not differences:
             self.ends_as = RunState.DONE
-            return Outcome(RolloutStatus.DONE, f"{plan.result} {left}".rstrip())
+            return Outcome(RolloutStatus.DONE, f"{plan.result} {left}".rstrip(), next_step=plan.next_step)
         self.ends_as = RunState.FAILED
         sentences = [difference.sentence for difference in differences[:_MAX_SENTENCES]]
         what = " ".join(("The result differs from the plan.", *sentences, plan.result, left)).rstrip()

@@ -88,7 +88,7 @@ async def with_simulation(plan: FencingPlan, scene: FencingScene) -> FencingPlan
     except WorkError as error:
         prediction = Prediction(risks=(failed_simulation(scene.state.asked, error),))
     else:
-        is_exact = not has_election(simulations) and not any(item.fenced for item in simulations)
+        is_exact = not any(item.fenced or has_election([item]) for item in simulations)
         steps = [_with_result(step, item, is_exact) for step, item in zip(steps, simulations, strict=True)]
         actions = tuple(dict.fromkeys(action for simulation in simulations for action in simulation.actions))
         services = simulated_impacts([Stage()] * len(simulations), simulations) if simulations else None
