@@ -16,6 +16,7 @@ from corotui.rollout.history.journal import SET_UP
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.model import Plan, RolloutStatus
 from corotui.rollout.new_nodes import NO_ADDITIONS, ManualStepKind
+from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY
 from corotui.rollout.node.inventory import CIB_DIRECTORY, DEVICE_DATABASE, PACEMAKER_KEY, PCS_HOSTS
 from corotui.rollout.overrides import Override
 from corotui.rollout.plan.planner import plan_rollout
@@ -250,6 +251,25 @@ async def test_fence_device_that_misses_new_node_is_listed(
     plan = await cluster.plan()
     assert kinds(plan) == ([ManualStepKind.FENCE_DEVICE] if command_end else [])
     assert all(step.commands[0].command.endswith(command_end) for step in plan.additions.manual_steps)
+
+
+async def test_new_node_gets_fence_agent_and_password_scripts(cluster: Growing) -> None:
+    path = f"{SECRET_DIRECTORY}/password.1.sh"
+    devices = device("fence-x-node1", pcmk_host_list="node1") + device("fence-x-node2", pcmk_host_list="node2")
+    cluster.on_peers(CIB, cib(devices))
+    cluster.on_peers(path, "the password", 0o700)
+    (setup,) = (await cluster.plan()).additions.setups
+    assert [installation.package for installation in setup.installations] == ["fence_x"]
+
+    cluster.new.install("fence_x", "")
+    plan = await cluster.plan()
+    assert [(step.kind, step.commands) for step in plan.additions.manual_steps] == [(ManualStepKind.FENCE_DEVICE, ())]
+    cluster.on_peers(CIB, cib())  # the fake machines cannot simulate devices
+    assert (await cluster.machines.apply(await cluster.plan())).status is RolloutStatus.DONE
+    assert (cluster.new.path(path).read_text(), cluster.new.path(path).stat().st_mode & 0o777) == (
+        "the password",
+        0o700,
+    )
 
 
 async def test_manual_steps_are_in_plan_journal_and_outcome(cluster: Growing, monkeypatch: pytest.MonkeyPatch) -> None:

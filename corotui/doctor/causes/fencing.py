@@ -107,7 +107,7 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
             gaps.setdefault(gap, []).append(node.name)
     all_disabled = bool(state.fence_devices) and all(device.is_off for device in state.fence_devices)
     for gap, nodes in gaps.items():
-        manual = "Give each node an enabled fence device that lists the node under its Pacemaker name."
+        manual = "Run `corotui fencing add`, or give each node an enabled device that lists its Pacemaker name."
         yield Finding(
             Severity.WARNING,
             "fence-device-down" if all_disabled else "node-unfenceable",

@@ -35,7 +35,9 @@ def pacemaker_findings(evidence: ReviewEvidence, outcomes: Sequence[FailureOutco
             "fencing-off",
             f"Fencing is disabled ({option}=false).",
             why="Pacemaker starts a lost node's resources elsewhere while that node may still be running them.",
-            remedies=(Remedy("enable fencing", manual=f"Configure a fence device or SBD, then set {option}=true."),),
+            remedies=(
+                Remedy("enable fencing", manual=f"Run `corotui fencing add`, or configure SBD and set {option}=true."),
+            ),
         )
     if is_all_unmanaged(evidence):
         yield Finding(

@@ -35,7 +35,7 @@ from corotui.rollout.history.journal import UNDO, RunState
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import Outcome, RolloutStatus
 from corotui.rollout.node.fence_secrets import delete_unused_scripts, used_secret_paths, write_secret_script
-from corotui.ssh.fanout import StopRequest
+from corotui.ssh.fanout import StopRequest, attempts
 from corotui.ssh.shell import Shell
 
 T = TypeVar("T")
@@ -265,7 +265,7 @@ class FencingRun:
         if self.has_changed_cib and not can_restore:
             return Outcome(status, f"{what} The change is not finished.", next_step=_RECOVER)
         try:
-            left = await self._report(UNDO, self._roll_back())
+            left = await self._report(UNDO, self._roll_back()) if self._written or plan.scripts else ""
         except CorotuiError as second:
             what += f" The rollback failed too. {second.what.rstrip('.')}."
             return Outcome(RolloutStatus.FAILED, what, next_step="Run `corotui recover --undo`.")
@@ -278,8 +278,15 @@ class FencingRun:
         if self._written and inverse is not None:
             edit = replace(inverse, enables=None)
             await self._write(edit)
+            await self._wait("the devices to stop", IDLE_LIMIT, self._until_no_operation())
             await self._clear_failures(edit, await fetch_cib(self._shell, live_only=True))
         return await self._delete_scripts() if self._plan.scripts else ""
+
+    async def _until_no_operation(self) -> None:
+        """Wait for the starts that still use the failed parameters, so that their failures are cleared too."""
+        async for _ in attempts(IDLE_LIMIT, _PAUSE):
+            if not (await fetch_cib(self._shell, live_only=True)).history.has_pending_operations:
+                return
 
 
 def _is_working(now: Observation, devices: Collection[str]) -> bool:

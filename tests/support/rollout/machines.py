@@ -172,6 +172,7 @@ class Machine(FakeShell):
     def _local(self, text: str) -> str:
         for top in (
             "/etc/corosync",
+            "/etc/corotui",
             "/etc/pve",
             "/etc/default",
             "/etc/sysconfig",

@@ -1,0 +1,133 @@
+"""The form of a fence agent, the devices that a request results in, and the password scripts."""
+
+from __future__ import annotations
+
+import subprocess
+from dataclasses import replace
+
+import pytest
+
+from corotui.cli.fence_form import parse_values
+from corotui.errors import RefusedError, UsageError
+from corotui.fencing.metadata import AgentParameter
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.fence_edit import DeviceDefinition, FenceEdit, with_fence_edit
+from corotui.rollout.fencing.delay import with_delay
+from corotui.rollout.fencing.form import FenceForm, FormProblemKind
+from corotui.rollout.fencing.layout import DeviceFamily, PasswordScripts, node_values
+from corotui.rollout.fencing.requests import AddDevicesRequest, FieldKey
+from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY, password_in, secret_script
+from corotui.rollout.plan.prediction import leftover_fencing
+from corotui.ssh.prompts import Secret
+from tests.support.cibs import NODES, cib, device, primitive
+from tests.support.fence_metadata import BMC, PDU
+
+EMPTY = CibCopy(cib("", devices="").encode())
+ADDRESSES = "node1:ip=a node2:ip=b node3:ip=c"
+
+
+def request(words: str, **secrets: str) -> AddDevicesRequest:
+    keys = {FieldKey(name): Secret.from_text(text) for name, text in secrets.items()}
+    return AddDevicesRequest("", parse_values(words.split()), keys)
+
+
+def devices_of(metadata, wanted: AddDevicesRequest, copy: CibCopy = EMPTY, nodes=NODES) -> list[DeviceDefinition]:
+    family = DeviceFamily.of(metadata, "", {name: name for name in nodes}, copy)
+    assert family.form.problems(wanted) == ()
+    return family.devices(node_values(family.form, wanted, PasswordScripts({}, copy)))
+
+
+@pytest.mark.parametrize(
+    ("words", "kind", "advice"),
+    [
+        ("ip=a lanpls=1", FormProblemKind.UNKNOWN_PARAMETER, "lanplus"),
+        ("ip=a verbose=1", FormProblemKind.UNKNOWN_PARAMETER, ""),
+        ("ip=a action=off", FormProblemKind.UNKNOWN_PARAMETER, ""),
+        ("ip=a plug=1", FormProblemKind.UNKNOWN_PARAMETER, "NODE:ip"),
+        ("ip=a pcmk_host_list=x", FormProblemKind.UNKNOWN_PARAMETER, ""),
+        ("ip=a node9:ip=b", FormProblemKind.UNKNOWN_NODE, "node1"),
+        ("ip=a method=onof", FormProblemKind.INVALID, "onoff"),
+        ("ip=a lanplus=maybe", FormProblemKind.INVALID, ""),
+        ("ip=a ipport=x", FormProblemKind.INVALID, ""),
+        ("ip=a pcmk_reboot_timeout=soon", FormProblemKind.INVALID, ""),
+        ("ip=a password_script=echo", FormProblemKind.INVALID, ""),
+        ("node1:ip=a", FormProblemKind.MISSING, "node2:ip"),
+    ],
+)
+def test_wrong_value_is_reported_with_advice(words: str, kind: FormProblemKind, advice: str) -> None:
+    (problem,) = FenceForm(BMC, NODES).problems(request(words))
+    assert problem.kind is kind
+    assert advice in problem.next_step
+
+
+@pytest.mark.parametrize(
+    "word", ["password=hunter22", "node1:passwd=hunter22", "ip=https://me:hunter22@bmc", "hunter22"]
+)
+def test_secret_in_arguments_is_refused_and_not_quoted(word: str) -> None:
+    with pytest.raises(UsageError) as raised:
+        parse_values([word])
+    assert "hunter22" not in str(raised.value)
+
+
+@pytest.mark.parametrize("text", ["", "two\nlines", "space ", "x" * 2000])
+def test_password_that_an_agent_would_alter_is_refused(text: str) -> None:
+    (problem,) = FenceForm(BMC, NODES).problems(request("ip=a", password=text))
+    assert problem.kind is FormProblemKind.INVALID
+
+
+def test_secret_without_script_parameter_is_refused() -> None:
+    metadata = replace(PDU, parameters=(*PDU.parameters, AgentParameter("secret_key", is_required=True)))
+    for wanted in (request("ip=a"), request("ip=a", secret_key="hunter22")):
+        assert {item.kind for item in FenceForm(metadata, NODES).problems(wanted)} == {FormProblemKind.NO_SCRIPT}
+
+
+def test_bmcs_get_one_device_each_and_share_a_script() -> None:
+    devices = devices_of(BMC, request(f"{ADDRESSES} node2:lanplus=0 lanplus=1", password="hunter22"))
+    assert [(item.name, item.banned_from) for item in devices] == [(f"fence-bmc-{name}", name) for name in NODES]
+    script = f"{SECRET_DIRECTORY}/password.1.sh"
+    assert devices[1].parameters == {"ip": "b", "lanplus": "0", "password_script": script, "pcmk_host_list": "node2"}
+    assert {item.parameters["password_script"] for item in devices} == {script}
+
+
+def test_plugs_become_a_host_map_that_a_later_request_keeps() -> None:
+    devices = devices_of(PDU, request("ipaddr=a node1:port=1 node2:plug=2"))
+    assert [item.parameters for item in devices] == [{"ip": "a", "pcmk_host_map": "node1:1;node2:2;node3:node3"}]
+    (changed,) = devices_of(PDU, request("ip=b node3:plug=3"), with_fence_edit(EMPTY, FenceEdit(tuple(devices))))
+    assert changed.parameters == {"ip": "b", "pcmk_host_map": "node1:1;node2:2;node3:3"}
+
+
+def test_new_node_inherits_only_what_the_other_devices_share() -> None:
+    two = devices_of(BMC, request("node1:ip=a node2:ip=b node1:pcmk_delay_base=5 lanplus=1"), nodes=NODES[:2])
+    *old, new = devices_of(BMC, request("node3:ip=c"), with_fence_edit(EMPTY, FenceEdit(tuple(two))))
+    assert (old, new.parameters) == (two, {"lanplus": "1", "ip": "c", "pcmk_host_list": "node3"})
+
+
+@pytest.mark.parametrize("existing", [primitive("fence-pdu"), device("fence-pdu", "fence_pdu", {"password": "x"})])
+def test_name_of_another_resource_or_of_a_device_with_a_password_is_refused(existing: str) -> None:
+    with pytest.raises(RefusedError):
+        devices_of(PDU, request("ip=a"), CibCopy(cib(existing).encode()))
+
+
+@pytest.mark.parametrize(
+    ("release", "delay"),
+    [("2.1.5", {"pcmk_delay_base": "node2:10s;node1:0s"}), ("2.0.5", {"pcmk_delay_max": "30s"})],
+)
+def test_shared_device_gets_a_delay_that_its_pacemaker_knows(release: str, delay: dict[str, str]) -> None:
+    copy = CibCopy(cib("", options={"dc-version": release}).encode())
+    (delayed,), _ = with_delay([DeviceDefinition("pdu", "fence_pdu")], "node2", "node1", copy)
+    assert delayed.parameters == delay
+
+
+def test_script_prints_the_password_and_has_no_fixed_checksum() -> None:
+    password = "a'b\"c $HOME `id` \\n %s ü"
+    script = secret_script(password)
+    assert subprocess.run(["/bin/sh"], input=script, capture_output=True, check=True).stdout.decode() == f"{password}\n"
+    assert (password_in(script), password_in(b"#!/bin/sh\ncat /root/password\n")) == (password, None)
+    assert script != secret_script(password)
+
+
+def test_removed_node_leaves_only_the_devices_that_list_it() -> None:
+    config = with_fence_edit(EMPTY, FenceEdit(tuple(devices_of(BMC, request(ADDRESSES))))).config
+    device_warning, _ = leftover_fencing(config, ["node3"])
+    assert "corotui fencing remove fence-bmc-node3" in device_warning
+    assert leftover_fencing(config, []) == []
