@@ -11,7 +11,6 @@ from corotui.cli.gate import PROCEED, Change, Gate, run_command
 from corotui.cli.output import Output, has_terminal
 from corotui.cli.plan_output import print_summary
 from corotui.cli.session import open_workflow, take_directory
-from corotui.cluster.dataclass_json import encode
 from corotui.errors import UsageError
 from corotui.rollout.fencing.advice import SBD_ADVICE, refuse_agent
 from corotui.rollout.fencing.form import FormProblemKind, form_error
@@ -97,7 +96,9 @@ async def _add(args: argparse.Namespace, out: Output, request: AddDevicesRequest
         gate.close()  # Ctrl+C at a prompt ends the command
     if args.parameters:
         form = await workflow.fence_devices.form(request.agent, request.name)
-        out.document({"event": "parameters", "agent": request.agent, "fields": encode(form.fields)})
+        out.document(
+            {"event": "parameters", "agent": request.agent, "fields": [item.to_json() for item in form.fields]}
+        )
         out.lines(list(parameter_lines(form)))
         return Outcome(RolloutStatus.NOTHING, "No device was changed.")
     if has_terminal() and not out.json:

@@ -60,6 +60,18 @@ class FormField:
     def name(self) -> str:
         return self.parameter.name
 
+    def to_json(self) -> dict[str, object]:
+        parameter = self.parameter
+        return {
+            "name": parameter.name,
+            "description": parameter.description,
+            "type": parameter.type,
+            "default": parameter.default,
+            "choices": list(parameter.choices),
+            "required": self.is_needed,
+            "secret": parameter.is_secret,
+        }
+
 
 class FormProblemKind(StrEnum):
     """What is wrong with a value of a request."""
