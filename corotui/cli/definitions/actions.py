@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from corotui.cli.definitions.arguments import add_pacemaker_overrides, add_service_options
 from corotui.cli.definitions.command import Group
+from corotui.cli.definitions.fence_devices import add_device_subcommands
 from corotui.cli.definitions.fence_status import add_status_subcommand
 from corotui.cli.parser import Parser
 
@@ -107,10 +108,14 @@ def cleanup(parser: Parser) -> None:
 
 @GROUP.command(
     module="fencing",
-    summary="Check the fence devices",
+    summary="Add, check or remove fence devices",
     description="Pacemaker recovers the resources of a lost node only after a fence device has switched the node off.",
-    examples={"corotui fencing status db": "Check the fence devices"},
+    examples={
+        "corotui fencing add db fence_ipmilan": "Fence each node through its BMC",
+        "corotui fencing status db": "Check the fence devices",
+    },
 )
 def fencing(parser: Parser) -> None:
     parser.add_subcommands(dest="action", required=True)
     add_status_subcommand(parser)
+    add_device_subcommands(parser)
