@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from unittest.mock import AsyncMock
 
@@ -11,6 +12,7 @@ import pytest
 from corotui.cluster.model import Cluster, Node
 from corotui.directory import Directory
 from corotui.errors import CorotuiError
+from corotui.facts.model import Os
 from corotui.rollout.execute.new_nodes import with_sbd_node_name
 from corotui.rollout.history.journal import SET_UP
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
@@ -253,7 +255,10 @@ async def test_fence_device_that_misses_new_node_is_listed(
     assert all(step.commands[0].command.endswith(command_end) for step in plan.additions.manual_steps)
 
 
-async def test_new_node_gets_fence_agent_and_password_scripts(cluster: Growing) -> None:
+async def test_new_node_gets_fence_agent_and_password_scripts(
+    cluster: Growing, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(FACTS, "node3", replace(FACTS["node3"], os=Os(package_tool="apt")))
     path = f"{SECRET_DIRECTORY}/password.1.sh"
     devices = device("fence-x-node1", pcmk_host_list="node1") + device("fence-x-node2", pcmk_host_list="node2")
     cluster.on_peers(CIB, cib(devices))
