@@ -85,6 +85,7 @@ def state(cluster: Machines, pacemaker: FilePacemaker) -> tuple[list[str], bool,
     return [item.name for item in config.devices], config.is_fencing_enabled, scripts
 
 
+@newest_only
 def test_devices_are_added_changed_and_removed(
     run: CommandLine, cluster: Machines, pacemaker: FilePacemaker, tmp_path: Path
 ) -> None:
