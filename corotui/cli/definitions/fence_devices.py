@@ -28,7 +28,7 @@ in root-only files on the nodes. If Pacemaker would fence an absent node, the pl
 Repeat the command to change parameters. The others keep their values, and NAME= removes one.""",
         examples={
             "corotui fencing add db fence_ipmilan": "Prompt for the address of each BMC and for the login",
-            "corotui fencing add db fence_apc ip=10.0.1.9 username=ha db1:plug=1 db2:plug=2 --password-file pdu.txt": (
+            "corotui fencing add db fence_apc ip=10.0.1.9 db1:plug=1 db2:plug=2": (
                 "Use one device with a plug for each node"
             ),
             "corotui fencing add db fence_ipmilan --prompt password": "Change the password",
