@@ -16,11 +16,11 @@ from corotui.rollout.approval import Approved
 from corotui.rollout.model import Outcome, PlanOptions
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation, take_situation
+from corotui.rollout.reboot.cycle_run import NodeAccess
 from corotui.rollout.reboot.execute import RebootContext, execute_reboot
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.planner import plan_reboot
 from corotui.rollout.reboot.recovery import InterruptedReboot, plan_reboot_recovery, recover_reboot
-from corotui.rollout.reboot.run import RebootAccess
 from corotui.ssh.fanout import Shells
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
@@ -100,7 +100,7 @@ class Reboots(Operations):
         return expected_ring(self.state.cluster.nodes, situation.inputs.conf, situation.inputs.target_release)
 
     async def _context(self) -> RebootContext:
-        access = RebootAccess(await self.shells.reconnecting(), self.shells.disconnect, self.shells.confirm)
+        access = NodeAccess(await self.shells.reconnecting(), self.shells.disconnect, self.shells.confirm)
         return RebootContext(self.directory, access, self._report, self.store.stop_request)
 
     def _report(self, event: Event) -> None:

@@ -13,16 +13,17 @@ from corotui.errors import WorkError
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.node import service
-from corotui.rollout.reboot import gates, proxmox_drain
-from corotui.rollout.reboot import run as run_module
+from corotui.rollout.reboot import cycle_run, gates, proxmox_drain
 from corotui.rollout.reboot.cycle import NodeReboot
+from corotui.rollout.reboot.cycle_run import CycleContext, NodeAccess, SurpriseError
 from corotui.rollout.reboot.model import NodeCycle, RebootPlan, RebootRequest
 from corotui.rollout.reboot.plan_text import plan_sentences
 from corotui.rollout.reboot.proxmox_plan import GUESTS, HA, GuestPlan, plan_guests
 from corotui.rollout.reboot.proxmox_state import parse_running_guests
 from corotui.rollout.reboot.record import RebootRecord, read_reboot
 from corotui.rollout.reboot.result import describe_leftovers
-from corotui.rollout.reboot.run import RebootAccess, RebootRun, SurpriseError
+from corotui.rollout.reboot.returning import ReturningNode
+from corotui.rollout.reboot.run import RebootRun
 from corotui.ssh.fanout import StopRequest
 from corotui.ssh.remote_script import OutputSection
 from tests.support.fake_shell import Request
@@ -130,8 +131,8 @@ class Reboot:
         shells = self.proxmox.shells
         approved = RebootPlan(self.record.request, expected_ring=Mock(ExpectedRing, nodes=NAMES))
         steps = JournaledRun(shells, Mock(update_plan=self._save))
-        access = RebootAccess(shells, AsyncMock(), AsyncMock())
-        run = RebootRun(approved, self.record, steps, access, Mock(ensure=AsyncMock()), StopRequest())
+        access = NodeAccess(shells, AsyncMock(), AsyncMock())
+        run = RebootRun(approved, self.record, CycleContext(steps, access, Mock(ensure=AsyncMock()), StopRequest()))
         return NodeReboot(run, self.record.cycles[0])
 
 
@@ -149,12 +150,12 @@ def after_change(proxmox: FakeProxmox, change: str, action: Callable[[], object]
 
 @pytest.fixture(autouse=True)
 def healthy_corosync(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(run_module, "_SHORTEST_PAUSE", 0)
-    monkeypatch.setattr(run_module, "_PAUSE_SHARE", 0)
+    monkeypatch.setattr(cycle_run, "_SHORTEST_PAUSE", 0)
+    monkeypatch.setattr(cycle_run, "_PAUSE_SHARE", 0)
     monkeypatch.setattr(RebootRun, "find_problems", AsyncMock(return_value=[]))
     monkeypatch.setattr(gates, "require_quorum_without", AsyncMock())
     monkeypatch.setattr(service, "change_corosync", AsyncMock())
-    monkeypatch.setattr(NodeReboot, "_find_absence", AsyncMock(return_value=""))
+    monkeypatch.setattr(ReturningNode, "_find_absence", AsyncMock(return_value=""))
 
 
 @pytest.fixture

@@ -2,27 +2,25 @@
 
 from __future__ import annotations
 
-import asyncio
-import time
+from functools import partial
 
 from corotui.cluster.events import Note
-from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, WorkError
-from corotui.ring.membership import describe_membership_problem
+from corotui.errors import CorotuiError, WorkError
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
 from corotui.rollout.reboot import gates
+from corotui.rollout.reboot.cycle_run import SurpriseError
 from corotui.rollout.reboot.drain import Drain, NoDrain, StandbyDrain
 from corotui.rollout.reboot.model import NodeCycle, RebootStep
 from corotui.rollout.reboot.patching import Patching
 from corotui.rollout.reboot.proxmox_drain import MaintenanceDrain
 from corotui.rollout.reboot.record import NodeProgress
-from corotui.rollout.reboot.run import RebootRun, SurpriseError
+from corotui.rollout.reboot.returning import ReturningNode
+from corotui.rollout.reboot.run import RebootRun
 from corotui.rollout.reboot.system import (
-    BootState,
     needs_reboot,
     package_changes,
-    read_boot_state,
     read_packages,
     request_reboot,
 )
@@ -30,12 +28,6 @@ from corotui.ssh.fanout import on_each
 
 STACK_PACKAGES = ("corosync", "pacemaker", "resource-agents", "corosync-qdevice", "sbd", "pve-manager")
 """The packages whose versions the report shows even if they have not changed."""
-_BOOT_JOBS_LIMIT = 180.0
-"""Seconds to wait for the end of a boot once sshd responds. One hung unit keeps a system in "starting" permanently."""
-_JOIN_LIMIT = 120.0
-_QUERY_LIMIT = 10.0
-_LOGIN_PAUSE = 3.0
-"""Seconds after a refused login. pam_nologin refuses logins during a boot, and frequent failures can get one banned."""
 
 
 class NodeReboot:
@@ -51,7 +43,7 @@ class NodeReboot:
         self._drain: Drain = self._proxmox or NoDrain()
         if cycle.pacemaker_name and not cycle.keeps_standby:
             self._drain = StandbyDrain(run, cycle)
-        self._state = BootState()
+        self._system = ReturningNode(run, cycle, self._progress.before.machine)
 
     @property
     def _progress(self) -> NodeProgress:
@@ -94,19 +86,19 @@ class NodeReboot:
         self._run.supervisor.take_down([self._node])
         if self._progress.rebooted_from and self._progress.after is None:
             async with self._run.step(RebootStep.REBOOT, self._node) as step:
-                await self._run.until(f"{self._node} to respond", self._run.request.boot_timeout, self._find_silence)
-                step.is_skipped = self._state.boot_id == self._progress.rebooted_from
+                await self._run.until(f"{self._node} to respond", self._run.boot_timeout, self._system.find_silence)
+                step.is_skipped = self._system.state.boot_id == self._progress.rebooted_from
                 if not step.is_skipped:
                     step.detail = await self._finish_boot()
         else:
-            await self._read_state()
+            await self._system.read_state()
         await self._run.lock.ensure(self._node)
 
     async def _check(self) -> None:
         run = self._run
         async with run.step(RebootStep.CHECK, self._node) as step:
             (await on_each(run.expected_ring.nodes, run.lock.ensure)).raise_first()
-            await self._read_state()
+            await self._system.read_state()
             if run.request.check:
                 await gates.wait_until_healthy(run)
                 await gates.pass_check(run, self._node, may_wait=run.record.has_begun)
@@ -114,16 +106,7 @@ class NodeReboot:
             step.detail = "the cluster is healthy"
         run.raise_if_stopped()
         if not self._progress.before.boot_id:
-            run.update(self._node, before=self._state)
-
-    async def _read_state(self, timeout: float | None = None) -> None:
-        """Read the node's state. Raises WorkError if another machine responds, as it does behind a virtual IP."""
-        state = await read_boot_state(self._shell, timeout)
-        known = self._progress.before.machine
-        if known and state.machine != known:
-            what = f"Another machine responds at the node's address ({state.machine} instead of {known})"
-            raise WorkError(what, node=self._node, changed="")
-        self._state = state
+            run.update(self._node, before=self._system.state)
 
     async def _take_down(self) -> None:
         run = self._run
@@ -174,27 +157,16 @@ class NodeReboot:
                 step.detail = "no guest runs; corosync keeps running until the reboot"
                 return
             await gates.require_quorum_without(run, self._node)
-            await self._read_state()
+            await self._system.read_state()
             run.update(self._node, is_stopped=True)
-            plan = self._daemons(ServiceAction.STOP)
+            plan = self._system.daemons(ServiceAction.STOP)
             await run.wait(f"the stack to stop on {self._node}", service.STOP_LIMIT, service.change(plan, self._shell))
             step.detail = "stopped Pacemaker and corosync" if cycle.runs_pacemaker else "stopped corosync"
-
-    def _daemons(self, action: ServiceAction) -> NodePlan:
-        cycle = self._cycle
-        return NodePlan(
-            self._node,
-            service_action=action,
-            pacemaker=cycle.runs_pacemaker,
-            dlm=cycle.starts_dlm,
-            uses_dlm=cycle.uses_dlm,
-            start_delay=cycle.start_delay,
-        )
 
     async def _reboot(self) -> None:
         run = self._run
         async with run.step(RebootStep.REBOOT, self._node) as step:
-            await self._read_state()
+            await self._system.read_state()
             if run.request.if_needed and run.request.command and await needs_reboot(self._shell) is False:
                 await self._record_result()
                 step.detail = "no reboot is needed"
@@ -202,47 +174,18 @@ class NodeReboot:
                 return
             if self._proxmox:
                 await self._proxmox.require_dispensable()
-            run.update(self._node, rebooted_from=self._state.boot_id)
+            run.update(self._node, rebooted_from=self._system.state.boot_id)
             await request_reboot(self._shell)
             await run.access.disconnect(self._node)
-            await run.until(f"{self._node} to reboot", run.request.boot_timeout, self._find_old_boot)
+            find_old_boot = partial(self._system.find_old_boot, self._progress.rebooted_from)
+            await run.until(f"{self._node} to reboot", run.boot_timeout, find_old_boot)
             step.detail = await self._finish_boot()
-
-    async def _find_silence(self) -> str:
-        """Return why the node's state cannot be read, or "" after reading it."""
-        try:
-            await self._read_state(_QUERY_LIMIT)
-        except CorotuiError as error:
-            await self._run.access.disconnect(self._node)
-            if isinstance(error, (AuthenticationError, HostKeyError)):
-                await asyncio.sleep(_LOGIN_PAUSE)
-            return error.what
-        return "the node is still shutting down" if self._state.system == "stopping" else ""
-
-    async def _find_old_boot(self) -> str:
-        obstacle = await self._find_silence()
-        if not obstacle and self._state.boot_id == self._progress.rebooted_from:
-            obstacle = "the node still has its old boot ID"
-        if obstacle:
-            await self._run.access.disconnect(self._node)  # the shutdown may drop the connection without closing it
-        return obstacle
 
     async def _finish_boot(self) -> str:
         """Wait for systemd's boot jobs, record the result, and return a detail to display."""
-        run = self._run
-        deadline = time.monotonic() + _BOOT_JOBS_LIMIT + self._cycle.start_delay
-
-        async def find_jobs() -> str:
-            if not self._state.is_booting or time.monotonic() >= deadline:
-                return ""
-            if silence := await self._find_silence():
-                return silence
-            return "systemd is still starting units" if self._state.is_booting else ""
-
-        await run.until(f"{self._node} to finish its boot", run.request.boot_timeout, find_jobs)
-        await run.lock.ensure(self._node)
+        await self._system.finish_boot()
         await self._record_result()
-        return f"booted with kernel {self._state.kernel}"
+        return f"booted with kernel {self._system.state.kernel}"
 
     async def _record_result(self) -> None:
         before = self._progress.packages
@@ -251,7 +194,7 @@ class NodeReboot:
         if after and (before or not self._run.request.command):
             changes = package_changes(before or after, after)
         kept = {name: version for name, version in (before or after).items() if name in STACK_PACKAGES}
-        self._run.update(self._node, after=self._state, packages=kept, changes=changes)
+        self._run.update(self._node, after=self._system.state, packages=kept, changes=changes)
 
     async def _bring_back(self, *, verifies: bool) -> None:
         """Start the stack if it is stopped, and let the node run services. With `verifies`, wait for their health."""
@@ -289,22 +232,8 @@ class NodeReboot:
         self._run.update(self._node, is_settling=False)
 
     async def _start(self) -> None:
-        """Start what the boot has not started. Pacemaker follows the membership, because it fences unseen nodes."""
-        run = self._run
-        cycle = self._cycle
-        plan = self._daemons(ServiceAction.START)
-        limit = service.LIMIT + cycle.start_delay
-        await run.wait(f"corosync to start on {self._node}", limit, service.change_corosync(plan, self._shell))
-        await run.until(f"{self._node} to join the cluster", _JOIN_LIMIT, self._find_absence)
+        """Start what the boot has not started."""
+        await self._system.start_corosync()
         if self._proxmox:
             await self._proxmox.wait_until_back()
-        if cycle.runs_pacemaker:
-            limit = service.START_LIMIT + cycle.start_delay
-            await run.wait(f"Pacemaker to start on {self._node}", limit, service.start_pacemaker(plan, self._shell))
-
-    async def _find_absence(self) -> str:
-        ring = await self._run.query_ring()
-        view = next(view for view in ring.nodes if view.name == self._node)
-        others = [other.name for other in ring.nodes if other.is_responding]
-        problem = describe_membership_problem(view, others, quorate=False, before=view)
-        return f"{self._node} {problem}" if problem else ""
+        await self._system.start_pacemaker()

@@ -24,11 +24,12 @@ from corotui.rollout.actions.run import AGENT_LIMIT
 from corotui.rollout.execute.settling import ATTRIBUTE_LIMIT, IDLE_LIMIT, Observation, observe_first
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.node.service import STOP_LIMIT
+from corotui.rollout.reboot.cycle_run import SurpriseError
 from corotui.rollout.reboot.health import BUSY, UNKNOWN_STATE, HealthKind, describe_problems, pacemaker_problems
 from corotui.rollout.reboot.model import NodeCycle, ServiceMove
 from corotui.rollout.reboot.moves import moves_of, unannounced_moves
 from corotui.rollout.reboot.plan_text import describe_made, describe_moves
-from corotui.rollout.reboot.run import RebootRun, SurpriseError
+from corotui.rollout.reboot.run import RebootRun
 from corotui.rollout.reboot.scores import lasting_scores, unconfirmed_scores
 
 _COMMAND_LIMIT = 120.0

@@ -25,12 +25,13 @@ from corotui.rollout.model import Outcome, RolloutStatus
 from corotui.rollout.overrides import Override
 from corotui.rollout.reboot import gates
 from corotui.rollout.reboot.cycle import NodeReboot
+from corotui.rollout.reboot.cycle_run import CycleContext, NodeAccess, SurpriseError
 from corotui.rollout.reboot.model import RebootPlan, RebootStep
 from corotui.rollout.reboot.record import RebootRecord
 from corotui.rollout.reboot.refusals import DEGRADED
 from corotui.rollout.reboot.report import write_reboot_report
 from corotui.rollout.reboot.result import RebootEnd, describe_causes, describe_end
-from corotui.rollout.reboot.run import RebootAccess, RebootRun, SurpriseError
+from corotui.rollout.reboot.run import RebootRun
 from corotui.ssh.fanout import StopRequest, run_to_safe_point
 from corotui.ssh.lock import lock_nodes
 
@@ -42,7 +43,7 @@ class RebootContext:
     """Where a reboot runs, and how it reports and stops."""
 
     directory: Directory
-    access: RebootAccess
+    access: NodeAccess
     report: EventSink
     stop: StopRequest
 
@@ -67,7 +68,7 @@ async def execute_reboot(
             record = _new_record(plan, directory.read_cluster().name, held.holder.operator)
             run_id = journal.begin(plan.title, record.to_json())
             steps = JournaledRun(context.access.shells, journal, run_id, context.report)
-            return await run_to_end(RebootRun(plan, record, steps, context.access, lock, context.stop))
+            return await run_to_end(RebootRun(plan, record, CycleContext(steps, context.access, lock, context.stop)))
 
 
 def _new_record(plan: RebootPlan, cluster: str, operator: str) -> RebootRecord:

@@ -10,10 +10,11 @@ from corotui.cluster.text import one_line
 from corotui.errors import CorotuiError, WorkError
 from corotui.ring.quorum import forecast_stop
 from corotui.rollout.execute.settling import IDLE_LIMIT
+from corotui.rollout.reboot.cycle_run import CycleRun, SurpriseError
 from corotui.rollout.reboot.health import BUSY, describe_problems
 from corotui.rollout.reboot.job import CheckResult, run_check
 from corotui.rollout.reboot.plan_text import quoted_command
-from corotui.rollout.reboot.run import RebootRun, SurpriseError
+from corotui.rollout.reboot.run import RebootRun
 from corotui.ssh.fanout import on_each
 
 CHECK_PAUSE = 2.0
@@ -22,7 +23,7 @@ _MAX_OUTPUT = 200  # characters
 _MAX_NAMES = 4
 
 
-async def wait_until_healthy(run: RebootRun, find_other_obstacle: Callable[[], Awaitable[str]] | None = None) -> None:
+async def wait_until_healthy(run: CycleRun, find_other_obstacle: Callable[[], Awaitable[str]] | None = None) -> None:
     """Wait until the cluster has no new problem and no other obstacle. Call this only while no node is out of service.
 
     Raises WorkError after the timeout, SurpriseError after a deviation, and HaltedError after Ctrl+C.
@@ -40,10 +41,10 @@ async def wait_until_healthy(run: RebootRun, find_other_obstacle: Callable[[], A
             run.raise_if_stopped()
         return obstacle
 
-    await run.until("a healthy cluster", run.request.check_timeout, find_obstacle)
+    await run.until("a healthy cluster", run.check_timeout, find_obstacle)
 
 
-async def wait_until_settled(run: RebootRun, find_obstacle: Callable[[], Awaitable[str]]) -> None:
+async def wait_until_settled(run: CycleRun, find_obstacle: Callable[[], Awaitable[str]]) -> None:
     """Give the services some time to come to rest, so that the last message has their final state."""
     with suppress(WorkError):
         await run.until("the services to settle", IDLE_LIMIT, find_obstacle)

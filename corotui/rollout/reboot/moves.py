@@ -24,7 +24,7 @@ _INTERRUPTING = (ServiceEffect.STAYS_DOWN, ServiceEffect.SWITCHES_OVER, ServiceE
 _MAX_CANDIDATES = 3
 
 
-class _Rank(NamedTuple):
+class NodeRank(NamedTuple):
     """The sort key of a node."""
 
     primaries: int
@@ -77,7 +77,7 @@ async def _choose_next(
 
     Among the nodes with the fewest primaries, prefer one whose services go to nodes that need no further reboot.
     """
-    ranks = {cycle.node: _rank(cycle.pacemaker_name, state) for cycle in remaining}
+    ranks = {cycle.node: rank_node(cycle.pacemaker_name, state) for cycle in remaining}
     ranked = sorted(remaining, key=lambda cycle: ranks[cycle.node])
     first = ranked[0]
     if not first.pacemaker_name or first.keeps_standby:
@@ -96,7 +96,8 @@ async def _choose_next(
     return cycle, emptied
 
 
-def _rank(node: str, state: Pacemaker) -> _Rank:
+def rank_node(node: str, state: Pacemaker) -> NodeRank:
+    """Return how much depends on the node with this Pacemaker name."""
     primaries = 0
     services = 0
     for service in state.services:
@@ -106,7 +107,7 @@ def _rank(node: str, state: Pacemaker) -> _Rank:
             primaries += 1
         elif hosts_of(service, state) == (node,):
             services += 1
-    return _Rank(primaries, services, node == state.dc)
+    return NodeRank(primaries, services, node == state.dc)
 
 
 def _return_scenario(node: str, emptied: Simulation) -> Scenario:

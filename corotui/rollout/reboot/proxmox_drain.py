@@ -16,6 +16,7 @@ from corotui.rollout.proxmox.faults import describe_fault
 from corotui.rollout.proxmox.health import probe_state
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod
 from corotui.rollout.reboot import gates
+from corotui.rollout.reboot.cycle_run import SurpriseError
 from corotui.rollout.reboot.health import describe_problems
 from corotui.rollout.reboot.job import poll_job
 from corotui.rollout.reboot.model import NodeCycle
@@ -28,7 +29,7 @@ from corotui.rollout.reboot.proxmox_state import (
     read_ha,
     read_running_guests,
 )
-from corotui.rollout.reboot.run import RebootRun, SurpriseError
+from corotui.rollout.reboot.run import RebootRun
 from corotui.stack.proxmox import ArmState
 
 MIGRATION_LIMIT = 12 * 3600.0

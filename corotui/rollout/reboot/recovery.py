@@ -26,6 +26,7 @@ from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
+from corotui.rollout.reboot.cycle_run import CycleContext
 from corotui.rollout.reboot.execute import RebootContext, run_to_end, with_plan
 from corotui.rollout.reboot.model import NodeCycle, RebootPlan
 from corotui.rollout.reboot.moves import moves_of
@@ -212,7 +213,7 @@ async def recover_reboot(
             journal.resume(recovery.run_id)
             record = _resumed(reboot, plan)
             steps = JournaledRun(access.shells, journal, recovery.run_id, context.report)
-            run = RebootRun(plan, record, steps, access, lock, context.stop)
+            run = RebootRun(plan, record, CycleContext(steps, access, lock, context.stop))
             run.save()
             return await run_to_end(run, is_undo=recovery.undo)
 

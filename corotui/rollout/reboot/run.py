@@ -1,117 +1,33 @@
-"""A reboot in progress: its record, its connections, and the waits that all steps share."""
+"""A reboot in progress: its record, which each step updates."""
 
 from __future__ import annotations
 
-import asyncio
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
-from contextlib import asynccontextmanager
-from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from dataclasses import replace
+from typing import Any
 
-from corotui.cluster.events import ProgressState, Purpose
-from corotui.cluster.phrasing import format_age
-from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.model import Ring
-from corotui.ring.query import query_ring
 from corotui.rollout.deviations import Sample
-from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.execute.supervision import Supervised, Supervisor
-from corotui.rollout.execute.waits import HaltedError
-from corotui.rollout.reboot.health import UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
-from corotui.rollout.reboot.model import RebootPlan, RebootRequest, RebootStep
+from corotui.rollout.execute.supervision import Supervised
+from corotui.rollout.reboot.cycle_run import CycleContext, CycleRun
+from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, StepTime
-from corotui.ssh.fanout import Shells, StopRequest
-from corotui.ssh.lock import ClusterLock
-from corotui.ssh.shell import Shell
-
-T = TypeVar("T")
-
-_SHORTEST_PAUSE = 0.2
-_LONGEST_PAUSE = 2.0
-_PAUSE_SHARE = 0.03
-"""The pause between two queries, as a share of the time that a wait has taken. A wait ends at most that much late."""
-_EXPLAIN_AFTER = 5.0
-"""Seconds after which a wait reports its obstacle."""
 
 
-class SurpriseError(WorkError):
-    """The cluster is not as planned, but the current node is intact. The node is brought back, and the run stops."""
-
-    def __init__(self, what: str, *, node: str | None = None) -> None:
-        super().__init__(what, node=node, changed="")
-
-
-class StoppedError(SurpriseError, HaltedError):
-    """The operator has interrupted the run before the current node's command or reboot began."""
-
-
-@dataclass(frozen=True, slots=True)
-class RebootAccess:
-    """What a reboot needs from its caller."""
-
-    shells: Shells
-    """Shells that connect again whenever their connection is lost."""
-    disconnect: Callable[[str], Awaitable[None]]
-    """Closes the connection to a node. A node that reboots may never close it."""
-    confirm: Callable[[str, str], Awaitable[bool]]
-    """Prompts the operator with a question and its explanation."""
-
-
-@dataclass(slots=True)
-class StepResult:
-    """What a step reports when it ends."""
-
-    detail: str = ""
-    is_skipped: bool = False
-
-
-class RebootRun:
+class RebootRun(CycleRun):
     """The state that the steps of one reboot share."""
 
-    def __init__(
-        self,
-        plan: RebootPlan,
-        record: RebootRecord,
-        steps: JournaledRun,
-        access: RebootAccess,
-        lock: ClusterLock,
-        stop: StopRequest,
-    ) -> None:
+    def __init__(self, plan: RebootPlan, record: RebootRecord, context: CycleContext) -> None:
         assert plan.expected_ring is not None
-        self.expected_ring: ExpectedRing = plan.expected_ring
-        self.record = record
-        self.steps = steps
-        self.access = access
-        self.lock = lock
-        self.stop = stop
-        self.ring: Ring | None = None
-        """The last state that corosync reported."""
-        self.uses_pacemaker = any(cycle.pacemaker_name for cycle in record.cycles)
         watched = Supervised(plan.assumed, plan.expected_ring, (), reaction="", on_sample=self._measure)
-        self.supervisor = Supervisor(watched, access.shells, steps.report, stop)
+        request = record.request
+        super().__init__(context, watched, boot_timeout=request.boot_timeout, check_timeout=request.check_timeout)
+        self.record = record
+        self.uses_pacemaker = any(cycle.pacemaker_name for cycle in record.cycles)
+        self.tolerated = record.tolerated
 
     @property
     def request(self) -> RebootRequest:
         return self.record.request
-
-    def shell(self, node: str) -> Shell:
-        """Return the shell of a node. The supervisor does not notice if its connection is lost."""
-        return self.access.shells.shell(node)
-
-    async def run_on_any(self, nodes: Sequence[str], lines: Sequence[str], timeout: float) -> None:
-        """Run commands for the whole cluster on the first of these nodes on which they succeed."""
-        failure: CorotuiError = WorkError("No node is reachable", changed="")
-        for name in nodes:
-            try:
-                for line in lines:
-                    (await self.shell(name).run(line, privileged=True, timeout=timeout)).expect()
-            except (WorkError, NodeUnreachableError) as error:
-                failure = error
-            else:
-                return
-        raise failure
 
     def save(self) -> None:
         """Write the record to the journal."""
@@ -128,75 +44,5 @@ class RebootRun:
         record = self.record
         self.record = replace(record, availability=record.availability.after(sample.state, record.moving))
 
-    @asynccontextmanager
-    async def step(self, step: RebootStep, node: str) -> AsyncIterator[StepResult]:
-        """Journal and report a step. The node "" stands for the whole cluster."""
-        nodes = [node] if node else []
-        result = StepResult()
-        began = time.time()
-        self.lock.show_step(f"{step} {node}".rstrip())
-        self.steps.report_step(step, ProgressState.RUNNING, nodes)
-        try:
-            yield result
-        except CorotuiError as error:
-            self.steps.report_step(step, ProgressState.FAILED, nodes, error.what)
-            raise
-        if result.is_skipped:
-            self.steps.report_step(step, ProgressState.SKIPPED, nodes, result.detail)
-            return
-        if node:
-            self.update(node, times=(*self.record.progress_of(node).times, StepTime(step, began, time.time())))
-        self.steps.report_step(step, ProgressState.DONE, nodes, result.detail)
-
-    async def wait(self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
-        """Wait for `work`. The next safe point is the node's return, so only a second Ctrl+C raises HaltedError."""
-        return await self.supervisor.waits.wait(what, limit, work, is_patient=True)
-
-    async def until(self, what: str, limit: float, find_obstacle: Callable[[], Awaitable[str]]) -> None:
-        """Wait until `find_obstacle` returns "". Raises WorkError with the last obstacle after `limit` seconds.
-
-        `what` follows "waiting for", and an obstacle is a clause.
-        """
-        obstacle = await self.wait(what, limit, self._poll(limit, find_obstacle))
-        if obstacle:
-            raise WorkError(f"Gave up waiting for {what} after {format_age(limit)}: {obstacle}", changed="")
-
-    async def _poll(self, limit: float, find_obstacle: Callable[[], Awaitable[str]]) -> str:
-        began = time.monotonic()
-        while obstacle := await find_obstacle():
-            elapsed = time.monotonic() - began
-            if elapsed >= limit:
-                break
-            if elapsed >= _EXPLAIN_AFTER:
-                self.supervisor.waits.explain(obstacle)
-            await asyncio.sleep(min(max(_SHORTEST_PAUSE, elapsed * _PAUSE_SHARE), _LONGEST_PAUSE))
-        return obstacle
-
-    def raise_if_disturbed(self) -> None:
-        """Raise SurpriseError if the supervisor has seen a deviation. A lost SSH connection is not one."""
-        if self.supervisor.is_disturbed:
-            raise SurpriseError("The cluster has deviated from the plan")
-
-    def raise_if_stopped(self) -> None:
-        """Raise StoppedError if the operator has interrupted the run."""
-        if self.stop.requested:
-            raise StoppedError("Stopped as requested")
-
-    async def query_ring(self) -> Ring:
-        """Query corosync on all nodes."""
-        self.ring = await query_ring(self.access.shells, self.expected_ring, purpose=Purpose.POLL)
-        return self.ring
-
-    async def query_services(self) -> Sample | None:
-        """Return Pacemaker's state, or None if the cluster has no resources or no node reports them."""
-        return await self.supervisor.check_services() if self.uses_pacemaker else None
-
-    async def find_problems(self) -> list[HealthProblem]:
-        """Return the problems that the cluster did not have when the plan was approved."""
-        ring, sample = await asyncio.gather(self.query_ring(), self.query_services())
-        problems = ring_problems(ring, self.expected_ring)
-        if sample is not None:
-            problems += pacemaker_problems(sample.state, sample.cib.config)
-        elif self.uses_pacemaker:
-            problems.append(UNKNOWN_STATE)
-        return [problem for problem in problems if problem not in self.record.tolerated]
+    def _on_step_done(self, step: str, node: str, began: float) -> None:
+        self.update(node, times=(*self.record.progress_of(node).times, StepTime(step, began, time.time())))
