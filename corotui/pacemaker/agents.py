@@ -46,6 +46,9 @@ class AgentTraits:
     """True if the agent keeps its state in transient attributes, and may restart the service if they are missing."""
     election: Election | None = None
     score_levels: ScoreLevels | None = None
+    has_data: bool = True
+    synchronous_mode: tuple[str, str] | None = None
+    """The parameter and value with which the agent promotes only a standby that has every committed write."""
 
     @property
     def is_known(self) -> bool:
@@ -55,6 +58,11 @@ class AgentTraits:
     def needs_registration(self, parameters: Mapping[str, str]) -> bool:
         """True if a former primary stays out of the replication after a takeover."""
         return bool(self.registration) and not is_true(parameters.get(self.registration, ""))
+
+    def is_lossless(self, parameters: Mapping[str, str]) -> bool:
+        """True if a reset of the primary is known to lose no committed write."""
+        mode = self.synchronous_mode
+        return not self.has_data or (mode is not None and parameters.get(mode[0]) == mode[1])
 
     def is_electable(self, resource: str, parameters: Mapping[str, str], attributes: Mapping[str, str]) -> bool:
         """True if the agent can elect the standby with these node attributes, whatever its score is now."""
@@ -92,13 +100,14 @@ _AGENTS = {
             {"sync": ("STREAMING|SYNC", "LATEST"), "async": ("STREAMING|SYNC", "STREAMING|ASYNC", "LATEST")},
             "{}-data-status",
         ),
+        synchronous_mode=("rep_mode", "sync"),
     ),
     "drbd": AgentTraits(
         "drbd-utils 9.22, the description of adjust_master_score",
         score_levels=ScoreLevels("adjust_master_score", "0 10 1000 10000", first_safe=2),
     ),
     "pgsqlms": AgentTraits("PAF 2.3: the primary keeps the score of each standby current"),
-    "Stateful": AgentTraits("Pacemaker 2.1 and 3.0: the scores depend only on the role"),
+    "Stateful": AgentTraits("Pacemaker 2.1 and 3.0: the scores depend only on the role", has_data=False),
     **dict.fromkeys(("IPaddr", "IPaddr2", "IPv6addr", "IPsrcaddr", "SendArp"), _ADDRESS),
     **dict.fromkeys(("aws-vpc-move-ip", "awseip", "awsvip", "azure-lb", "gcp-ilb", "gcp-vpc-move-vip"), _ADDRESS),
 }

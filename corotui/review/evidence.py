@@ -42,6 +42,8 @@ class ReviewEvidence:
     """The CIB with its status section, which has the fail counts and the transient attributes."""
     is_from_file: bool = False
     """True if the evidence comes from a CIB file, which shows neither corosync nor the nodes' own settings."""
+    configuration: str = ""
+    """A digest of the settings that decide the outcome of a failure, or "" if they could not be read."""
 
     @property
     def cib(self) -> Cib | None:

@@ -172,6 +172,8 @@ class Rollback(StrEnum):
     """The temporary constraint of a move is removed. Pacemaker then decides where the service runs."""
     STOP = "stop"
     """Nothing is reverted, but no further node is changed."""
+    FAULT = "fault"
+    """The fault of a failover test is removed, and the nodes are brought back. A reset cannot be reverted."""
     NONE = "none"
 
 

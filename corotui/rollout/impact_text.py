@@ -40,6 +40,7 @@ _ROLLBACK = {
     Rollback.FAILED_NODE: "a node that does not rejoin gets its previous packages again, and the upgrade stops there",
     Rollback.CONSTRAINT: "if the move fails, its constraint is removed and Pacemaker places the service",
     Rollback.STOP: "none; after a failure, no further node is changed until you run `corotui recover`",
+    Rollback.FAULT: "after a surprise, the fault is removed and the test stops; services stay where they have moved to",
     Rollback.NONE: "none; completed steps stay in effect if a step fails",
 }
 

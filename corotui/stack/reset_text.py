@@ -44,6 +44,9 @@ _SENTENCES = {
     ),
     ResetReason.SCHEDULED: "Pacemaker would fence {nodes}{device}, according to crm_simulate.",
     ResetReason.PROXMOX_HA: "The watchdog of Proxmox HA would reset {nodes} after one minute without quorum.",
+    ResetReason.FAILOVER_TEST: (
+        "The test would reset {nodes} without a shutdown. A fence device with a wrong address resets another machine."
+    ),
 }
 _STOP_ALL = "Start more nodes first, or stop or restart all nodes together."
 _PROCEDURES = {
@@ -68,6 +71,7 @@ _PROCEDURES = {
         "Start all nodes together. You can then stop a node with `corotui stop`, which does not fence it."
     ),
     ResetReason.SCHEDULED: "Run `crm_simulate -SL` on a node to see why.",
+    ResetReason.FAILOVER_TEST: "The cases switchover, link and quorum-device reset no node.",
     ResetReason.PROXMOX_HA: (
         "Pause HA first: `ha-manager crm-command disarm-ha freeze` for the cluster (later `arm-ha`), or `ha-manager "
         "crm-command node-maintenance enable NODE` for a node that stops. With --pause-ha, corotui does this itself. "

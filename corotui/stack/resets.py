@@ -38,6 +38,8 @@ class ResetReason(StrEnum):
     """Pacemaker's own simulation of the change fences the node."""
     PROXMOX_HA = "proxmox-ha"
     """The node loses quorum while its Proxmox HA watchdog is armed."""
+    FAILOVER_TEST = "failover-test"
+    """A failover test has the node fenced on purpose."""
 
 
 @dataclass(frozen=True, slots=True)

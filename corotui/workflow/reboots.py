@@ -41,6 +41,11 @@ def chosen_nodes(cluster: Cluster, words: Sequence[str]) -> tuple[str, ...]:
     return chosen
 
 
+async def node_access(shells: NodeShells) -> NodeAccess:
+    """Return the connections for a change in which nodes go down and come back."""
+    return NodeAccess(await shells.reconnecting(), shells.disconnect, shells.confirm)
+
+
 @dataclass
 class Reboots(Operations):
     """Makes the plans of rolling reboots, and runs approved plans."""
@@ -100,8 +105,7 @@ class Reboots(Operations):
         return expected_ring(self.state.cluster.nodes, situation.inputs.conf, situation.inputs.target_release)
 
     async def _context(self) -> RebootContext:
-        access = NodeAccess(await self.shells.reconnecting(), self.shells.disconnect, self.shells.confirm)
-        return RebootContext(self.directory, access, self._report, self.store.stop_request)
+        return RebootContext(self.directory, await node_access(self.shells), self._report, self.store.stop_request)
 
     def _report(self, event: Event) -> None:
         if isinstance(event, StepChanged):

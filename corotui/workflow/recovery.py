@@ -7,6 +7,7 @@ from functools import partial
 
 from corotui.directory import Directory
 from corotui.errors import RefusedError
+from corotui.failover.recovery import interrupted_test
 from corotui.rollout.actions.recovery import interrupted_action
 from corotui.rollout.approval import Approved
 from corotui.rollout.execute import forget, recovery
@@ -22,6 +23,7 @@ from corotui.rollout.reboot.recovery import interrupted_reboot
 from corotui.ssh.fanout import Shells
 from corotui.workflow import earlier_files
 from corotui.workflow.actions import Actions
+from corotui.workflow.failover import FailoverTests
 from corotui.workflow.fence_devices import FenceDevices
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
@@ -41,13 +43,13 @@ class Recovery(Operations):
     actions: Actions
     reboots: Reboots
     fence_devices: FenceDevices
+    failover: FailoverTests
 
     @property
     def needs_all_nodes(self) -> bool:
-        """False for an action and a change to fencing, which need only the members, and for a reboot."""
-        if interrupted_fencing(self.directory) is not None:
-            return False
-        return interrupted_action(self.directory) is None and interrupted_reboot(self.directory) is None
+        """False for an action, a change to fencing, a reboot and a failover test, during which a node may be down."""
+        readers = (interrupted_action, interrupted_fencing, interrupted_reboot, interrupted_test)
+        return all(read(self.directory) is None for read in readers)
 
     async def plan(self, *, undo: bool = False) -> RecoveryPlan:
         """Return how the interrupted rollout would be recovered. `undo` forces a rollback."""
@@ -61,6 +63,9 @@ class Recovery(Operations):
             fencing = interrupted_fencing(self.directory)
             if fencing is not None:
                 return await self.fence_devices.plan_recovery(fencing, undo=undo)
+            test = interrupted_test(self.directory)
+            if test is not None:
+                return await self.failover.plan_recovery(test, undo=undo)
             return await recovery.plan_recovery(await self._open_shells(), self.directory, undo=undo)
 
     async def execute(self, approved: Approved[RecoveryPlan]) -> Outcome:
@@ -72,6 +77,8 @@ class Recovery(Operations):
                 return await self.reboots.recover(approved, partial(self.plan, undo=approved.plan.undo))
             if approved.plan.fencing is not None:
                 return await self.fence_devices.recover(approved, partial(self.plan, undo=approved.plan.undo))
+            if approved.plan.failover_steps:
+                return await self.failover.recover(approved)
             outcome = await self.rollout.track("Recovery", self._recover(approved, await self._open_shells()))
             await self.rollout.refresh_after(outcome)
             return outcome

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from corotui.cluster.finding import Finding
 from corotui.errors import RefusedError
+from corotui.facts.model import NodeFacts
 from corotui.review.evaluate import make_review
 from corotui.review.gather import gather_review
 from corotui.review.model import Review
@@ -31,6 +33,14 @@ _CHECK_CODES = frozenset(
 """The findings of `corotui check` that also concern resilience."""
 
 
+def running_conf(facts: Mapping[str, NodeFacts]) -> bytes:
+    """Return the corosync.conf that most nodes have, which may differ from the directory's. Raises RefusedError."""
+    confs = Counter(node.corosync.conf.encode("latin-1", "replace") for node in facts.values() if node.corosync.conf)
+    if not confs:
+        raise RefusedError("No node has a corosync.conf, so there is no cluster to examine.")
+    return confs.most_common(1)[0][0]
+
+
 @dataclass
 class Resilience(Operations):
     """Runs the review and stores it in `state.review`."""
@@ -52,13 +62,7 @@ class Resilience(Operations):
             facts = {node.name: node.facts for node in state.nodes if node.facts is not None and node.live}
             if not facts:
                 self.store.require_reachable()
-            # The review concerns the running cluster, even if the directory has changes that are not rolled out.
-            confs = Counter(
-                node.corosync.conf.encode("latin-1", "replace") for node in facts.values() if node.corosync.conf
-            )
-            if not confs:
-                raise RefusedError("No node has a corosync.conf, so there is no cluster to review.")
-            conf = confs.most_common(1)[0][0]
+            conf = running_conf(facts)
             shells = await self.shells.opening()
             evidence, simulations = await gather_review(
                 shells, state.cluster.nodes, conf, self.release, facts, self.store.report

@@ -18,6 +18,7 @@ if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.doctor.evidence import NodeEvidence
     from corotui.errors import CorotuiError
     from corotui.facts.model import IpNetwork, NodeFacts
+    from corotui.failover.record import FailoverRecord
     from corotui.incidents.model import IncidentReport
     from corotui.network.model import LinkProposal
     from corotui.network.probe_report import ProbeReport
@@ -296,6 +297,8 @@ class WorkflowState:
     """The cluster events, oldest first."""
     interrupted: str = ""
     """The title of an interrupted rollout that needs recovery; empty if there is none."""
+    failover: FailoverRecord | None = None
+    """The failover test that this process is running, or has run last."""
     reboot: RebootStatus | None = None
     """The rolling reboot that is running in any process or was interrupted; None if there is none."""
     lost_journal: str = ""
@@ -457,6 +460,7 @@ class StateChanges(TypedDict, total=False):
     plan_options: PlanOptions
     ring_events: tuple[RingEvent, ...]
     interrupted: str
+    failover: FailoverRecord | None
     reboot: RebootStatus | None
     lost_journal: str
     no_earlier_conf: str

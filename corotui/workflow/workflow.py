@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from corotui.workflow.builds import Builds
     from corotui.workflow.doctor import Doctor
     from corotui.workflow.edit import Edit
+    from corotui.workflow.failover import FailoverTests
     from corotui.workflow.fence_devices import FenceDevices
     from corotui.workflow.fixes import Fixes
     from corotui.workflow.incidents import Incidents
@@ -174,6 +175,13 @@ class Workflow(StateStore):
         return FenceDevices(self, self.directory, self.shells, self.rollout)
 
     @cached_property
+    def failover(self) -> FailoverTests:
+        """Plans and runs failover tests."""
+        from corotui.workflow.failover import FailoverTests
+
+        return FailoverTests(self, self.directory, self.shells, self.nodes, self.rollout)
+
+    @cached_property
     def qdevice(self) -> Qdevice:
         """Adds and removes the quorum device."""
         from corotui.workflow.qdevice import Qdevice
@@ -186,7 +194,15 @@ class Workflow(StateStore):
         from corotui.workflow.recovery import Recovery
 
         return Recovery(
-            self, self.directory, self.shells, self.local, self.rollout, self.actions, self.reboots, self.fence_devices
+            self,
+            self.directory,
+            self.shells,
+            self.local,
+            self.rollout,
+            self.actions,
+            self.reboots,
+            self.fence_devices,
+            self.failover,
         )
 
     async def _examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:

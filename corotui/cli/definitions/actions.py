@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
-from corotui.cli.definitions.arguments import add_pacemaker_overrides, add_service_options
+from corotui.cli.definitions.arguments import (
+    add_confirmation_options,
+    add_connection_options,
+    add_directory,
+    add_pacemaker_overrides,
+    add_service_options,
+    add_timeout,
+    shell_command,
+)
 from corotui.cli.definitions.command import Group
 from corotui.cli.definitions.fence_devices import add_device_subcommands
 from corotui.cli.definitions.fence_status import add_status_subcommand
 from corotui.cli.parser import Parser
 
 GROUP = Group("Pacemaker")
+_CASES = ("switchover", "link", "quorum-device", "fence", "isolate", "kill-corosync")
 
 _APPROVAL = """corotui simulates Pacemaker's reaction, shows the plan and prompts for confirmation. Use --yes to run
 without a prompt; a plan that moves or stops resources then also requires --allow-pacemaker. The command waits until
@@ -119,3 +128,50 @@ def fencing(parser: Parser) -> None:
     parser.add_subcommands(dest="action", required=True)
     add_status_subcommand(parser)
     add_device_subcommands(parser)
+
+
+@GROUP.command(
+    module="failover",
+    summary="Cause failures, and verify that the cluster recovers",
+    description="""Runs these cases one at a time, and compares each outcome with its prediction: switchover puts the
+node with the services in standby; link and quorum-device drop that traffic; fence lets Pacemaker fence each node;
+isolate cuts one node off; kill-corosync kills its corosync. The last three reset nodes without a shutdown.
+
+The plan shows each prediction. It is refused if the cluster is degraded, if a case is predicted to fail, or if a fence
+device cannot be queried. With --yes, it also requires the --allow-* flags that it names.
+
+Each fault ends automatically. The test stops at the first surprise, and brings all nodes back. Ctrl+C stops it after
+the current case. If corotui was killed, run `corotui recover`. A TIME is in seconds, or has the unit s, m or h.""",
+    examples={
+        "corotui failover-test db --dry-run": "Show the predictions",
+        "corotui failover-test db --case fence": "Verify that each node can be fenced",
+        "corotui failover-test db --probe 10.0.0.100:5432 -o audit.html": "Run all cases, and write a report",
+    },
+)
+def failover_test(parser: Parser) -> None:
+    add_directory(parser)
+    parser.add_argument(
+        "--case",
+        action="append",
+        default=[],
+        choices=_CASES,
+        metavar="CASE",
+        help=f"run only this case: {', '.join(_CASES)} (repeatable)",
+    )
+    parser.add_argument(
+        "--node", action="append", default=[], metavar="NODE", help="cause the failures on this node (repeatable)"
+    )
+    probes = parser.add_mutually_exclusive_group()
+    probes.add_argument("--probe", metavar="HOST:PORT", help="measure outages with TCP connections from this machine")
+    probes.add_argument(
+        "--probe-command",
+        type=shell_command,
+        metavar="COMMAND",
+        help="measure outages with this command, which runs on this machine five times per second",
+    )
+    parser.add_argument("-o", "--output", metavar="FILE", help="write a report, as FILE.html or FILE.md")
+    add_timeout(parser, "--boot-timeout", 20, "how long a fenced node may take to return")
+    add_timeout(parser, "--check-timeout", 10, "how long to wait for a healthy cluster")
+    add_confirmation_options(parser)
+    add_connection_options(parser)
+    add_pacemaker_overrides(parser)

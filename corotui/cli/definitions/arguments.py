@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import argparse
+import re
 from typing import Any
 
 from corotui.cli.parser import Parser
+from corotui.cluster.commands import operator_command_fault
 
 APPROVAL = """Before changing anything, corotui shows the plan and prompts for confirmation. Use --yes to run without a
 prompt. --yes does not override safety checks: a plan that interrupts quorum also requires --allow-quorum-loss, a plan
@@ -193,3 +195,23 @@ def add_change_options(parser: Parser) -> None:
     add_confirmation_options(parser)
     add_rollout_overrides(parser)
     add_key_options(parser)
+
+
+def shell_command(text: str) -> str:
+    """Parse an operator's command. An empty shell variable must not silently skip a patching, check or probe."""
+    if fault := operator_command_fault(text):
+        raise argparse.ArgumentTypeError(fault)
+    return text
+
+
+def add_timeout(parser: Parser, name: str, minutes: int, text: str) -> None:
+    """Add an option that takes a TIME, with a default in minutes."""
+    parser.add_argument(name, type=_time, default=60.0 * minutes, metavar="TIME", help=f"{text} (default: {minutes}m)")
+
+
+def _time(text: str) -> float:
+    """Parse a duration such as "90", "20m" or "2h", and return seconds."""
+    match = re.fullmatch(r"(\d{1,6})([smh]?)", text, re.ASCII)
+    if match is None or not int(match[1]):
+        raise argparse.ArgumentTypeError("must be a positive time such as 90, 20m or 2h")
+    return int(match[1]) * {"m": 60.0, "h": 3600.0}.get(match[2], 1.0)

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-import argparse
-import re
-
-from corotui.cli.definitions.arguments import add_flag, add_move_overrides, add_service_options
+from corotui.cli.definitions.arguments import (
+    add_flag,
+    add_move_overrides,
+    add_service_options,
+    add_timeout,
+    shell_command,
+)
 from corotui.cli.definitions.command import Group
 from corotui.cli.parser import Parser
-from corotui.cluster.commands import operator_command_fault
 
 GROUP = Group("Patch")
 
@@ -37,37 +39,18 @@ def reboot(parser: Parser) -> None:
     )
     add_service_options(parser)
     parser.add_argument(
-        "--run", type=_shell_command, metavar="COMMAND", help="run this as root on each node before its reboot"
+        "--run", type=shell_command, metavar="COMMAND", help="run this as root on each node before its reboot"
     )
     parser.add_argument(
         "--check",
-        type=_shell_command,
+        type=shell_command,
         metavar="COMMAND",
         help="before each node and at the end, wait until this succeeds as root on all nodes",
     )
     add_flag(parser, "--if-needed", help="skip the reboot of a node whose distribution says that none is required")
     add_flag(parser, "--pause", help="prompt between nodes")
     parser.add_argument("-o", "--output", metavar="FILE", help="write a report, as FILE.md or FILE.json")
-    _add_timeout(parser, "--boot-timeout", 20, "how long a node may take to reboot")
-    _add_timeout(parser, "--run-timeout", 60, "how long to wait for the command, which is never killed")
-    _add_timeout(parser, "--check-timeout", 10, "how long to wait for a healthy cluster, and for --check")
+    add_timeout(parser, "--boot-timeout", 20, "how long a node may take to reboot")
+    add_timeout(parser, "--run-timeout", 60, "how long to wait for the command, which is never killed")
+    add_timeout(parser, "--check-timeout", 10, "how long to wait for a healthy cluster, and for --check")
     add_move_overrides(parser)
-
-
-def _shell_command(text: str) -> str:
-    """Parse a command for the nodes. An empty shell variable must not silently skip the patching or the check."""
-    if fault := operator_command_fault(text):
-        raise argparse.ArgumentTypeError(fault)
-    return text
-
-
-def _add_timeout(parser: Parser, name: str, minutes: int, text: str) -> None:
-    parser.add_argument(name, type=_time, default=60.0 * minutes, metavar="TIME", help=f"{text} (default: {minutes}m)")
-
-
-def _time(text: str) -> float:
-    """Parse a duration such as "90", "20m" or "2h", and return seconds."""
-    match = re.fullmatch(r"(\d{1,6})([smh]?)", text, re.ASCII)
-    if match is None or not int(match[1]):
-        raise argparse.ArgumentTypeError("must be a positive time such as 90, 20m or 2h")
-    return int(match[1]) * {"m": 60.0, "h": 3600.0}.get(match[2], 1.0)

@@ -82,6 +82,8 @@ async def plan_forget(shells: Shells, directory: Directory) -> ForgetPlan:
 
 
 async def _preview(shells: Shells, record: RunRecord, journal: Journal) -> ForgetPlan:
+    if record.leftovers is not None:
+        return ForgetPlan(record.title, record.leftovers, record.id)
     action = read_record(record.plan)
     if action is not None:
         state = _CONSTRAINT_LEFT if action.moved_resource else "the action may or may not be in effect"
@@ -130,7 +132,7 @@ async def forget(
         found = await _preview(shells, record, journal)
         raise_if_changed(approved.plan.fingerprint, found.fingerprint)
         journal.forget(record.id, held.holder.operator, why, found.left)
-    keeps_files = read_record(record.plan) is not None or read_reboot(record.plan) is not None
+    keeps_files = record.allows_repairs or read_record(record.plan) is not None
     return Outcome(
         RolloutStatus.FORGOTTEN,
         f"{record.title} was closed without being finished or rolled back. The nodes were left as they are.",

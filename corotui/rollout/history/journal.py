@@ -23,6 +23,7 @@ from corotui.rollout.model import Outcome, RolloutStatus
 ALLOWS_REPAIRS: Final = "allows_repairs"
 HELD_NODES: Final = "held_nodes"
 DRAINED_NODES: Final = "drained_nodes"
+LEFTOVERS: Final = "leftovers"
 """Keys of a stored plan. See the properties of `RunRecord` with the same names."""
 
 
@@ -85,6 +86,12 @@ class RunRecord:
     def drained_nodes(self) -> tuple[str, ...]:
         """The nodes that the run keeps in standby, by their names in cluster.toml and in Pacemaker."""
         return tuple(self.plan.get(DRAINED_NODES, ()))
+
+    @property
+    def leftovers(self) -> tuple[tuple[str, str], ...] | None:
+        """Each node with its state if the run is abandoned, or None if the run does not record that."""
+        left = self.plan.get(LEFTOVERS)
+        return None if left is None else tuple((node, state) for node, state in left)
 
     @property
     def is_unfinished(self) -> bool:
@@ -208,8 +215,12 @@ class Journal:
 
     def last_rollout(self) -> RunRecord | None:
         """Return the newest run that has a generation, which an everyday action has not. None if there is none."""
+        return next(self.runs_with("generation"), None)
+
+    def runs_with(self, key: str) -> Iterator[RunRecord]:
+        """Yield the runs whose stored plan has this key, newest first."""
         rows = self.database.execute(f"{_SELECT_RUN} WHERE subject = ? ORDER BY id DESC", (self._subject,))
-        return next((run for run in map(_run_from_row, rows) if "generation" in run.plan), None)
+        return (run for run in map(_run_from_row, rows) if key in run.plan)
 
     def runs(self, most: int) -> tuple[RunRecord, ...]:
         """Return the newest runs, newest first."""

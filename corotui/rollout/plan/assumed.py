@@ -35,13 +35,14 @@ def assumptions_of(impact: Impact, context: ChangeContext) -> Assumptions:
         keeps_quorum=assumed.keeps_quorum and not assumed.resets,
         pacemaker=status,
         pacemaker_names={own: name for own, name in names.items() if name in online},
-        fail_counts=_fail_counts(stack, status),
+        fail_counts=known_failures(stack, status),
         interrupted=_interrupted(impact, status),
         has_exact_nodes=impact.has_exact_nodes,
     )
 
 
-def _fail_counts(stack: Stack, status: Pacemaker) -> dict[Instance, int]:
+def known_failures(stack: Stack, status: Pacemaker) -> dict[Instance, int]:
+    """Return the instances that have failed before, with their fail counts."""
     counts = {(failure.resource, failure.node): 0 for failure in status.failures}
     if stack.cib is not None:
         counts |= {(failure.resource, failure.node): 0 for failure in stack.cib.failures}

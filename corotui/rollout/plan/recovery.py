@@ -76,6 +76,8 @@ class RecoveryPlan:
     """The rest of a rolling reboot, or None for any other change."""
     fencing: FencingPlan | None = None
     """The steps that finish or roll back a change to fencing, or None for any other change."""
+    failover_steps: tuple[str, ...] = ()
+    """The sentences that describe how a failover test is ended; empty for any other change."""
 
     @property
     def fingerprint(self) -> Fingerprint:
@@ -87,6 +89,8 @@ class RecoveryPlan:
         """Sentences that describe the recovery plan to the operator."""
         if self.action is RecoveryAction.NONE:
             return ()
+        if self.failover_steps:
+            return (f"{self.title} was interrupted.", *self.failover_steps)
         if (steps := self.everyday_action or self.reboot or self.fencing) is not None:
             return (f"{self.title} was interrupted.", *steps.summary, *steps.warnings)
         sentence = f"{self.title} was interrupted. {_SUMMARY[self.action]}"

@@ -17,7 +17,7 @@ _BOOT_JOBS_LIMIT = 180.0
 """Seconds to wait for the end of a boot once sshd responds. One hung unit keeps a system in "starting" permanently."""
 _JOIN_LIMIT = 120.0
 _QUERY_LIMIT = 10.0
-_LOGIN_PAUSE = 3.0
+LOGIN_PAUSE = 3.0
 """Seconds after a refused login. pam_nologin refuses logins during a boot, and frequent failures can get one banned."""
 
 
@@ -50,7 +50,7 @@ class ReturningNode:
         except CorotuiError as error:
             await self._run.access.disconnect(self._node)
             if isinstance(error, (AuthenticationError, HostKeyError)):
-                await asyncio.sleep(_LOGIN_PAUSE)
+                await asyncio.sleep(LOGIN_PAUSE)
             return error.what
         return "the node is still shutting down" if self.state.system == "stopping" else ""
 

@@ -1,0 +1,50 @@
+"""`corotui failover-test`: causes failures, and compares each outcome with its prediction."""
+
+from __future__ import annotations
+
+import argparse
+from functools import partial
+from pathlib import Path
+
+from corotui.cli.gate import Change, run_command
+from corotui.cli.output import Output
+from corotui.cli.plan_output import print_summary
+from corotui.failover.model import ClientProbe, FailoverCase, FailoverPlan, FailoverRequest
+from corotui.failover.probe import parse_address
+from corotui.rollout.approval import Approved
+from corotui.rollout.model import Outcome
+from corotui.workflow.workflow import Workflow
+
+
+async def failover_test(args: argparse.Namespace, out: Output) -> int:
+    probe = None
+    if args.probe is not None:
+        probe = parse_address(args.probe)
+    elif args.probe_command is not None:
+        probe = ClientProbe(command=args.probe_command)
+    request = FailoverRequest(
+        tuple(dict.fromkeys(map(FailoverCase, args.case))),
+        tuple(args.node),
+        probe,
+        boot_timeout=args.boot_timeout,
+        check_timeout=args.check_timeout,
+        report_path="" if args.output is None else str(Path(args.output).absolute()),
+    )
+    return await run_command(args, out, lambda gate: gate.run(partial(_prepare, gate.workflow, out, request)))
+
+
+async def _prepare(workflow: Workflow, out: Output, request: FailoverRequest) -> Change[FailoverPlan]:
+    """Plan the test, and print the plan."""
+    workflow.require_nodes()
+    plan = await workflow.failover.plan(request)
+    out.document({"event": "plan", **plan.to_json()})
+    print_summary(out, plan.impact, plan.summary, plan.warnings, plan.conclusion)
+    return Change(plan, partial(_execute, workflow, out))
+
+
+async def _execute(workflow: Workflow, out: Output, approved: Approved[FailoverPlan]) -> Outcome:
+    outcome = await workflow.failover.execute(approved)
+    record = workflow.state.failover
+    for result in record.results if record else ():
+        out.document({"event": "case", **result.to_json()})
+    return outcome

@@ -1,0 +1,1 @@
+"""Failover tests: predict a failure, cause it, and compare the result with the prediction."""

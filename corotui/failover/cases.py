@@ -1,0 +1,178 @@
+"""Chooses the cases of a failover test, and predicts each one from the review. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from math import ceil
+
+from corotui.failover.model import BlockedPorts, CaseChoice, CasePlan, FailoverCase, FailoverRequest, SkippedCase
+from corotui.failover.survey import FailoverSurvey, FailureKey
+from corotui.pacemaker.status import Pacemaker
+from corotui.review.fencing import detection_seconds
+from corotui.review.model import Caveat, Component, FailureOutcome, Fate, FencingMethod, PredictedFencing
+from corotui.ring.quorum import predict_quorum, running_rules
+from corotui.rollout.actions.subjects import hosts_of, leading_resource
+from corotui.rollout.reboot.model import NodeCycle, ServiceMove
+from corotui.rollout.reboot.moves import rank_node
+
+_STANDBY_LIFETIME = 120
+_HARMLESS_LIFETIME = 90
+"""Seconds, besides two detection times. A quorum device is given up after about two heartbeats of 8 s."""
+_FENCING_MARGIN = 45
+"""Seconds by which a fault outlasts the fencing timeout, so that the partition does not heal during the fencing."""
+
+
+def choose_cases(request: FailoverRequest, survey: FailoverSurvey) -> tuple[list[CaseChoice], list[SkippedCase]]:
+    """Return the failures to cause in their order, and the selected cases that do not apply to the cluster."""
+    choices: list[CaseChoice] = []
+    skipped = []
+    for case in FailoverCase:
+        if request.cases and case not in request.cases:
+            continue
+        if reason := _why_not_applicable(case, survey):
+            skipped.append(SkippedCase(case, reason))
+        else:
+            choices += _choices(case, request.nodes, survey)
+    return choices, skipped
+
+
+def _why_not_applicable(case: FailoverCase, survey: FailoverSurvey) -> str:
+    evidence = survey.evidence
+    if len(survey.expected.nodes) < 2:
+        return "the cluster has only one node"
+    if case is FailoverCase.QUORUM_DEVICE:
+        return "" if survey.expected.device_votes else "the cluster has no quorum device"
+    if case is FailoverCase.LINK:
+        if len(survey.ports) < 2:
+            return "the cluster has only one link, whose loss the case isolate covers"
+        has_shared_port = len(set(survey.ports.values())) < len(survey.ports)
+        return "the links use the same port, so corotui cannot block only one of them" if has_shared_port else ""
+    if survey.expected.is_proxmox:
+        return "corotui does not test Proxmox HA"
+    if survey.sample is None:
+        return "Pacemaker does not manage the cluster"
+    if case is FailoverCase.SWITCHOVER:
+        rank = rank_node(evidence.pacemaker_name(busiest_node(survey)), survey.sample.state)
+        return "" if rank.primaries or rank.services else "no service runs on a single node"
+    if any(device.unfences for device in survey.sample.cib.config.devices):
+        return "a fence device only cuts off storage, so no new boot ID would prove the fencing"
+    return ""
+
+
+def _choices(case: FailoverCase, nodes: Sequence[str], survey: FailoverSurvey) -> Iterator[CaseChoice]:
+    if case is FailoverCase.FENCE:
+        nodes = by_load(nodes or survey.pacemaker_nodes, survey)
+    for node in nodes or ("",):
+        if case is FailoverCase.LINK:
+            yield from (CaseChoice(case, node, link) for link in survey.ports)
+        else:
+            yield CaseChoice(case, node)
+
+
+def by_load(nodes: Sequence[str], survey: FailoverSurvey) -> list[str]:
+    """Return the nodes with the fewest services first, and those with a primary last."""
+    if survey.sample is None:
+        return list(nodes)
+    state = survey.sample.state
+    return sorted(nodes, key=lambda node: rank_node(survey.evidence.pacemaker_name(node), state))
+
+
+def busiest_node(survey: FailoverSurvey) -> str:
+    return by_load(survey.pacemaker_nodes, survey)[-1]
+
+
+def stays_active_alone(node: str, survey: FailoverSurvey) -> bool:
+    """True if the node would still run services and fence its peers after it has lost all connections."""
+    evidence = survey.evidence
+    if evidence.cib is not None and evidence.cib.no_quorum_policy == "ignore":
+        return True
+    rules = running_rules(evidence.views, len(evidence.settings.node_ids))
+    return predict_quorum(rules, (node,), reaches_device=False).is_quorate
+
+
+def race_loser(survey: FailoverSurvey) -> str:
+    """Return the node that is fenced first if two nodes fence each other, or "" if no delay decides that."""
+    nodes = survey.expected.nodes
+    if len(nodes) != 2:
+        return ""
+    for node, other in (nodes, nodes[::-1]):
+        own = _fencing_of(node, survey)
+        others = _fencing_of(other, survey)
+        if own is not None and others is not None and own.latest < others.earliest:
+            return node
+    return ""
+
+
+def _fencing_of(node: str, survey: FailoverSurvey) -> PredictedFencing | None:
+    outcome = survey.outcomes.get((Component.NODE, node))
+    return next((fencing for fencing in outcome.fencing if fencing.node == node), None) if outcome else None
+
+
+def target_of(choice: CaseChoice, survey: FailoverSurvey) -> str:
+    """Return the node that loses its services in a case, or "" if the case is harmless."""
+    if choice.case.is_harmless:
+        return ""
+    if choice.node:
+        return choice.node
+    node = busiest_node(survey)
+    if choice.case is FailoverCase.ISOLATE and stays_active_alone(node, survey):
+        return race_loser(survey) or node
+    return node
+
+
+def failure_key(case: CasePlan, survey: FailoverSurvey) -> FailureKey | None:
+    """Return the row of the review that a case tests, or None for a switchover."""
+    if case.case.resets_node:
+        return Component.NODE, case.target
+    if case.case is FailoverCase.LINK:
+        return Component.LINK, str(case.choice.link)
+    if case.case is FailoverCase.QUORUM_DEVICE:
+        return next((key for key in survey.outcomes if key[0] is Component.DEVICE), (Component.DEVICE, ""))
+    return None
+
+
+def predict_case(choice: CaseChoice, survey: FailoverSurvey, standby: NodeCycle | None) -> CasePlan:
+    """Return the plan of one case. `standby` has the simulated standby of its target, if it has a target."""
+    detection = detection_seconds(survey.evidence)
+    all_ports = tuple(dict.fromkeys(survey.ports.values()))
+    device = (survey.device_port,) if survey.expected.device_votes else ()
+    if standby is None:
+        ports = BlockedPorts(device=device) if choice.link is None else BlockedPorts((survey.ports[choice.link],))
+        nodes = (choice.node,) if choice.node else survey.expected.nodes
+        return CasePlan(choice, nodes, ports=ports, lifetime=_HARMLESS_LIFETIME + 2 * detection, detection=detection)
+    plan = CasePlan(choice, (standby.node,), standby.pacemaker_name, detection=detection, returning=standby.returning)
+    outcome = survey.outcomes.get((Component.NODE, standby.node))
+    if outcome is not None:
+        plan = replace(plan, has_exact_nodes=all(item.caveat is not Caveat.ELECTION for item in outcome.services))
+    if choice.case is FailoverCase.SWITCHOVER:
+        return replace(plan, moves=standby.leaving, lifetime=_STANDBY_LIFETIME)
+    fencing = _fencing_of(standby.node, survey)
+    if outcome is None or fencing is None or survey.sample is None:
+        return plan
+    # A request skips the detection, and the delay for the node with the higher priority.
+    saved = detection if choice.case is FailoverCase.FENCE else 0
+    if fencing.method in (FencingMethod.DEVICE, FencingMethod.WATCHDOG):
+        fencing = replace(fencing, earliest=max(0, fencing.earliest - saved), latest=max(0, fencing.latest - saved))
+    return replace(
+        plan,
+        ports=BlockedPorts(all_ports, device) if choice.case is FailoverCase.ISOLATE else BlockedPorts(),
+        lifetime=fencing.latest + ceil(survey.sample.cib.config.fencing_timeout) + _FENCING_MARGIN,
+        fencing=fencing,
+        moves=tuple(_moves(outcome, survey.sample.state)),
+        recovery=None if outcome.recovery_seconds is None else max(0, outcome.recovery_seconds - saved),
+    )
+
+
+def _moves(outcome: FailureOutcome, state: Pacemaker) -> Iterator[ServiceMove]:
+    """Yield one move for each service that the failure interrupts."""
+    containers = state.container_hosts
+    for service in state.services:
+        affected = [item for item in outcome.services if item.part_of == service.name]
+        leading = leading_resource(service)
+        sources = hosts_of(service, state)
+        if not affected or (leading.is_clone and not leading.needs_promotion and len(sources) > 1):
+            continue
+        own = next((item for item in affected if item.service == leading.name), None)
+        targets = sources if own is None else tuple(filter(None, [containers.get(own.node) or own.node]))
+        yield ServiceMove(service.name, sources, targets, own is not None and own.fate is Fate.PROMOTED)

@@ -1,0 +1,111 @@
+"""Causes and removes the faults of a failover test.
+
+Before a fault begins, a transient systemd timer is set that ends it. Nothing is written to disk, so a reset of the node
+also ends the fault. No interface is taken down, because corosync treats that differently from a lost link
+(corosync/corosync#348).
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from corotui.cluster.commands import command
+from corotui.errors import CommandTimeoutError, NodeUnreachableError
+from corotui.failover.model import BlockedPorts, CasePlan, FailoverCase
+from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.shell import CommandResult, Shell
+
+UNIT = "corotui-failover-test"
+TABLE = "corotui_failover_test"
+
+_DISARM = f"systemctl stop {UNIT}.timer {UNIT}.service 2>/dev/null; systemctl reset-failed {UNIT}.service 2>/dev/null\n"
+
+# Usage: fault SECONDS UNDO CAUSE
+_CAUSE = RemoteScript(
+    f"""\
+shift
+{_DISARM}
+systemd-run --quiet --unit={UNIT} --on-active="$1" --timer-property=AccuracySec=1s \\
+  --timer-property=RemainAfterElapse=no /bin/sh -c "$2; true" || exit 1
+corosync_pids=$(daemon_pids corosync)
+eval "$3"
+""",
+    name="fault",
+    reuse_shell=True,
+)
+
+_REMOVE = RemoteScript(f'shift\neval "$1" || exit 1\n{_DISARM}exit 0\n', name="end-fault", reuse_shell=True)
+
+_DELETE_TABLE = f"! nft list table inet {TABLE} >/dev/null 2>&1 || nft delete table inet {TABLE}"
+
+
+def firewall_rules(ports: BlockedPorts, seconds: int) -> str:
+    """Return an nftables table that drops the traffic in both directions. The kernel ends that after `seconds`."""
+    sets = []
+    rules: dict[str, list[str]] = {"input": [], "output": []}
+    for name, numbers in (("cluster", ports.cluster), ("device", ports.device)):
+        if numbers:
+            elements = ", ".join(f"{port} timeout {seconds}s" for port in numbers)
+            sets.append(f"set {name} {{ type inet_service; flags timeout; elements = {{ {elements} }}; }}")
+    if ports.cluster:
+        for protocol in ("udp", "sctp"):
+            rules["input"].append(f"iif != lo {protocol} dport @cluster drop")
+            rules["output"].append(f"oif != lo {protocol} dport @cluster drop")
+    if ports.device:
+        # These directions leave a qnetd on the node itself alone, which may serve other clusters.
+        rules["input"].append("tcp sport @device drop")
+        rules["output"].append("tcp dport @device drop")
+    chains = [
+        f"chain {hook} {{ type filter hook {hook} priority -10; {'; '.join(lines)}; }}" for hook, lines in rules.items()
+    ]
+    return "\n".join((f"table inet {TABLE} {{", *sets, *chains, "}"))
+
+
+def _announcement(plan: CasePlan) -> str:
+    """Return the command for the log line with which `corotui why` attributes an incident to the test."""
+    text = command(f"corotui failover test: {plan.case} on {plan.pacemaker_name or 'the cluster'}, user ")
+    return f'logger -t corotui {text}"${{SUDO_USER:-root}}"'
+
+
+def _standby(plan: CasePlan, change: str) -> str:
+    return command("crm_attribute", f"--node={plan.pacemaker_name}", "--name=standby", "--lifetime=reboot", change)
+
+
+async def cause_fault(shell: Shell, plan: CasePlan) -> None:
+    """Cause the fault of any case except `fence` on one node. Raises the errors of `Shell.run` and CommandError."""
+    if plan.case is FailoverCase.SWITCHOVER:
+        # In the middle of a switchover, the end of the standby would make Pacemaker switch back, which can fail.
+        undo = f"crm_resource --wait; {_standby(plan, '--delete')}"
+        cause = _standby(plan, "--update=on")
+    elif plan.case is FailoverCase.KILL_COROSYNC:
+        undo = "systemctl start corosync pacemaker"
+        cause = "kill -9 $corosync_pids"
+    else:
+        undo = _DELETE_TABLE
+        cause = f"{command('echo', firewall_rules(plan.ports, plan.lifetime))} | nft -f -"
+    (await _CAUSE.run(shell, str(plan.lifetime), undo, f"{_announcement(plan)}; {cause}")).expect()
+
+
+async def remove_fault(shell: Shell, plan: CasePlan) -> None:
+    """Remove a fault and its timer from one node. Idempotent. A corosync that was killed stays stopped."""
+    undo = "true"
+    if plan.case is FailoverCase.SWITCHOVER:
+        # A transient attribute ends with Pacemaker.
+        undo = f"! systemctl -q is-active pacemaker || {_standby(plan, '--delete')}"
+    elif plan.ports != BlockedPorts():
+        undo = _DELETE_TABLE
+    (await _REMOVE.run(shell, undo)).expect()
+
+
+async def force_reboot(shell: Shell) -> None:
+    """Reboot a node without stopping its services in order. Only a new boot ID shows that it happened."""
+    with suppress(NodeUnreachableError, CommandTimeoutError):
+        await shell.run("systemctl reboot --force", privileged=True, timeout=10)
+
+
+async def request_fencing(shell: Shell, plan: CasePlan) -> CommandResult:
+    """Let Pacemaker fence the target, and wait for its result. The fencing continues without corotui."""
+    line = command(
+        "stonith_admin", "--reboot", plan.pacemaker_name, "--timeout", str(plan.lifetime), "--tag", "corotui"
+    )
+    return await shell.run(f"{_announcement(plan)}; {line}", privileged=True, timeout=2.0 * plan.lifetime)

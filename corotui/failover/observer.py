@@ -1,0 +1,70 @@
+"""Queries the nodes during one case, and passes each response to its `CaseWatch`.
+
+Each kind of query has its own task, because a query hangs if its node loses power.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Coroutine
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+
+from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
+from corotui.failover.watch import CaseWatch
+from corotui.rollout.execute.waits import cancel
+from corotui.rollout.reboot.cycle_run import CycleRun
+from corotui.rollout.reboot.returning import LOGIN_PAUSE
+from corotui.rollout.reboot.system import read_boot_state
+
+_PAUSE = 0.3
+_BOOT_PAUSE = 0.7
+_BOOT_LIMIT = 5.0
+_RING_LIMIT = 5.0
+
+
+@asynccontextmanager
+async def in_background(*works: Coroutine[object, object, None]) -> AsyncIterator[None]:
+    """Run coroutines within this context, and cancel them at its end. Raises the error of one that has failed."""
+    tasks = [asyncio.create_task(work) for work in works]
+    try:
+        yield
+    finally:
+        failed = [task for task in tasks if task.done()]
+        await cancel(*tasks)
+    for task in failed:
+        task.result()
+
+
+async def follow_boot(run: CycleRun, watch: CaseWatch, node: str) -> None:
+    """Read a node's boot ID until cancelled, or until the node has a new one."""
+    while not watch.boots_of(node).has_rebooted:
+        asked_at = time.time()
+        pause = _BOOT_PAUSE
+        try:
+            async with asyncio.timeout(_BOOT_LIMIT):
+                watch.see_boot(node, await read_boot_state(run.shell(node)), asked_at)
+        except (CorotuiError, TimeoutError) as error:
+            watch.see_silence(node)
+            await run.access.disconnect(node)
+            if isinstance(error, (AuthenticationError, HostKeyError)):
+                pause = LOGIN_PAUSE
+        await asyncio.sleep(pause)
+
+
+async def follow_ring(run: CycleRun, watch: CaseWatch) -> None:
+    """Query corosync on the nodes other than the target until cancelled."""
+    others = tuple(node for node in run.expected_ring.nodes if node != watch.plan.target)
+    while True:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_RING_LIMIT):
+                watch.see_ring(await run.supervisor.query_ring(replace(run.expected_ring, nodes=others)), time.time())
+        await asyncio.sleep(_PAUSE)
+
+
+async def follow_services(run: CycleRun) -> None:
+    """Query Pacemaker until cancelled. The supervisor passes each state on."""
+    while run.uses_pacemaker:
+        await run.query_services()
+        await asyncio.sleep(_PAUSE)

@@ -1,0 +1,85 @@
+"""What the journal stores about a failover test: its results, and what `recover` needs to end it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from corotui.cluster.commands import command
+from corotui.cluster.dataclass_json import decode, encode
+from corotui.directory import Directory
+from corotui.failover.model import CasePlan, CaseResult, FailoverCase, SkippedCase
+from corotui.ring.expected import ExpectedRing
+from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, LEFTOVERS, Journal
+from corotui.rollout.reboot.model import NodeCycle
+
+_KEY = "failover_test"
+
+
+@dataclass(frozen=True, slots=True)
+class FailoverRecord:
+    """A failover test in the journal. It has no probe command, because that may contain a password."""
+
+    cluster: str
+    operator: str
+    began: float
+    cycles: tuple[NodeCycle, ...]
+    expected_ring: ExpectedRing
+    remaining: tuple[CasePlan, ...]
+    """The cases that have not begun."""
+    skipped: tuple[SkippedCase, ...] = ()
+    probe: str = ""
+    """A description of the probe, or "" if there is none."""
+    boot_timeout: float = 1200.0
+    check_timeout: float = 600.0
+    report_path: str = ""
+    versions: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """The kernel and the packages of the stack, by node."""
+    results: tuple[CaseResult, ...] = ()
+    stop: str = ""
+    """Why the test has stopped before its next case, if no case has failed."""
+    is_open: bool = False
+    """True from just before the last result's fault until that fault is removed and all nodes are back."""
+
+    @property
+    def current(self) -> CaseResult | None:
+        """The case whose fault may be in effect, or whose node may be out of the cluster."""
+        return self.results[-1] if self.is_open else None
+
+    def to_json(self) -> dict[str, object]:
+        """Return the record for the journal."""
+        plan = None if self.current is None else self.current.plan
+        is_standby = plan is not None and plan.case is FailoverCase.SWITCHOVER
+        return {
+            _KEY: encode(self),
+            "operator": self.operator,
+            ALLOWS_REPAIRS: True,
+            DRAINED_NODES: [plan.target, plan.pacemaker_name] if plan and is_standby else [],
+            LEFTOVERS: [] if plan is None else list(_leftovers(plan)),
+        }
+
+
+def _leftovers(plan: CasePlan) -> Iterator[tuple[str, str]]:
+    for node in plan.nodes:
+        if plan.case.resets_node:
+            yield node, f"the node may be fenced; if it does not rejoin, run `{command('corotui', 'start', node)}`"
+        else:
+            yield node, f"the fault ends automatically, {plan.lifetime} s after it began"
+
+
+def read_failover(saved: Mapping[str, Any]) -> FailoverRecord | None:  # Any: JSON
+    """Return the failover test of a run, or None if the run is not a failover test that this release can read."""
+    try:
+        return decode(FailoverRecord, saved[_KEY])
+    except (KeyError, ValueError):
+        return None
+
+
+def past_results(directory: Directory) -> list[CaseResult]:
+    """Return the results of the failover tests in a directory's journal, newest first. Changes nothing."""
+    if not (directory.state_dir / "state.db").exists():
+        return []
+    with Journal(directory) as journal:
+        records = [read_failover(run.plan) for run in journal.runs_with(_KEY)]
+    return [result for record in records if record is not None for result in reversed(record.results)]

@@ -1,0 +1,100 @@
+"""Ends a failover test that was interrupted: removes its fault, and brings the nodes back. It runs no further case."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+
+from corotui.cluster.phrasing import format_list
+from corotui.directory import Directory
+from corotui.failover.execute import FailoverContext, run_to_end
+from corotui.failover.model import CaseStep
+from corotui.failover.record import FailoverRecord, read_failover
+from corotui.failover.restoration import Restoration
+from corotui.failover.run import FailoverRun
+from corotui.failover.text import describe_places
+from corotui.rollout.approval import Approved, raise_if_changed
+from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.history.journal import Journal
+from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
+from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.reboot.cycle_run import CycleContext
+from corotui.ssh.lock import lock_nodes
+
+_MAX_NAMES = 8
+
+
+@dataclass(frozen=True, slots=True)
+class InterruptedTest:
+    """A failover test that the journal shows as unfinished."""
+
+    run_id: int
+    title: str
+    record: FailoverRecord
+
+
+def interrupted_test(directory: Directory) -> InterruptedTest | None:
+    """Return the unfinished change if it is a failover test."""
+    with Journal(directory) as journal:
+        run = journal.unfinished_run()
+    record = None if run is None else read_failover(run.plan)
+    return None if run is None or record is None else InterruptedTest(run.id, run.title, record)
+
+
+def plan_test_recovery(test: InterruptedTest, members: Collection[str], *, undo: bool) -> RecoveryPlan:
+    """Return the plan that ends the test. `members` are the nodes of the quorate partition. Pure."""
+    current = test.record.current
+    if current is None:
+        steps = ("No fault is in effect. Close the test; no node is changed.",)
+        return RecoveryPlan(RecoveryAction.CLEAN_UP, test.run_id, test.title, undo, failover_steps=steps)
+    case = current.plan
+    absent = tuple(node for node in test.record.expected_ring.nodes if node not in members)
+    sentences = [f"Remove the fault of the case {case.title}, if it has not ended yet."]
+    if absent:
+        sentences.append(f"Wait for {format_list(absent, most=_MAX_NAMES)}, and start the stack there.")
+    sentences += [f"After that, {clause}." for clause in describe_places(case.returning, "will be")]
+    sentences.append("No further case is run.")
+    impact = Impact(QuorumImpact(QuorumEffect.KEPT if members else QuorumEffect.REGAINED), started=absent)
+    return RecoveryPlan(
+        RecoveryAction.ROLL_BACK, test.run_id, test.title, undo, impact, failover_steps=tuple(sentences)
+    )
+
+
+async def recover_test(
+    approved: Approved[RecoveryPlan], context: FailoverContext, reachable: Collection[str]
+) -> Outcome:
+    """Run an approved recovery. Raises PlanChangedError if the test has been ended since."""
+    directory = context.directory
+    access = context.access
+    with directory.lock("recovery", context.report) as held, Journal(directory) as journal:
+        found = interrupted_test(directory)
+        raise_if_changed({"the journal": approved.plan.run_id}, {"the journal": found and found.run_id})
+        assert found is not None
+        async with lock_nodes(access.shells, held.holder, held.show_step, only=reachable) as lock:
+            journal.resume(found.run_id)
+            steps = JournaledRun(access.shells, journal, found.run_id, context.report)
+            test = FailoverRun(found.record, CycleContext(steps, access, lock, context.stop), context.on_record)
+            test.update(stop="")
+            outcome = await run_to_end(test, _restore(test))
+    if test.record.stop:
+        return outcome
+    # The exit code is that of the recovery, also if the case had failed.
+    what = outcome.what if test.record.results else "The test had not changed anything."
+    return replace(outcome, status=RolloutStatus.UNDONE, what=f"The failover test was ended. {what}")
+
+
+async def _restore(test: FailoverRun) -> None:
+    current = test.record.current
+    if current is None:
+        return
+    restoration = Restoration(test.record, current.plan, test.context)
+    run = restoration.run
+    async with run.step(CaseStep.RESTORE, "") as step:
+        await restoration.wait_for_pacemaker()
+        await restoration.bring_back()
+        step.detail = "the stack runs on all nodes"
+    test.update(is_open=False)
+    async with run.step(CaseStep.VERIFY, "") as step:
+        await restoration.wait_until_healthy()
+        step.detail = "the cluster is healthy"

@@ -1,0 +1,194 @@
+"""The reasons not to run a failover test, and the warnings of its plan. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from corotui.cluster.commands import ServiceManager
+from corotui.cluster.phrasing import format_list
+from corotui.failover.cases import failure_key, race_loser, stays_active_alone
+from corotui.failover.model import CasePlan, FailoverCase, FailoverPlan, SkippedCase
+from corotui.failover.survey import FailoverSurvey
+from corotui.pacemaker.agents import traits_of
+from corotui.review.model import Caveat, Component, FailureOutcome, Fate, FencingMethod
+from corotui.review.text import describe_fate
+from corotui.rollout.actions.subjects import leading_resource
+from corotui.rollout.approval import refusals_of
+from corotui.rollout.impact import ServiceEffect
+from corotui.rollout.overrides import Override, Overrides, Refusal
+from corotui.rollout.reboot.access import refuse_access_paths
+from corotui.rollout.reboot.health import UNKNOWN_STATE, describe_problems, pacemaker_problems, ring_problems
+from corotui.rollout.reboot.refusals import DEGRADED
+
+DATA_LOSS = "data-loss"
+PREDICTED_TO_FAIL = "predicted-to-fail"
+NOT_APPLICABLE = "not-applicable"
+_MAX_NAMES = 6
+_SELECT = "To run only other cases, use --case and --node."
+_FENCING_PROBLEMS = {
+    FencingMethod.NO_DEVICE: "no working fence device covers the node",
+    FencingMethod.DISABLED: "fencing is disabled",
+    FencingMethod.POSTPONED: "Pacemaker manages no resource, and so fences no node",
+    FencingMethod.NOT_USED: "Pacemaker has no resources on the node, and so would not fence it",
+    FencingMethod.UNKNOWN: "the fencing configuration could not be read",
+}
+
+
+def refuse_cluster(survey: FailoverSurvey) -> Iterator[Refusal]:
+    """Refuse a cluster that is not healthy. No flag overrides this, because a test needs all of its redundancy."""
+    problems = ring_problems(survey.evidence.ring, survey.expected)
+    if survey.sample is not None:
+        problems += pacemaker_problems(survey.sample.state, survey.sample.cib.config)
+    elif survey.pacemaker_nodes or survey.evidence.has_unread_resources:
+        problems.append(UNKNOWN_STATE)
+    if problems:
+        what = f"The cluster is not healthy: {describe_problems(problems)}."
+        yield Refusal(DEGRADED, what, next_step="Run `corotui doctor` to find the reason.")
+    for name, facts in survey.evidence.facts.items():
+        if facts.service_manager is not ServiceManager.SYSTEMD:
+            yield Refusal("no-systemd", "A failover test needs systemd, whose timers end the faults.", name)
+    yield from _refuse_moving_addresses(survey)
+
+
+def _refuse_moving_addresses(survey: FailoverSurvey) -> Iterator[Refusal]:
+    resources = survey.sample.cib.config.resources if survey.sample else {}
+    for name, path in survey.paths.items():
+        for resource, config in resources.items():
+            if config.parameters.get("ip", "") == path.destination[0] != "":
+                what = f"corotui reaches the node at the address of {resource}, which moves in a failover."
+                yield Refusal("moving-address", what, name, "Use the node's own address in cluster.toml.")
+
+
+def refuse_skipped(skipped: Sequence[SkippedCase]) -> Iterator[Refusal]:
+    """Refuse cases that the operator has named, but that do not apply."""
+    for reason in dict.fromkeys(item.reason for item in skipped):
+        names = format_list([item.case.value for item in skipped if item.reason == reason])
+        yield Refusal(NOT_APPLICABLE, f"Cannot test {names}, because {reason}.")
+
+
+def refuse_cases(cases: Sequence[CasePlan], survey: FailoverSurvey) -> Iterator[Refusal]:
+    """Refuse the cases that are predicted to fail, that corotui could not watch, or that may lose data."""
+    failing: dict[str, list[str]] = {}
+    for case in cases:
+        if reason := _why_failing(case, survey):
+            failing.setdefault(reason, []).append(case.title)
+    for reason, titles in failing.items():
+        what = f"{format_list(titles, most=_MAX_NAMES)} would fail, because {reason}."
+        advice = "Set up fencing with `corotui fencing add`." if reason in _FENCING_PROBLEMS.values() else ""
+        yield Refusal(PREDICTED_TO_FAIL, f"The case {what}", None, f"{advice or 'Run `corotui review`.'} {_SELECT}")
+    filtered = dict.fromkeys(node for case in cases if case.ports.cluster or case.ports.device for node in case.nodes)
+    if missing := [node for node in filtered if node in survey.without_nft]:
+        what = f"`nft` does not work on {format_list(missing, most=_MAX_NAMES)}, so corotui cannot block traffic there."
+        yield Refusal("no-nftables", what, next_step=f"Install the package nftables; do not enable it. {_SELECT}")
+    targets = list(dict.fromkeys(case.target for case in cases if case.case.resets_node))
+    for refusal in refuse_access_paths(targets, survey.paths, survey.evidence.facts):
+        what = "corotui runs on this node or connects through it, so it could not watch the fencing."
+        yield Refusal(refusal.code, what, refusal.node, f"Run corotui from outside the cluster. {_SELECT}")
+    yield from _refuse_data_loss(cases, survey)
+
+
+def _why_failing(case: CasePlan, survey: FailoverSurvey) -> str:
+    key = failure_key(case, survey)
+    if key is None:
+        if not case.moves:
+            return "the node has no service that would move"
+        stopped = [move.service for move in case.moves if not move.targets]
+        return f"no other node can take over {format_list(stopped, most=_MAX_NAMES)}" if stopped else ""
+    outcome = survey.outcomes.get(key)
+    if outcome is None:
+        return "its outcome cannot be predicted"
+    if reason := _why_harmful(outcome):
+        return reason
+    if case.case.is_harmless:
+        return "the cluster would split" if outcome.failure.lost else ""
+    if case.fencing is not None and case.fencing.method in _FENCING_PROBLEMS:
+        return _FENCING_PROBLEMS[case.fencing.method]
+    if case.case is FailoverCase.ISOLATE and stays_active_alone(case.target, survey):
+        loser = race_loser(survey)
+        if not loser:
+            return "both sides would fence each other, and no fixed delay decides that race"
+        if loser != case.target:
+            return f"the node would win the fencing race, and {loser} would be fenced"
+    return ""
+
+
+def _why_harmful(outcome: FailureOutcome) -> str:
+    if not outcome.failure.keeps_quorum:
+        return "the cluster would lose quorum"
+    if outcome.resets:
+        return f"{format_list([reset.node for reset in outcome.resets], most=_MAX_NAMES)} would be reset too"
+    if any(fencing.method in _FENCING_PROBLEMS for fencing in outcome.fencing):
+        return ""  # that is the reason for the fate of the services
+    for fate in Fate:
+        names = [item.service for item in outcome.services if item.fate is fate]
+        if names and (fate.is_outage or fate is Fate.UNKNOWN):
+            return describe_fate(names, fate)
+    return ""
+
+
+def _refuse_data_loss(cases: Sequence[CasePlan], survey: FailoverSurvey) -> Iterator[Refusal]:
+    """A promotion score does not show that a standby has every committed write."""
+    if survey.sample is None:
+        return
+    cib = survey.sample.cib.config
+    resetting = [case for case in cases if case.case.resets_node]
+    names = []
+    for service in survey.sample.state.services:
+        resource = leading_resource(service)
+        if not resource.promoted or traits_of(resource.agent).is_lossless(cib.config(resource.name).parameters):
+            continue
+        is_hit = any(move.service == service.name for case in resetting for move in case.moves)
+        # An earlier case can move the primary to the target of a later one.
+        is_moved = any(move.service == service.name for case in cases for move in case.moves)
+        if is_hit or (resetting and is_moved):
+            names.append(service.name)
+    if names:
+        yield Refusal(
+            DATA_LOSS,
+            f"The primary of {format_list(names, most=_MAX_NAMES)} would be reset. Unless the replication is "
+            "synchronous, which corotui cannot verify, the last writes are lost.",
+            next_step=f"To accept that, use --allow-finding {DATA_LOSS}.",
+            override=Override.FINDING,
+        )
+
+
+def find_excess(plan: FailoverPlan, approved: FailoverPlan, overrides: Overrides) -> str:
+    """Return how the new plan of one case goes beyond the approved plan, as a sentence, or "" if it does not."""
+    for refusal in refusals_of(plan):
+        if not overrides.covers(refusal):
+            return refusal.sentence
+    announced = {reset.node for reset in approved.impact.resets}
+    for reset in plan.impact.resets:
+        if reset.node not in announced:
+            return f"It would now reset {reset.node}, which the plan did not announce."
+    spared = {item.service for item in approved.impact.services if item.effect is ServiceEffect.KEEPS_RUNNING}
+    for item in plan.impact.services:
+        if item.service in spared and item.effect is not ServiceEffect.KEEPS_RUNNING:
+            return f"It would now interrupt {item.service}, which the plan did not announce."
+    if plan.configuration != approved.configuration:
+        return "The cluster's configuration has changed since the plan was approved."
+    return ""
+
+
+def return_warnings(cases: Sequence[CasePlan], survey: FailoverSurvey) -> Iterator[str]:
+    """Yield what may keep a fenced node from returning."""
+    evidence = survey.evidence
+    targets = list(dict.fromkeys(case.target for case in cases if case.case.resets_node))
+    if not targets or survey.sample is None:
+        return
+    if survey.sample.cib.config.fencing_action == "off":
+        yield "The fence action is off. corotui will wait until you have powered each fenced node on again."
+    if manual := [name for name in targets if name in evidence.fencing and evidence.fencing[name].disabled_units]:
+        names = format_list(manual, most=_MAX_NAMES)
+        yield f"The stack is not fully enabled at boot on {names}. corotui will start it after the fencing."
+    if any(sbd.disks and sbd.settings.get("SBD_STARTMODE") == "clean" for sbd in evidence.stack.sbd.values()):
+        yield "With SBD_STARTMODE=clean, a fenced node starts only after you have run `sbd message NODE clear`."
+    outcomes = [survey.outcomes.get((Component.NODE, name)) for name in targets]
+    caveats = {item.caveat: item.part_of for outcome in outcomes if outcome for item in outcome.services}
+    if Caveat.REGISTRATION in caveats:
+        yield f"The test will wait until you have registered the former primary of {caveats[Caveat.REGISTRATION]}."
+    if Caveat.ELECTION in caveats:
+        yield (
+            f"The agent of {caveats[Caveat.ELECTION]} leaves a lock file that keeps the former primary from starting. "
+            "The test then stops, and you will have to repair that instance."
+        )

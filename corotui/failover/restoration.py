@@ -1,0 +1,160 @@
+"""Removes the fault of a case, and brings every node back. Each step checks the node first, so it can be repeated."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Mapping
+
+from corotui.cluster.events import Note
+from corotui.cluster.phrasing import format_list
+from corotui.errors import CorotuiError
+from corotui.failover.faults import remove_fault
+from corotui.failover.model import CasePlan, CaseProblem, CaseProblemKind
+from corotui.failover.power import devices_reporting_off
+from corotui.failover.record import FailoverRecord
+from corotui.rollout.assumptions import Assumptions
+from corotui.rollout.deviations import Sample
+from corotui.rollout.execute.supervision import Supervised
+from corotui.rollout.execute.waits import HaltedError
+from corotui.rollout.reboot import gates
+from corotui.rollout.reboot.cycle_run import CycleContext, CycleRun
+from corotui.rollout.reboot.health import BUSY
+from corotui.rollout.reboot.model import NodeCycle
+from corotui.rollout.reboot.returning import ReturningNode
+from corotui.rollout.reboot.scores import lasting_scores, unconfirmed_scores
+from corotui.rollout.reboot.system import BootState
+from corotui.ssh.fanout import on_each
+from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.shell import Shell
+
+_FIRST_POWER_QUERY = 20.0
+_NEXT_POWER_QUERY = 20.0
+_ATTEMPTS = 3
+"""How often a node is brought back. Pacemaker can still fence a node that has just returned."""
+_RETRY_PAUSE = 2.0
+_MAX_NAMES = 4
+_RUNS_DAEMONS = RemoteScript(
+    'shift\nfor name; do [ -n "$(daemon_pids "$name")" ] || exit 1; done\n', name="runs-stack", reuse_shell=True
+)
+
+
+class Restoration:
+    """The end of one case. It compares the cluster with no plan, because it must also work after a surprise."""
+
+    def __init__(
+        self,
+        record: FailoverRecord,
+        plan: CasePlan,
+        context: CycleContext,
+        on_sample: Callable[[Sample], None] | None = None,
+    ) -> None:
+        self._plan = plan
+        self._cycles = record.cycles
+        self._reset_nodes = plan.nodes if plan.case.resets_node else ()
+        self._names = {cycle.node: cycle.pacemaker_name for cycle in record.cycles if cycle.pacemaker_name}
+        watched = Supervised(Assumptions(pacemaker_names=self._names), record.expected_ring, (), on_sample=on_sample)
+        self.run = CycleRun(context, watched, boot_timeout=record.boot_timeout, check_timeout=record.check_timeout)
+        self.run.supervisor.take_down(filter(None, [plan.target]))
+        self.states: dict[str, BootState] = {}
+        """The last state of each node that has responded."""
+        self.powered_off: dict[str, CaseProblem] = {}
+        """The problem of each node whose power stayed off."""
+        self.joined_at: dict[str, float] = {}
+        self._old_scores: Mapping[str, int] = {}
+        self._settled_at: float | None = None
+
+    async def wait_for_pacemaker(self) -> None:
+        """Let Pacemaker finish its reaction, because a fault that ends in the middle of it causes a second failover."""
+
+        async def find_obstacle() -> str:
+            sample = await self.run.query_services()
+            return BUSY if sample is not None and (sample.state.in_transition or sample.state.pending_fencing) else ""
+
+        if not self._plan.case.is_harmless:
+            await gates.wait_until_settled(self.run, find_obstacle)
+
+    async def bring_back(self) -> None:
+        """Remove the fault, and wait until the stack runs on all nodes. Raises the error of a node that is missing."""
+        if (sample := await self.run.query_services()) is not None:
+            self._old_scores = lasting_scores(sample.cib.config, self._plan.pacemaker_name)
+        cycles = {cycle.node: cycle for cycle in self._cycles}
+        (await on_each(cycles, lambda node: self._bring_back(cycles[node]))).raise_first()
+
+    async def _bring_back(self, cycle: NodeCycle) -> None:
+        system = ReturningNode(self.run, cycle)
+        for remaining in reversed(range(_ATTEMPTS)):
+            await self._wait_for_response(cycle.node, system)
+            try:
+                await self._start(cycle, system)
+            except HaltedError:
+                raise
+            except CorotuiError:
+                if not remaining:
+                    raise
+                await asyncio.sleep(_RETRY_PAUSE)
+            else:
+                return
+
+    async def _wait_for_response(self, node: str, system: ReturningNode) -> None:
+        next_query = time.monotonic() + _FIRST_POWER_QUERY
+
+        async def find_obstacle() -> str:
+            nonlocal next_query
+            silence = await system.find_silence()
+            if silence and node not in self.powered_off and time.monotonic() >= next_query:
+                await self._query_power(node)
+                next_query = time.monotonic() + _NEXT_POWER_QUERY
+            return "its power is off" if silence and node in self.powered_off else silence
+
+        if await system.find_silence():
+            await self.run.until(f"{node} to return", self.run.boot_timeout, find_obstacle)
+        self.states[node] = system.state
+
+    async def _query_power(self, node: str) -> None:
+        sample = await self.run.query_services()
+        if sample is None or node not in self._names or sample.state.pending_fencing:
+            return
+        shells = self.run.access.shells
+        devices = await devices_reporting_off(node, sample.state.asked, self._names, sample, shells)
+        if not devices:
+            return
+        if sample.cib.config.fencing_action == "off":
+            text = f"The power of {node} is off, because the fence action is off. Switch the node on."
+            self.run.steps.report(Note(text=text, is_warning=True))
+            return
+        what = (
+            f"The power of {node} stayed off after its fencing, according to {format_list(devices, most=_MAX_NAMES)}."
+        )
+        self.powered_off[node] = CaseProblem(CaseProblemKind.POWER_OFF, what, node)
+        self.run.steps.report(Note(text=f"{what} Switch the node on; corotui waits for it.", is_warning=True))
+
+    async def _start(self, cycle: NodeCycle, system: ReturningNode) -> None:
+        node = cycle.node
+        shell = self.run.shell(node)
+        await system.finish_boot()
+        if node in self._plan.nodes:
+            await remove_fault(shell, self._plan)
+        if node in self._reset_nodes or not await _runs_stack(cycle, shell):
+            await system.start_corosync()
+            await system.start_pacemaker()
+            self.joined_at[node] = time.time()
+
+    async def wait_until_healthy(self) -> None:
+        """Raise WorkError unless the cluster becomes healthy, and another failure could follow."""
+        await gates.wait_until_healthy(self.run, self._find_old_scores)
+
+    async def _find_old_scores(self) -> str:
+        sample = self.run.supervisor.last
+        name = self._plan.pacemaker_name
+        if sample is None or not name:
+            return ""
+        if self._settled_at is None:
+            self._settled_at = time.monotonic()
+        names = unconfirmed_scores(self._old_scores, sample.cib.config, name, time.monotonic() - self._settled_at)
+        return f"the monitor of {format_list(names, most=_MAX_NAMES)} has not seen {name} yet" if names else ""
+
+
+async def _runs_stack(cycle: NodeCycle, shell: Shell) -> bool:
+    daemons = ("corosync", "pacemakerd") if cycle.runs_pacemaker else ("corosync",)
+    return (await _RUNS_DAEMONS.run(shell, *daemons)).ok

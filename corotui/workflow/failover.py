@@ -1,0 +1,83 @@
+"""Plans, runs and ends failover tests."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from functools import partial
+
+from corotui.directory import Directory
+from corotui.failover.execute import FailoverContext, execute_failover
+from corotui.failover.model import CaseChoice, CaseStep, FailoverPlan, FailoverRequest
+from corotui.failover.planner import plan_failover
+from corotui.failover.record import FailoverRecord
+from corotui.failover.recovery import InterruptedTest, plan_test_recovery, recover_test
+from corotui.failover.survey import survey_cluster
+from corotui.ring.query import query_ring
+from corotui.rollout.approval import Approved
+from corotui.rollout.model import Outcome
+from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.workflow.node_shells import NodeShells
+from corotui.workflow.nodes import Nodes
+from corotui.workflow.operations import Operations
+from corotui.workflow.reboots import chosen_nodes, node_access
+from corotui.workflow.review import running_conf
+from corotui.workflow.rollout import Rollout
+from corotui.workflow.unfinished import refuse_unfinished
+
+
+@dataclass
+class FailoverTests(Operations):
+    """Makes the plans of failover tests, and runs approved plans. `state.failover` follows a running test."""
+
+    directory: Directory
+    shells: NodeShells
+    nodes: Nodes
+    rollout: Rollout
+
+    async def plan(self, request: FailoverRequest) -> FailoverPlan:
+        """Return the plan for a request. Changes nothing, but queries the fence devices if a case needs them.
+
+        Raises UsageError for an unknown node, and the error of a node that is unreachable.
+        """
+        request = replace(request, nodes=chosen_nodes(self.state.cluster, request.nodes))
+        async with self.store.busy("predicting the failures"):
+            refusal = refuse_unfinished(self.directory)
+            if refusal is not None:
+                return FailoverPlan(request, failed_checks=(refusal,))
+            return await self._plan(request, None)
+
+    async def _plan(self, request: FailoverRequest, only: CaseChoice | None) -> FailoverPlan:
+        self.shells.forget_failures()
+        await self.nodes.refresh_facts()
+        self.store.require_reachable()
+        state = self.state
+        shells = await self.shells.open()
+        survey = await survey_cluster(shells, state.cluster.nodes, running_conf(state.facts), self.release, state.facts)
+        return await plan_failover(request, survey, shells, only)
+
+    async def execute(self, approved: Approved[FailoverPlan]) -> Outcome:
+        """Run an approved plan. Raises PlanChangedError if the plan is out of date."""
+        plan = approved.plan
+        async with self.store.busy("running the failover test"):
+            self.store.update(failover=None)
+            work = execute_failover(approved, await self._context(), partial(self._plan, plan.request))
+            return await self.rollout.track(plan.title, work, steps=tuple(CaseStep))
+
+    async def plan_recovery(self, test: InterruptedTest, *, undo: bool) -> RecoveryPlan:
+        """Return the plan that ends an interrupted test."""
+        self.shells.forget_failures()
+        ring = await query_ring(await self.shells.open(), test.record.expected_ring)
+        return plan_test_recovery(test, ring.members if ring.quorate else (), undo=undo)
+
+    async def recover(self, approved: Approved[RecoveryPlan]) -> Outcome:
+        """Run the approved recovery of a test."""
+        reachable = list((await self.shells.open()).ok)
+        work = recover_test(approved, await self._context(), reachable)
+        return await self.rollout.track(approved.plan.title, work, steps=(CaseStep.RESTORE, CaseStep.VERIFY))
+
+    async def _context(self) -> FailoverContext:
+        access = await node_access(self.shells)
+        return FailoverContext(self.directory, access, self.store.report, self.store.stop_request, self._show)
+
+    def _show(self, record: FailoverRecord) -> None:
+        self.store.update(failover=record)
