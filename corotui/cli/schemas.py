@@ -8,10 +8,25 @@ from typing import Any
 
 from corotui.cli.output import VERSION
 from corotui.facts.pmxcfs import Pmxcfs
+from corotui.failover.model import CaseProblem, CaseTimes, LoggedEvidence, NodeBoots, SkippedCase
 from corotui.fencing.matrix import PowerCell
 from corotui.incidents.json_form import schema_definitions
+from corotui.review.model import PredictedFencing
 from corotui.ring.json_form import json_schema
 from corotui.ring.model import DeviceView, NodeView, event_schema
+
+_DERIVED = (
+    NodeView,
+    DeviceView,
+    Pmxcfs,
+    PowerCell,
+    PredictedFencing,
+    SkippedCase,
+    CaseProblem,
+    CaseTimes,
+    NodeBoots,
+    LoggedEvidence,
+)
 
 
 def load_schemas() -> dict[str, Any]:  # Any: JSON
@@ -21,10 +36,8 @@ def load_schemas() -> dict[str, Any]:  # Any: JSON
     "$defs" holds the shared definitions.
     """
     known: dict[str, Any] = json.loads(Path(__file__).with_name("schemas.json").read_text(encoding="utf-8"))
-    known["$defs"]["NodeView"] = json_schema(NodeView)
-    known["$defs"]["DeviceView"] = json_schema(DeviceView)
-    known["$defs"]["Pmxcfs"] = json_schema(Pmxcfs)
-    known["$defs"]["PowerCell"] = json_schema(PowerCell)
+    for kind in _DERIVED:
+        known["$defs"][kind.__name__] = json_schema(kind)
     known["$defs"]["RingEvent"] = event_schema()
     known["$defs"].update(schema_definitions())
     known["documents"]["change"] = _change_document()

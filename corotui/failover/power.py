@@ -5,17 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 
-from corotui.cluster.finding import Severity
 from corotui.failover.model import CasePlan
 from corotui.fencing.devices import configured_devices
-from corotui.fencing.findings import power_findings
 from corotui.fencing.matrix import PowerMatrix, PowerState
 from corotui.fencing.query import query_power
 from corotui.rollout.deviations import Sample
+from corotui.rollout.fencing.addition import power_refusals
 from corotui.rollout.overrides import Refusal
 from corotui.ssh.fanout import Shells
-
-_STATUS = "Run `corotui fencing status` for details."
 
 
 async def _query(shells: Shells, names: Mapping[str, str], sample: Sample) -> PowerMatrix:
@@ -25,19 +22,11 @@ async def _query(shells: Shells, names: Mapping[str, str], sample: Sample) -> Po
 
 async def refuse_power_problems(
     cases: Sequence[CasePlan], names: Mapping[str, str], sample: Sample, shells: Shells
-) -> list[Refusal]:
+) -> tuple[Refusal, ...]:
     """Refuse a fencing unless every node can query the devices. `names` has the Pacemaker name of each node."""
     if not sample.cib.config.devices or not any(case.case.resets_node for case in cases):
-        return []
-    matrix = await _query(shells.for_nodes(names), names, sample)
-    if matrix.passed:
-        return []
-    refusals = []
-    for finding in power_findings(matrix):
-        if finding.severity is not Severity.INFO:
-            advice = [remedy.manual for remedy in finding.remedies]
-            refusals.append(Refusal(finding.code, finding.what, next_step=" ".join((*advice, _STATUS))))
-    return refusals or [Refusal("fence-not-queried", "Not all fence devices were queried.", next_step=_STATUS)]
+        return ()
+    return power_refusals(await _query(shells.for_nodes(names), names, sample))
 
 
 async def devices_reporting_off(

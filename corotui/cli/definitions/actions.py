@@ -17,7 +17,7 @@ from corotui.cli.definitions.fence_status import add_status_subcommand
 from corotui.cli.parser import Parser
 
 GROUP = Group("Pacemaker")
-_CASES = ("switchover", "link", "quorum-device", "fence", "isolate", "kill-corosync")
+CASES = ("switchover", "link", "quorum-device", "fence", "isolate", "kill-corosync")
 
 _APPROVAL = """corotui simulates Pacemaker's reaction, shows the plan and prompts for confirmation. Use --yes to run
 without a prompt; a plan that moves or stops resources then also requires --allow-pacemaker. The command waits until
@@ -154,9 +154,9 @@ def failover_test(parser: Parser) -> None:
         "--case",
         action="append",
         default=[],
-        choices=_CASES,
+        choices=CASES,
         metavar="CASE",
-        help=f"run only this case: {', '.join(_CASES)} (repeatable)",
+        help=f"run only this case: {', '.join(CASES)} (repeatable)",
     )
     parser.add_argument(
         "--node", action="append", default=[], metavar="NODE", help="cause the failures on this node (repeatable)"

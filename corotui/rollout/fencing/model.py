@@ -120,8 +120,8 @@ class FencingPlan:
         if self.matrix is None or not any(step.edit.writes for step in self.steps):
             return ""
         return (
-            "Only a real fencing shows that each address or plug belongs to its node. Put each node in standby once, "
-            "and run `stonith_admin --reboot NODE` on another node."
+            "Only a real fencing shows that each address or plug belongs to its node. Run `corotui failover-test "
+            "--case fence`."
         )
 
     @property

@@ -1,0 +1,167 @@
+"""Which cases a failover test runs, what it predicts for them, and when it refuses."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from corotui.failover import refusals
+from corotui.failover.cases import choose_cases, predict_case, target_of
+from corotui.failover.model import BlockedPorts, CaseChoice, CasePlan, FailoverCase, FailoverPlan, FailoverRequest
+from corotui.failover.survey import FailoverSurvey
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.resource import Resource
+from corotui.ring.expected import ExpectedRing
+from corotui.rollout.deviations import Sample
+from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
+from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
+from corotui.rollout.reboot.access import AccessPath
+from corotui.rollout.reboot.model import NodeCycle, ServiceMove
+from corotui.stack.resets import Reset, ResetReason
+from tests.support import reviews
+from tests.support.cibs import STATEFUL, cib, device, primitive, promotable
+
+DB = primitive("db")
+MOVE = ServiceMove("db", ("node1",), ("node2",))
+
+
+def surveyed(text: str = cib(DB), count: int = 3, links: int = 2, place=None, **options) -> FailoverSurvey:
+    copy = CibCopy(text.encode())
+    evidence = reviews.cluster(count, links, cib=copy.config, **options)
+    names = evidence.ring.members
+    outcomes = reviews.review(evidence, place).outcomes
+    return FailoverSurvey(
+        evidence,
+        ExpectedRing(names, device_votes=int("device" in options)),
+        {(item.failure.component, item.failure.subject): item for item in outcomes},
+        sample=Sample(evidence.stack.status, copy),
+        ports={link: 5405 + link for link in range(links)},
+        paths={name: AccessPath(destination=(f"10.0.0.{name[-1]}", 22)) for name in names},
+    )
+
+
+def planned(survey: FailoverSurvey, *cases: FailoverCase, nodes: tuple[str, ...] = ()) -> list[CasePlan]:
+    plans = []
+    for choice in choose_cases(FailoverRequest(cases, nodes), survey)[0]:
+        target = target_of(choice, survey)
+        standby = NodeCycle(target, True, target, leaving=(MOVE,) if target == "node1" else ())
+        plans.append(predict_case(choice, survey, standby if target else None))
+    return plans
+
+
+def refused(survey: FailoverSurvey, *cases: FailoverCase, nodes: tuple[str, ...] = ()) -> list[str]:
+    return [refusal.code for refusal in refusals.refuse_cases(planned(survey, *cases, nodes=nodes), survey)]
+
+
+def test_each_node_is_fenced_before_a_case_depends_on_fencing_and_the_busiest_last() -> None:
+    survey = surveyed()
+    assert [case.title for case in planned(survey)] == [
+        "switchover node1",
+        "link 0",
+        "link 1",
+        "fence node2",
+        "fence node3",
+        "fence node1",
+        "isolate node1",
+        "kill-corosync node1",
+    ]
+    assert refused(survey) == []
+
+
+@pytest.mark.parametrize(
+    ("survey", "skipped"),
+    [
+        (surveyed(links=1), {"link", "quorum-device"}),
+        (surveyed(count=2, device=reviews.DEVICE), set()),
+        (replace(surveyed(), ports={0: 5405, 1: 5405}), {"link", "quorum-device"}),
+        (replace(surveyed(), sample=None), {"switchover", "quorum-device", "fence", "isolate", "kill-corosync"}),
+    ],
+    ids=["one-link", "device", "shared-port", "no-pacemaker"],
+)
+def test_case_that_does_not_apply_is_skipped(survey: FailoverSurvey, skipped: set[str]) -> None:
+    assert {item.case for item in choose_cases(FailoverRequest(), survey)[1]} == skipped
+
+
+def test_isolation_blocks_all_links_and_the_device_and_outlasts_the_fencing_timeout() -> None:
+    survey = surveyed(cib(DB, nodes=2, options={"stonith-timeout": "300s"}), count=2, device=reviews.DEVICE)
+    (case,) = planned(survey, FailoverCase.ISOLATE)
+    assert case.ports == BlockedPorts((5405, 5406), (5403,))
+    assert case.lifetime > case.fencing.latest + 300
+    assert case.moves == (MOVE,)
+
+
+@pytest.mark.parametrize(
+    "survey",
+    [
+        surveyed(cib(DB, options={"stonith-enabled": "false"})),
+        surveyed(cib(DB, devices=device("power", parameters={"pcmk_host_list": "node2 node3"}))),
+        surveyed(place=lambda failure: replace(reviews.DB, nodes=())),
+        surveyed(cib(DB, nodes=2), count=2),
+        surveyed(cib(DB, nodes=2), count=2, two_node=True),
+    ],
+    ids=["fencing-disabled", "no-device", "no-successor", "quorum-lost", "race"],
+)
+def test_case_that_is_predicted_to_fail_is_refused(survey: FailoverSurvey) -> None:
+    assert refused(survey, FailoverCase.ISOLATE) == [refusals.PREDICTED_TO_FAIL]
+
+
+def test_two_nodes_isolate_the_loser_of_the_race() -> None:
+    delayed = device("power", parameters={"pcmk_delay_base": "node1:10s;node2:0s"})
+    survey = surveyed(cib(DB, nodes=2, devices=delayed), count=2, two_node=True)
+    assert [case.target for case in planned(survey, FailoverCase.ISOLATE)] == ["node2"]
+    assert refused(survey, FailoverCase.ISOLATE) == []
+    assert refused(survey, FailoverCase.ISOLATE, nodes=("node1",)) == [refusals.PREDICTED_TO_FAIL]
+
+
+def test_missing_nft_refuses_only_the_cases_that_drop_traffic() -> None:
+    survey = replace(surveyed(), without_nft=("node1",))
+    assert (refused(survey, FailoverCase.FENCE), refused(survey, FailoverCase.LINK)) == ([], ["no-nftables"])
+
+
+def test_own_machine_is_not_reset() -> None:
+    survey = surveyed()
+    survey = replace(survey, paths={**survey.paths, "node2": AccessPath(is_local=True)})
+    assert (refused(survey, FailoverCase.FENCE), refused(survey, FailoverCase.ISOLATE)) == (["own-machine"], [])
+
+
+@pytest.mark.parametrize(
+    ("agent", "parameters", "codes"),
+    [
+        ("ocf:heartbeat:pgsqlms", {}, [refusals.DATA_LOSS]),
+        ("ocf:heartbeat:pgsql", {"rep_mode": "async"}, [refusals.DATA_LOSS]),
+        ("ocf:heartbeat:pgsql", {"rep_mode": "sync"}, []),
+        (STATEFUL, {}, []),
+    ],
+)
+def test_reset_of_a_primary_needs_an_override_unless_it_is_lossless(agent, parameters, codes) -> None:
+    primary = Resource("db", agent, ("node1", "node2"), promoted=("node1",), promotable=True, is_clone=True)
+    after = replace(primary, nodes=("node2",), promoted=("node2",))
+    survey = surveyed(cib(promotable(agent, parameters)), resources=(primary,), place=lambda failure: after)
+    assert refused(survey, FailoverCase.KILL_COROSYNC) == codes
+    assert refused(survey, FailoverCase.SWITCHOVER) == []
+
+
+def test_next_case_must_stay_within_the_approved_plan() -> None:
+    resets = (Reset("node1", ResetReason.FAILOVER_TEST),)
+    spared = (ServiceImpact("web", ServiceEffect.KEEPS_RUNNING),)
+    approved = FailoverPlan(FailoverRequest(), impact=Impact(resets=resets, services=spared), configuration="a")
+    allowed = Overrides(frozenset({Override.RESET}))
+    changes = [
+        {"impact": Impact(resets=(Reset("node2", ResetReason.FAILOVER_TEST),))},
+        {"impact": Impact(services=(ServiceImpact("web", ServiceEffect.SWITCHES_OVER),))},
+        {"failed_checks": (Refusal("degraded", "A link is down."),)},
+        {"configuration": "b"},
+    ]
+    assert not refusals.find_excess(approved, approved, allowed)
+    assert refusals.find_excess(approved, approved, NO_OVERRIDES)
+    assert all(refusals.find_excess(replace(approved, **change), approved, allowed) for change in changes)
+
+
+def test_request_for_one_node_applies_to_each_case() -> None:
+    choices, _ = choose_cases(FailoverRequest((FailoverCase.LINK, FailoverCase.FENCE), ("node3",)), surveyed())
+    assert choices == [
+        CaseChoice(FailoverCase.LINK, "node3", 0),
+        CaseChoice(FailoverCase.LINK, "node3", 1),
+        CaseChoice(FailoverCase.FENCE, "node3"),
+    ]

@@ -1,0 +1,77 @@
+"""What the journal keeps of a failover test, and how the test and its recovery end."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from corotui.cli.definitions.actions import CASES
+from corotui.directory import Directory
+from corotui.failover.model import (
+    CaseChoice,
+    CasePlan,
+    CaseProblem,
+    CaseProblemKind,
+    CaseResult,
+    CaseVerdict,
+    FailoverCase,
+    NodeBoots,
+)
+from corotui.failover.record import FailoverRecord, past_results
+from corotui.failover.recovery import interrupted_test, plan_test_recovery
+from corotui.failover.result import describe_end
+from corotui.ring.expected import ExpectedRing
+from corotui.rollout.execute.forget import plan_forget
+from corotui.rollout.history.journal import Journal, RunState
+from corotui.rollout.model import RolloutStatus
+from corotui.rollout.plan.recovery import RecoveryAction
+from corotui.rollout.reboot.model import NodeCycle
+from corotui.ssh.fanout import Shells
+from tests.support.described_documents import assert_described
+
+NAMES = ("node1", "node2")
+FENCE = CasePlan(CaseChoice(FailoverCase.FENCE, "node1"), ("node1",), "node1", lifetime=110)
+PASSED = CaseResult(FENCE, 5.0, "digest", (NodeBoots("node1", "old", "new"),), CaseVerdict.AS_PREDICTED)
+FAILED = replace(PASSED, verdict=CaseVerdict.FAILED, problems=(CaseProblem(CaseProblemKind.NOT_RESET, "Not reset."),))
+BEGUN = replace(PASSED, verdict=CaseVerdict.INTERRUPTED)
+RECORD = FailoverRecord("db", "root@ws", 1.0, tuple(map(NodeCycle, NAMES)), ExpectedRing(NAMES, {1: "node1"}), ())
+OPEN = replace(RECORD, results=(PASSED, BEGUN), is_open=True)
+
+
+def test_command_offers_each_case_in_its_order() -> None:
+    assert tuple(FailoverCase) == CASES
+
+
+def test_result_matches_its_schema() -> None:
+    assert_described("failover-test", {"schema": 1, "event": "case", **FAILED.to_json()})
+
+
+async def test_another_process_finds_the_interrupted_test_and_what_it_leaves(tmp_path: Path) -> None:
+    directory = Directory(tmp_path)
+    with Journal(directory) as journal:
+        run_id = journal.begin("Failover test", OPEN.to_json())
+    test = interrupted_test(directory)
+    assert test.record == OPEN
+    plan = plan_test_recovery(test, ["node2"], undo=False)
+    assert (plan.action, plan.impact.started) == (RecoveryAction.ROLL_BACK, ("node1",))
+    assert [node for node, _ in (await plan_forget(Shells({}), directory)).left] == ["node1"]
+    with Journal(directory) as journal:
+        journal.end(run_id, RunState.DONE)
+    assert (interrupted_test(directory), past_results(directory)) == (None, [BEGUN, PASSED])
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_interrupted", "status"),
+    [
+        ({"results": (PASSED, PASSED)}, False, RolloutStatus.DONE),
+        ({"results": (PASSED, FAILED)}, False, RolloutStatus.FAILED),
+        ({"results": (FAILED,)}, True, RolloutStatus.FAILED),
+        ({"results": (PASSED,), "remaining": (FENCE,), "stop": "A link is down."}, False, RolloutStatus.FAILED),
+        ({"results": (PASSED,), "remaining": (FENCE,)}, True, RolloutStatus.INTERRUPTED),
+        ({"results": (BEGUN,)}, True, RolloutStatus.INTERRUPTED),
+    ],
+)
+def test_test_is_done_only_if_every_case_has_passed(changes, is_interrupted, status) -> None:
+    assert describe_end(replace(RECORD, **changes), is_interrupted=is_interrupted).status is status

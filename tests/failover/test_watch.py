@@ -1,0 +1,174 @@
+"""The verdict of a case, from sequences of observations. The fault begins at the time 0."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from corotui.failover.model import CaseChoice, CasePlan, CaseProblemKind, CaseTimes, FailoverCase
+from corotui.failover.watch import CaseWatch
+from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.status import Failure, Pacemaker, PacemakerNode, PacemakerStatus
+from corotui.rollout.deviations import Deviation, DeviationKind
+from corotui.rollout.reboot.model import ServiceMove
+from corotui.rollout.reboot.system import BootState
+from tests.support.changing_rings import healthy_ring, linked, ring
+
+NAMES = ("node1", "node2", "node3")
+MOVE = ServiceMove("db", ("node1",), ("node2",))
+OLD = BootState("old", system="running")
+NEW = BootState("new", system="running")
+
+
+def state(at: float, db: str = "node1", web: str = "node3", *, failures=(), **first) -> Pacemaker:
+    """Return Pacemaker's state. `first` are the fields of node1."""
+    nodes = (PacemakerNode("node1", **{"online": True, **first}), *(PacemakerNode(n, online=True) for n in NAMES[1:]))
+    places = {"db": db, "web": web}
+    resources = tuple(Resource(name, "ocf:x:y", (node,) if node else ()) for name, node in places.items())
+    return Pacemaker(
+        PacemakerStatus.KNOWN, "node2", at, quorate=True, nodes=nodes, resources=resources, fence_failures=failures
+    )
+
+
+def watching(case: FailoverCase, before: Pacemaker | None = None) -> CaseWatch:
+    if case.is_harmless:
+        plan = CasePlan(CaseChoice(case, link=1), NAMES, lifetime=100, detection=8)
+    else:
+        plan = CasePlan(CaseChoice(case), ("node1",), "node1", lifetime=100, detection=8, moves=(MOVE,))
+    return CaseWatch(plan, dict.fromkeys(NAMES, "old"), before or state(-1), 0.0)
+
+
+def respond(watch: CaseWatch, at: float, *nodes: str) -> None:
+    for node in nodes:
+        watch.see_boot(node, OLD, at)
+
+
+def first_kind(watch: CaseWatch, now: float, *deviations: Deviation) -> CaseProblemKind | None:
+    problem = watch.find_problem(deviations, now)
+    return problem and problem.kind
+
+
+def final_kinds(watch: CaseWatch, now: float, *deviations: Deviation) -> list[CaseProblemKind]:
+    return [problem.kind for problem in watch.final_problems(watch.find_problem(deviations, now))]
+
+
+def fenced_and_recovered(place: str = "node2") -> CaseWatch:
+    watch = watching(FailoverCase.ISOLATE)
+    watch.see_state(state(8, "", online=False, unclean=True))
+    watch.see_state(state(13, "", online=False))
+    watch.see_silence("node1")
+    watch.see_state(state(15, place, online=False))
+    respond(watch, 15, "node2", "node3")
+    return watch
+
+
+def test_fencing_with_a_new_boot_id_passes_and_has_its_times() -> None:
+    watch = fenced_and_recovered()
+    assert (first_kind(watch, 16), watch.find_obstacle(16)) == (None, "")
+    watch.see_boot("node1", NEW, 30)
+    assert final_kinds(watch, 30) == []
+    assert watch.times == CaseTimes(8, 13, 15)
+    assert (watch.moves, watch.has_predicted_places) == ((MOVE,), True)
+
+
+def test_recovery_on_another_node_is_not_as_predicted() -> None:
+    assert not fenced_and_recovered("node3").has_predicted_places
+
+
+def test_silence_alone_does_not_prove_a_fencing() -> None:
+    assert final_kinds(fenced_and_recovered(), 30) == [CaseProblemKind.NOT_RESET]
+
+
+def test_observation_continues_until_the_fenced_node_is_silent_and_the_service_works() -> None:
+    watch = watching(FailoverCase.FENCE)
+    assert watch.find_obstacle(1)
+    watch.see_state(state(5, "node2", online=False))
+    assert watch.find_obstacle(5)
+    watch.see_silence("node1")
+    assert not watch.find_obstacle(6)
+
+
+def test_node_that_responds_after_its_fencing_was_not_reset() -> None:
+    watch = watching(FailoverCase.FENCE)
+    watch.see_fencing(5)
+    respond(watch, 6, *NAMES)
+    assert (first_kind(watch, 6), watch.runs_despite_fencing) == (None, False)
+    respond(watch, 8, *NAMES)
+    assert (first_kind(watch, 8), watch.runs_despite_fencing) == (CaseProblemKind.NOT_RESET, True)
+
+
+@pytest.mark.parametrize(
+    ("case", "is_reported", "kind"),
+    [
+        (FailoverCase.FENCE, False, CaseProblemKind.WRONG_NODE),
+        (FailoverCase.ISOLATE, True, CaseProblemKind.WRONG_NODE),
+        (FailoverCase.ISOLATE, False, CaseProblemKind.OTHER_NODE_LOST),  # the target may have fenced its peer
+    ],
+)
+def test_reset_of_another_node_shows_a_wrong_address(case, is_reported, kind) -> None:
+    watch = watching(case)
+    respond(watch, 1, *NAMES)
+    if is_reported:
+        watch.see_fencing(5)
+    respond(watch, 9, "node1", "node3")
+    watch.see_boot("node2", NEW, 20)
+    assert final_kinds(watch, 20) == [kind]
+
+
+def test_node_that_is_lost_after_the_target_is_not_blamed_on_the_address() -> None:
+    watch = fenced_and_recovered()
+    watch.see_boot("node1", NEW, 30)
+    watch.see_boot("node3", NEW, 30)
+    assert final_kinds(watch, 30) == [CaseProblemKind.OTHER_NODE_LOST]
+
+
+def test_orderly_shutdown_is_not_a_fencing() -> None:
+    watch = watching(FailoverCase.FENCE)
+    watch.see_boot("node1", replace(OLD, system="stopping"), 2)
+    assert first_kind(watch, 2) is CaseProblemKind.ORDERLY_SHUTDOWN
+
+
+@pytest.mark.parametrize("reason", ["Timed out", "No route"])
+def test_only_a_new_failure_of_the_fence_action_counts(reason: str) -> None:
+    earlier = Failure("node1", "node2", "reboot", "Timed out")
+    watch = watching(FailoverCase.ISOLATE, state(-1, failures=(earlier,)))
+    watch.see_state(state(8, unclean=True, failures=(earlier,)))
+    assert first_kind(watch, 8) is None
+    watch.see_state(state(9, unclean=True, failures=(replace(earlier, reason=reason), earlier)))
+    assert first_kind(watch, 9) is CaseProblemKind.FENCING_FAILED
+
+
+def test_missing_fencing_fails_before_the_fault_ends() -> None:
+    watch = watching(FailoverCase.KILL_COROSYNC)
+    respond(watch, 90, *NAMES)
+    assert (first_kind(watch, 60), first_kind(watch, 90)) == (None, CaseProblemKind.NOT_FENCED)
+
+
+def test_service_that_stays_down_fails_once_pacemaker_has_been_idle() -> None:
+    watch = watching(FailoverCase.SWITCHOVER)
+    watch.see_state(state(2, "", standby=True))
+    assert (first_kind(watch, 30), first_kind(watch, 70)) == (None, CaseProblemKind.NOT_RECOVERED)
+
+
+def test_interruption_of_another_service_is_a_surprise() -> None:
+    watch = watching(FailoverCase.SWITCHOVER)
+    watch.see_state(state(2, "node2", ""))
+    assert first_kind(watch, 2) is CaseProblemKind.UNPLANNED_OUTAGE
+
+
+def test_failure_on_the_fenced_node_is_expected_but_not_elsewhere() -> None:
+    watch = watching(FailoverCase.KILL_COROSYNC)
+    failed = Deviation(DeviationKind.RESOURCE_FAILED, "db", ("node1",))
+    assert first_kind(watch, 2, failed, Deviation(DeviationKind.NODE_UNREACHABLE, nodes=("node2",))) is None
+    assert first_kind(watch, 2, replace(failed, nodes=("node2",))) is CaseProblemKind.DEVIATION
+
+
+def test_link_case_holds_its_fault_for_longer_than_a_membership_change_takes() -> None:
+    watch = watching(FailoverCase.LINK)
+    watch.see_ring(healthy_ring(), 1)
+    assert watch.find_obstacle(50)
+    assert first_kind(watch, 90) is CaseProblemKind.NO_EFFECT
+    watch.see_ring(ring(linked("node1", (1, "node2"))), 3)
+    assert [bool(watch.find_obstacle(now)) for now in (11, 15)] == [True, False]
+    assert final_kinds(watch, 15) == []

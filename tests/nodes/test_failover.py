@@ -1,0 +1,71 @@
+"""Fencing is set up and tested on two nodes, with the real fence_ipmilan and simulated BMCs."""
+
+from __future__ import annotations
+
+import os
+import signal
+from pathlib import Path
+
+import pytest
+
+from corotui import practice as practice_clusters
+from corotui.practice import PracticeCluster, Shape
+from tests.support.nodes.cli_runner import corotui
+from tests.support.nodes.failover import add_bmcs, cases_of, failover_test, leftovers
+from tests.support.nodes.postgresql import output_of, wait_until
+from tests.support.nodes.reboots import boot_ids, run_until
+
+pytestmark = pytest.mark.nodes
+
+
+def refusal_codes(practice: PracticeCluster, *options: str) -> list[str]:
+    result = failover_test(practice, *options)
+    assert result.exit_code == 4
+    plan = next(event for event in result.events if event.get("event") == "plan")
+    return [refusal["code"] for refusal in plan["refusals"] if not refusal["consent"]]
+
+
+def check_recovery_after_kill(practice: PracticeCluster) -> None:
+    def is_observing(event) -> bool:
+        return event.get("event") == "waiting" and event["what"] == "the predicted outcome"
+
+    assert failover_test(practice, "--case", "link", when=is_observing).exit_code == -signal.SIGKILL
+    assert set(leftovers(practice)) == {"node1", "node2"}
+    assert run_until("recover", practice.directory).exit_code == 0
+    assert leftovers(practice) == {}
+
+
+def check_isolation(practice: PracticeCluster, report: Path) -> None:
+    before = boot_ids(practice)
+    result = failover_test(practice, "--case", "switchover", "--case", "isolate", "-o", str(report))
+    assert result.exit_code == 0, result.last
+    switchover, isolation = cases_of(result)
+    assert (switchover["verdict"], isolation["verdict"]) == ("as-predicted", "as-predicted")
+    assert switchover["moves"] == switchover["predicted"]["moves"] != []
+    after = boot_ids(practice)
+    assert [node for node in before if before[node] != after[node]] == isolation["predicted"]["nodes"]
+    assert 0 < isolation["seconds"]["detection"] <= isolation["seconds"]["fencing"] < isolation["seconds"]["rejoin"]
+    assert leftovers(practice) == {}
+
+
+def test_fencing_is_set_up_and_proven_without_exposing_the_password(tmp_path: Path) -> None:
+    """One cluster serves all checks, to save time."""
+    name = f"t{os.getpid()}-failover"
+    try:
+        practice = practice_clusters.up(name, Shape(nodes=2, links=2, pacemaker=True, bmc=True))
+        assert corotui("apply", practice.directory, "--yes").returncode == 0
+        wait_until(lambda: output_of(practice, "node1", "crm_mon -1 | grep -c Started") == "2", "the resources")
+        assert refusal_codes(practice, "--case", "fence") == ["predicted-to-fail"]
+        add_bmcs(practice)
+        check_recovery_after_kill(practice)
+        check_isolation(practice, tmp_path / "audit.html")
+
+        practice_clusters.inject("bmc-password-changed", "node2", name=name)
+        assert refusal_codes(practice, "--case", "fence") == ["fence-credentials"]
+        password = practice.bmc_password_file.read_text().strip()
+        files = [tmp_path / "audit.html", *(path for path in practice.directory.rglob("*") if path.is_file())]
+        assert [path for path in files if password.encode() in path.read_bytes()] == []
+        for node in practice.nodes:
+            assert password not in output_of(practice, node.name, "cibadmin -Q; journalctl; cat /var/log/pacemaker/*")
+    finally:
+        practice_clusters.down(name)

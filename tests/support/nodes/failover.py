@@ -1,0 +1,47 @@
+"""Set up fencing on practice nodes with BMCs, run `corotui failover-test`, and look for what it leaves behind."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from corotui.failover.faults import TABLE, UNIT
+from corotui.practice import PracticeCluster
+from tests.support.described_documents import assert_described
+from tests.support.nodes.cli_runner import corotui
+from tests.support.nodes.postgresql import output_of
+from tests.support.nodes.reboots import RebootResult, run_until
+
+ALLOWED = ("--yes", "--allow-pacemaker", "--allow-reset", "--allow-finding", "data-loss")
+
+_LEFTOVERS = f"""\
+nft list tables | grep {TABLE}
+systemctl list-units --all --plain --no-legend '{UNIT}*'
+cibadmin --query | grep 'name="standby"'
+"""
+
+
+def add_bmcs(practice: PracticeCluster) -> None:
+    """Fence each node through its BMC."""
+    addresses = [f"{node.name}:ip={node.bmc}" for node in practice.nodes]
+    login = ("username=admin", "lanplus=1", "--password-file", str(practice.bmc_password_file))
+    done = corotui("fencing", "add", practice.directory, "fence_ipmilan", *addresses, *login, "--yes")
+    assert done.returncode == 0, done.stderr
+
+
+def failover_test(practice: PracticeCluster, *options: str, **trigger: Any) -> RebootResult:
+    """Run the command with all overrides. `trigger` is passed to `run_until`."""
+    return run_until("failover-test", practice.directory, *ALLOWED, *options, **trigger)
+
+
+def cases_of(result: RebootResult) -> list[dict[str, Any]]:
+    """Return the result of each case."""
+    cases = [event for event in result.events if event.get("event") == "case"]
+    for case in cases:
+        assert_described("failover-test", case)
+    return cases
+
+
+def leftovers(practice: PracticeCluster) -> dict[str, str]:
+    """Return the firewall tables, timers and standby attributes, by node. Nodes without any are omitted."""
+    found = {node.name: output_of(practice, node.name, _LEFTOVERS) for node in practice.nodes}
+    return {node: text for node, text in found.items() if text}
