@@ -135,7 +135,7 @@ def test_own_machine_is_not_reset() -> None:
     ],
 )
 def test_reset_of_a_primary_needs_an_override_unless_it_is_lossless(agent, parameters, codes) -> None:
-    primary = Resource("db", agent, ("node1", "node2"), promoted=("node1",), promotable=True, is_clone=True)
+    primary = Resource("db", agent, ("node1", "node2"), promoted=("node1",), needs_promotion=True, is_clone=True)
     after = replace(primary, nodes=("node2",), promoted=("node2",))
     survey = surveyed(cib(promotable(agent, parameters)), resources=(primary,), place=lambda failure: after)
     assert refused(survey, FailoverCase.KILL_COROSYNC) == codes
