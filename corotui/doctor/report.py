@@ -30,7 +30,7 @@ from corotui.incidents.model import Incident, LoggedChange
 from corotui.incidents.text import headline, summary
 from corotui.logs.summary import summarize_log
 from corotui.review.model import Review
-from corotui.review.text import HEADINGS, outcome_cells
+from corotui.review.text import HEADINGS, TEST_HEADINGS, last_test_cells, outcome_cells
 from corotui.ring.history.legacy import with_error_reason
 from corotui.ring.node_report import parse_report
 from corotui.ssh.remote_script import OutputSection
@@ -300,11 +300,13 @@ def _review(review: Review | None) -> Iterable[str]:
     if review is None:
         return
     yield _element("h2", "Resilience review")
-    rows = [
-        ["; ".join(f"✗ {phrase.text}" if phrase.is_bad else phrase.text for phrase in cell) for cell in cells]
-        for cells in map(outcome_cells, review.outcomes)
-    ]
-    yield _table(HEADINGS, rows) if rows else ""
+    outcomes = list(map(outcome_cells, review.outcomes))
+    for headings, table in ((HEADINGS, outcomes), (TEST_HEADINGS, last_test_cells(review.outcomes))):
+        rows = [
+            ["; ".join(f"✗ {phrase.text}" if phrase.is_bad else phrase.text for phrase in cell) for cell in cells]
+            for cells in table
+        ]
+        yield _table(headings, rows) if rows else ""
     yield from map(_finding, review.findings)
     if review.acknowledged:
         yield _collapsible("Acknowledged findings", *map(_finding, review.acknowledged))

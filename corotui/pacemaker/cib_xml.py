@@ -129,7 +129,7 @@ def _read_cib(root: ET.Element, history: CibHistory, now: float) -> Cib:
     nodes = {attribute_of(node, "uname"): node for node in root.iterfind("configuration/nodes/node")}
     permanent = {name: sets.values(node.findall("instance_attributes")) for name, node in nodes.items()}
     attributes = _node_attributes(root, sets, permanent)
-    in_rules = _attributes_in_rules(root)
+    in_rules = attributes_in_rules(root)
     policy = options.get("no-quorum-policy", "stop").lower()
     return Cib(
         version=tuple(parse_int(root.get(name)) or 0 for name in ("admin_epoch", "epoch", "num_updates")),
@@ -223,7 +223,7 @@ def _node_parameters(primitives: Sequence[Primitive], nodes: Collection[str]) ->
     return {node: tuple(parameters) for node, parameters in found.items()}
 
 
-def _attributes_in_rules(root: ET.Element) -> set[str]:
+def attributes_in_rules(root: ET.Element) -> set[str]:
     """Return the node attributes that rules, colocations and fencing levels read, except those that are built in."""
     names = set()
     for element in root.iterfind("configuration//*"):

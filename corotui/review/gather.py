@@ -17,6 +17,7 @@ from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.simulation import Simulation
 from corotui.pacemaker.values import listed_devices
+from corotui.review.configuration import configuration_digest
 from corotui.review.evidence import NodeFencing, ReviewEvidence
 from corotui.review.failures import list_failures
 from corotui.review.model import SingleFailure
@@ -66,16 +67,17 @@ async def gather_review(
     stack = await fetch_stack(shells.for_nodes(name for name in facts if facts[name].root))
     running = next((view.settings for view in ring.nodes if view.name in ring.members and view.settings), {})
     names = {**expected.names, **{view.node_id: view.name for view in ring.nodes if view.node_id is not None}}
-    addresses = summarize(conf, release).addresses
+    summary = summarize(conf, release)
     cib = await _fetch_cib(shells, stack)
     evidence = ReviewEvidence(
         ring,
         with_running_values(corosync_settings(conf, release), running),
         stack,
         facts,
-        addresses={names[number]: links for number, links in addresses.items() if number in names},
+        addresses={names[number]: links for number, links in summary.addresses.items() if number in names},
         configured_votes=expected.expected_votes,
         live_cib=None if cib is None else cib.config,
+        configuration=configuration_digest(summary.cmap, cib, stack, len(nodes)),
     )
     fencing = await on_nodes(
         shells.for_nodes(stack.nodes), lambda shell: _fetch_fencing(shell, stack, evidence.remote_nodes)

@@ -120,6 +120,31 @@ class ServiceOutcome:
     caveat: Caveat | None = None
 
 
+class TrialStatus(StrEnum):
+    """What the failover tests have shown about a failure."""
+
+    NEVER = "never-tested"
+    PASSED = "passed"
+    FAILED = "failed"
+    CHANGED = "changed"
+    """The test passed, but the configuration has changed since."""
+    UNCONFIRMED = "unconfirmed"
+    """The test passed, but the configuration could not be read, then or now."""
+
+
+@dataclass(frozen=True, slots=True)
+class LastTest:
+    """The failover test that counts for one failure. If there is none, only the status is set."""
+
+    status: TrialStatus
+    at: float | None = None
+    """The time of the fault, in Unix seconds."""
+    case: str = ""
+    verdict: str = ""
+    has_changed: bool | None = None
+    """True if the configuration has changed since, or None if that is unknown."""
+
+
 @dataclass(frozen=True, slots=True)
 class FailureOutcome:
     """Everything that follows from one failure."""
@@ -131,6 +156,8 @@ class FailureOutcome:
     services: tuple[ServiceOutcome, ...] = ()
     recovery_seconds: int | None = None
     """The estimated time from the failure until the services that recover run again, or None if none recovers."""
+    last_test: LastTest | None = None
+    """None without a cluster directory, whose journal has the tests."""
 
     @property
     def outages(self) -> tuple[ServiceOutcome, ...]:

@@ -5,11 +5,22 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from corotui.cluster.phrasing import format_list
-from corotui.review.model import Caveat, Component, FailureOutcome, Fate, FencingMethod, PredictedFencing, SingleFailure
+from corotui.cluster.phrasing import format_date, format_list
+from corotui.review.model import (
+    Caveat,
+    Component,
+    FailureOutcome,
+    Fate,
+    FencingMethod,
+    LastTest,
+    PredictedFencing,
+    SingleFailure,
+    TrialStatus,
+)
 from corotui.stack.resets import ResetReason
 
 HEADINGS = ("if this fails", "quorum", "fencing", "services")
+TEST_HEADINGS = ("failure of", "last failover test")
 
 _MAX_NAMES = 4
 _RESET_BY = {ResetReason.QUORUM_POLICY: "no-quorum-policy", ResetReason.PROXMOX_HA: "Proxmox HA"}
@@ -53,6 +64,33 @@ def describe_failure(failure: SingleFailure) -> str:
     if failure.component is Component.DEVICE:
         return "quorum device"
     return f"link {failure.subject}" if failure.component is Component.LINK else failure.subject
+
+
+def last_test_cells(outcomes: Sequence[FailureOutcome]) -> list[tuple[tuple[Phrase, ...], ...]]:
+    """Return the cells for TEST_HEADINGS. Failures with the same result share a row."""
+    groups: dict[Phrase, list[str]] = {}
+    for outcome in outcomes:
+        if outcome.last_test is not None:
+            groups.setdefault(describe_last_test(outcome.last_test), []).append(describe_failure(outcome.failure))
+    if len(groups) == 1 and len(outcomes) > 1:
+        groups = {result: ["all of the above"] for result in groups}
+    return [((Phrase(", ".join(names)),), (result,)) for result, names in groups.items()]
+
+
+def describe_last_test(test: LastTest) -> Phrase:
+    """Return a statement such as "tested 2026-12-19"."""
+    if test.at is None:
+        return Phrase("never tested")
+    date = format_date(test.at)
+    match test.status:
+        case TrialStatus.FAILED:
+            return Phrase(f"failed {date} ({test.case}){', changed since' if test.has_changed else ''}", is_bad=True)
+        case TrialStatus.CHANGED:
+            return Phrase(f"changed since the test of {date}")
+        case TrialStatus.UNCONFIRMED:
+            return Phrase(f"tested {date}, changes since are unknown")
+        case _:
+            return Phrase(f"tested {date}")
 
 
 def _quorum(failure: SingleFailure) -> Phrase:

@@ -7,8 +7,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from corotui.cluster.finding import Finding
+from corotui.directory import Directory
+from corotui.directory.unsaved import UnsavedDirectory
 from corotui.errors import RefusedError
 from corotui.facts.model import NodeFacts
+from corotui.failover.coverage import with_last_tests
+from corotui.failover.record import past_results
 from corotui.review.evaluate import make_review
 from corotui.review.gather import gather_review
 from corotui.review.model import Review
@@ -45,6 +49,7 @@ def running_conf(facts: Mapping[str, NodeFacts]) -> bytes:
 class Resilience(Operations):
     """Runs the review and stores it in `state.review`."""
 
+    directory: Directory
     shells: NodeShells
     local: LocalState
     nodes: Nodes
@@ -73,5 +78,7 @@ class Resilience(Operations):
             if queries_devices:
                 checked += await self.power.findings()
             review = make_review(evidence, simulations, checked, state.cluster.acknowledged)
+            if not isinstance(self.directory, UnsavedDirectory) or self.directory.is_saved:
+                review = with_last_tests(review, past_results(self.directory), evidence.configuration)
             self.store.update(review=review)
             return review

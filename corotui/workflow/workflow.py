@@ -92,7 +92,7 @@ class Workflow(StateStore):
         """Reviews what happens if one component fails."""
         from corotui.workflow.review import Resilience
 
-        return Resilience(self, self.shells, self.local, self.nodes, self.power)
+        return Resilience(self, self.directory, self.shells, self.local, self.nodes, self.power)
 
     @cached_property
     def power(self) -> PowerQueries:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import zip_longest
+from itertools import chain, zip_longest
 
 from corotui.console.render.layout import (
     EMPTY_LINE,
@@ -17,24 +17,36 @@ from corotui.console.render.layout import (
     table_row,
 )
 from corotui.review.model import FailureOutcome, Review
-from corotui.review.text import HEADINGS, Phrase, outcome_cells
+from corotui.review.text import HEADINGS, TEST_HEADINGS, Phrase, last_test_cells, outcome_cells
 
 
 def render_outcomes(outcomes: Sequence[FailureOutcome], context: RenderContext) -> list[Row]:
-    """Return a table with one item per failure. Cells wrap, because a cut sentence could hide the bad news."""
+    """Return a table with one item per failure, and below it the last failover tests if they are known."""
     if not outcomes:
         return []
-    table = [outcome_cells(outcome) for outcome in outcomes]
+    head, *body = _table(HEADINGS, [outcome_cells(outcome) for outcome in outcomes], context)
+    rows = list(head)
+    for outcome, lines in zip(outcomes, body, strict=True):
+        rows += item(outcome.failure, lines)
+    if tests := last_test_cells(outcomes):
+        rows.append(Row(EMPTY_LINE))
+        rows += chain.from_iterable(_table(TEST_HEADINGS, tests, context))
+    return rows
+
+
+def _table(
+    headings: Sequence[str], table: Sequence[Sequence[Sequence[Phrase]]], context: RenderContext
+) -> list[list[Row]]:
+    """Return the lines of the head and of each row. Cells wrap, because a cut sentence could hide the bad news."""
     preferred = [
         max(len(heading), *(_prefix(phrase).width + StyledLine(phrase.text).width for cell in cells for phrase in cell))
-        for heading, cells in zip(HEADINGS, zip(*table, strict=True), strict=True)
+        for heading, cells in zip(headings, zip(*table, strict=True), strict=True)
     ]
     widths = fit_widths(preferred, context.width)
-    rows = [Row(table_row([faint(heading) for heading in HEADINGS], widths))]
-    for outcome, cells in zip(outcomes, table, strict=True):
+    rows = [[Row(table_row([faint(heading) for heading in headings], widths))]]
+    for cells in table:
         columns = [_wrap(cell, width) for cell, width in zip(cells, widths, strict=True)]
-        lines = zip_longest(*columns, fillvalue=EMPTY_LINE)
-        rows += item(outcome.failure, [Row(table_row(line, widths)) for line in lines])
+        rows.append([Row(table_row(line, widths)) for line in zip_longest(*columns, fillvalue=EMPTY_LINE)])
     return rows
 
 
