@@ -7,14 +7,11 @@ from functools import partial
 from corotui.cluster.events import Note
 from corotui.errors import CorotuiError, WorkError
 from corotui.rollout.execute.waits import HaltedError
-from corotui.rollout.model import NodePlan, ServiceAction
-from corotui.rollout.node import service
 from corotui.rollout.reboot import gates
 from corotui.rollout.reboot.cycle_run import SurpriseError
-from corotui.rollout.reboot.drain import Drain, NoDrain, StandbyDrain
 from corotui.rollout.reboot.model import NodeCycle, RebootStep
 from corotui.rollout.reboot.patching import Patching
-from corotui.rollout.reboot.proxmox_drain import MaintenanceDrain
+from corotui.rollout.reboot.platforms import departure_for, drain_for
 from corotui.rollout.reboot.record import NodeProgress
 from corotui.rollout.reboot.returning import ReturningNode
 from corotui.rollout.reboot.run import RebootRun
@@ -35,15 +32,12 @@ class NodeReboot:
 
     def __init__(self, run: RebootRun, cycle: NodeCycle) -> None:
         self._run = run
-        self._cycle = cycle
         self._node = cycle.node
         self._shell = run.shell(cycle.node)
         self._patching = Patching(run, cycle)
-        self._proxmox = MaintenanceDrain(run, cycle) if cycle.is_proxmox else None
-        self._drain: Drain = self._proxmox or NoDrain()
-        if cycle.pacemaker_name and not cycle.keeps_standby:
-            self._drain = StandbyDrain(run, cycle)
         self._system = ReturningNode(run, cycle, self._progress.before.machine)
+        self._drain = drain_for(run, cycle)
+        self._departure = departure_for(run, cycle, self._system)
 
     @property
     def _progress(self) -> NodeProgress:
@@ -111,12 +105,13 @@ class NodeReboot:
     async def _take_down(self) -> None:
         run = self._run
         run.supervisor.take_down([self._node])
-        if await self._is_member():
+        has_left = self._progress.is_stopped and await self._departure.confirm_left()
+        if not has_left:
             async with run.step(RebootStep.DRAIN, self._node) as step:
                 step.detail = await self._drain.empty()
                 step.is_skipped = not step.detail
             run.raise_if_stopped()
-            await self._stop()
+            await self._departure.leave()
         if not self._progress.is_held and not self._progress.has_run_command:
             run.raise_if_stopped()
             await self._raise_if_needed_back()
@@ -134,35 +129,6 @@ class NodeReboot:
         await self._run.supervisor.check_members()
         self._run.raise_if_disturbed()
 
-    async def _is_member(self) -> bool:
-        """True unless an earlier process has stopped the stack. An operator or a boot may have started it since."""
-        if not self._progress.is_stopped:
-            return True
-        if self._proxmox:
-            await self._proxmox.check_before_repeating()
-            return False
-        if await service.runs_pacemaker(NodePlan(self._node), self._shell):
-            return True
-        if any(view.name == self._node and view.running for view in (await self._run.query_ring()).nodes):
-            await self._stop()
-        return False
-
-    async def _stop(self) -> None:
-        run = self._run
-        cycle = self._cycle
-        async with run.step(RebootStep.STOP, self._node) as step:
-            if self._proxmox:
-                await self._proxmox.require_dispensable()
-                run.update(self._node, is_stopped=True)  # from now on, a package or the reboot may stop corosync
-                step.detail = "no guest runs; corosync keeps running until the reboot"
-                return
-            await gates.require_quorum_without(run, self._node)
-            await self._system.read_state()
-            run.update(self._node, is_stopped=True)
-            plan = self._system.daemons(ServiceAction.STOP)
-            await run.wait(f"the stack to stop on {self._node}", service.STOP_LIMIT, service.change(plan, self._shell))
-            step.detail = "stopped Pacemaker and corosync" if cycle.runs_pacemaker else "stopped corosync"
-
     async def _reboot(self) -> None:
         run = self._run
         async with run.step(RebootStep.REBOOT, self._node) as step:
@@ -172,8 +138,7 @@ class NodeReboot:
                 step.detail = "no reboot is needed"
                 step.is_skipped = True
                 return
-            if self._proxmox:
-                await self._proxmox.require_dispensable()
+            await self._departure.check_before_reboot()
             run.update(self._node, rebooted_from=self._system.state.boot_id)
             await request_reboot(self._shell)
             await run.access.disconnect(self._node)
@@ -199,12 +164,12 @@ class NodeReboot:
     async def _bring_back(self, *, verifies: bool) -> None:
         """Start the stack if it is stopped, and let the node run services. With `verifies`, wait for their health."""
         run = self._run
-        if self._progress.is_held or (self._proxmox and run.request.command):
+        if run.request.command and self._progress.is_stopped and not self._progress.has_run_command:
             await self._patching.wait_for_end()
-            await self._patching.release()
+        await self._patching.release()
         if self._progress.is_stopped:
             async with run.step(RebootStep.REJOIN, self._node) as step:
-                await self._start()
+                await self._departure.rejoin()
                 step.detail = "rejoined the cluster"
         async with run.step(RebootStep.RESUME, self._node) as step:
             if self._progress.is_drained:
@@ -230,10 +195,3 @@ class NodeReboot:
             self._run.update(self._node, is_settling=False)
             raise
         self._run.update(self._node, is_settling=False)
-
-    async def _start(self) -> None:
-        """Start what the boot has not started."""
-        await self._system.start_corosync()
-        if self._proxmox:
-            await self._proxmox.wait_until_back()
-        await self._system.start_pacemaker()

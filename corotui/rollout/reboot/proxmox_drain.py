@@ -10,15 +10,9 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 
 from corotui.errors import CorotuiError, WorkError
-from corotui.facts.pmxcfs import PmxcfsState
 from corotui.rollout.execute.waits import HaltedError
-from corotui.rollout.proxmox.faults import describe_fault
-from corotui.rollout.proxmox.health import probe_state
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod
-from corotui.rollout.reboot import gates
 from corotui.rollout.reboot.cycle_run import SurpriseError
-from corotui.rollout.reboot.health import describe_problems
-from corotui.rollout.reboot.job import poll_job
 from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.proxmox_plan import is_set_aside
 from corotui.rollout.reboot.proxmox_state import (
@@ -106,7 +100,7 @@ class MaintenanceDrain:
             self._watch = MigrationWatch()
             await self._run.until(f"the guests to leave {self._node}", MIGRATION_LIMIT, self._find_remaining)
         except WorkError as error:
-            raise _as_surprise(error) from None
+            raise as_surprise(error) from None
         return f"moved {list_guests(cycle.guests)}" if cycle.guests else "no guest had to move"
 
     async def _request(self, lines: Sequence[str]) -> None:
@@ -120,10 +114,7 @@ class MaintenanceDrain:
             is_queued = await has_queued_request(self._shell, self._cycle.ha_name)
             return "no HA master has taken the request" if is_queued else ""
 
-        await self._until("HA to accept the request", find_queued)
-
-    async def _until(self, what: str, find_obstacle: Callable[[], Awaitable[str]]) -> None:
-        await self._run.until(what, REACTION_LIMIT, lambda: _or_failure(find_obstacle))
+        await wait_for_reaction(self._run, "HA to accept the request", find_queued)
 
     async def _find_remaining(self) -> str:
         """Return what keeps the node from being empty. Raises SurpriseError once waiting is of no use."""
@@ -135,76 +126,16 @@ class MaintenanceDrain:
             self._watch.observe(ha)
             if failed := ha.describe_failed():
                 raise SurpriseError(f"The guests did not move as planned: {failed}")
-            obstacle = self._describe_occupied(ha) or ha.describe_unsettled(self._cycle.guests)
+            obstacle = describe_occupied(self._node, ha) or ha.describe_unsettled(self._cycle.guests)
         if failing := self._watch.failing:
             raise SurpriseError(f"The migration of {list_guests(failing)} failed {_MAX_ATTEMPTS} times")
         if obstacle and self._watch.is_idle:
             raise SurpriseError(f"The guests did not move as planned: {obstacle}")
         return obstacle
 
-    def _describe_occupied(self, ha: HaView) -> str:
-        """Return why HA still needs the node. The master keeps its own watchdog until the shutdown stops it."""
-        if not ha.node.is_in_maintenance or not ha.node.is_maintenance_requested:
-            return f"{self._node} is not in maintenance mode"
-        if ha.local:
-            return f"{self._node} still has {list_guests(ha.local)}"
-        return f"pve-ha-lrm on {self._node} has not released its watchdog" if ha.node.is_lrm_armed else ""
-
-    async def require_dispensable(self) -> None:
-        """Raise SurpriseError unless no guest runs on the node, and the cluster can do without it.
-
-        Packages restart pmxcfs, corosync and HA, so these get some time. A hung pmxcfs on another node would block
-        /etc/pve everywhere once this node leaves.
-        """
-        try:
-            await self._until(f"the cluster to be ready for the reboot of {self._node}", self._find_dependency)
-            await self._require_unused()
-        except WorkError as error:
-            raise _as_surprise(error) from None
-
-    async def check_before_repeating(self) -> None:
-        """Check the node if a recovery is about to start the command. Raises WorkError.
-
-        That error is not a surprise, because a node that may be patched in part must stay in maintenance mode.
-        """
-        run = self._run
-        if not run.request.command or run.record.progress_of(self._node).has_run_command:
-            return
-        if (await poll_job(self._shell, run.record.job)).is_running:
-            return
-        try:
-            await self._require_unused()
-        except SurpriseError as error:
-            raise WorkError(error.what, changed="") from None
-
-    async def _require_unused(self) -> None:
-        if running := await read_running_guests(self._shell):
-            raise SurpriseError(f"{self._node} was not rebooted, because it runs {list_guests(running)}")
-        await gates.require_quorum_without(self._run, self._node)
-
-    async def _find_dependency(self) -> str:
-        if problems := await self._run.find_problems():
-            return describe_problems(problems)
-        if not self._cycle.ha_name:
-            return ""
-        ha = await read_ha(self._shell)
-        return self._describe_occupied(ha) or ha.describe_unsettled()
-
-    async def wait_until_back(self) -> None:
-        """Wait until the node can write to /etc/pve, and HA runs there. Raises WorkError."""
-        await self._until(f"Proxmox VE to work on {self._node}", self._find_missing_daemon)
-
-    async def _find_missing_daemon(self) -> str:
-        state = await probe_state(self._shell, self._run.record.job)
-        if state is not PmxcfsState.OK:
-            return describe_fault(state)
-        if self._cycle.ha_name and not (await read_ha(self._shell)).node.is_lrm_running:
-            return "pve-ha-lrm is not working"
-        return ""
-
     async def release(self) -> None:
         await self._request(self._pause.resume_commands)
-        await self._until(f"the maintenance of {self._node} to end", self._find_maintenance)
+        await wait_for_reaction(self._run, f"the maintenance of {self._node} to end", self._find_maintenance)
         self._watch = MigrationWatch()
         await self._run.until(f"the guests to return to {self._node}", MIGRATION_LIMIT, self._find_migrations)
 
@@ -230,6 +161,20 @@ class MaintenanceDrain:
         return await _or_failure(find_guests) if self._cycle.ha_name else ""
 
 
+def describe_occupied(node: str, ha: HaView) -> str:
+    """Return why HA still needs the node, or "". The master keeps its own watchdog until the shutdown stops it."""
+    if not ha.node.is_in_maintenance or not ha.node.is_maintenance_requested:
+        return f"{node} is not in maintenance mode"
+    if ha.local:
+        return f"{node} still has {list_guests(ha.local)}"
+    return f"pve-ha-lrm on {node} has not released its watchdog" if ha.node.is_lrm_armed else ""
+
+
+async def wait_for_reaction(run: RebootRun, what: str, find_obstacle: Callable[[], Awaitable[str]]) -> None:
+    """Wait for as long as HA may need to react. Failed queries are repeated. Raises WorkError."""
+    await run.until(what, REACTION_LIMIT, lambda: _or_failure(find_obstacle))
+
+
 async def _or_failure(find_obstacle: Callable[[], Awaitable[str]]) -> str:
     """Return the obstacle. A query that fails is an obstacle too."""
     try:
@@ -238,6 +183,6 @@ async def _or_failure(find_obstacle: Callable[[], Awaitable[str]]) -> str:
         return error.what.rstrip(".")
 
 
-def _as_surprise(error: WorkError) -> WorkError:
+def as_surprise(error: WorkError) -> WorkError:
     """Return the error so that the node is brought back, unless the operator has ended the wait."""
     return error if isinstance(error, HaltedError) else SurpriseError(error.what, node=error.node)
