@@ -27,7 +27,7 @@ from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
 from corotui.ring.resources import with_pacemaker
 from corotui.ring.service_query import query_blocked, query_errors, query_ha
 from corotui.ring.watch import watch as watch_ring
-from corotui.rollout.history.journal import STEPS, Journal, RunRecord, is_in_progress
+from corotui.rollout.history.journal import STEPS, Journal, JournalEntry, RunRecord, is_in_progress
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.log_events import MAX_RING_EVENTS, SHOWN_PERIOD, LiveLogEvents, LogEventReader
 from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
@@ -237,14 +237,14 @@ class WatchedRing(Operations):
             in_this_process=False,
             operator=run.operator if holder is None else holder.operator,
         )
-        last_entry = 0
+        entries: list[JournalEntry] = []
         while True:
             is_running = is_in_progress(run, self.directory)  # checked first, so that no final entry is missed
             with Journal(self.directory) as journal:
                 run = journal.run(run.id)
-                entries = journal.entries(run.id, last_entry)
-            for entry in entries:
-                last_entry = entry.id
+                new_entries = journal.entries(run.id, entries[-1].id if entries else 0)
+            entries += new_entries
+            for entry in new_entries:
                 event = StepChanged(
                     step=entry.step, state=entry.state, node=entry.node, detail=entry.detail, at=entry.at
                 )
@@ -252,7 +252,7 @@ class WatchedRing(Operations):
             if not is_running or not run.is_unfinished:
                 break
             if reboot is not None:
-                self.store.update(reboot=read_reboot_status(self.directory))
+                self.store.update(reboot=reboot_status(run, entries, is_running=True))
             self.store.update(progress=shown, interrupted="")
             await asyncio.sleep(_POLL_INTERVAL)
         self.store.update(progress=replace(shown.ended(), result=run.state), plan=None, **self.local.read_journal())

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import pytest
 
 from corotui.cluster.events import ProgressState
 from corotui.directory import Directory
-from corotui.rollout.history.journal import RESOURCES, Journal, RunState, interrupted_rollout
+from corotui.rollout.history.journal import RESOURCES, Journal, JournalEntry, RunState, interrupted_rollout
 from corotui.rollout.reboot.model import RebootStep
 from corotui.workflow.state import WorkflowState
 from corotui.workflow.workflow import Workflow
@@ -68,6 +68,30 @@ async def test_reboot_of_another_process_is_followed_with_its_own_steps_until_it
     reboot = workflow.state.interrupted_reboot
     assert (reboot.node, reboot.absent_node) == ("node3", None)
     assert reboot.cause
+
+
+async def test_following_a_reboot_reads_each_entry_once(
+    workflow: Workflow, directory: Directory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    read: list[JournalEntry] = []
+    real_entries = Journal.entries
+
+    def entries(journal: Journal, *arguments: int) -> Sequence[JournalEntry]:
+        found = real_entries(journal, *arguments)
+        read.extend(found)
+        return found
+
+    monkeypatch.setattr(Journal, "entries", entries)
+    with Journal(directory) as journal, directory.lock():
+        run = journal.begin("Reboot", reboot_states.RECORD.to_json())
+        journal.add_entries(run, RebootStep.STOP, ProgressState.DONE, ["node3"])
+        following = asyncio.create_task(workflow.ring.follow())
+        await wait_for_state(workflow, lambda state: state.progress)
+        journal.add_entries(run, RebootStep.COMMAND, ProgressState.RUNNING, ["node3"])
+        await wait_for_state(workflow, lambda state: state.reboot.step == RebootStep.COMMAND)
+        assert list(workflow.state.reboot.absent_node.cells) == [RebootStep.STOP, RebootStep.COMMAND]
+        assert [entry.step for entry in read] == [RebootStep.STOP, RebootStep.COMMAND]
+    await following
 
 
 def test_unfinished_change_is_reported_as_interrupted_while_another_command_runs(directory: Directory) -> None:
