@@ -136,7 +136,7 @@ class ShellConnector:
             tunnel = await self._jump_connection(node, jumps[:-1]) if len(jumps) > 1 else None
             try:
                 self._jumps[jumps] = await Connector(
-                    node, jumps[-1], tunnel, self._known_hosts, self._prompts
+                    node, jumps[-1], tunnel, self._known_hosts, self._prompts, is_jump_host=True
                 ).connect()
             except (NodeUnreachableError, HostKeyError) as error:
                 error.what = f"cannot connect to the jump host {jumps[-1].destination}: {error.what}"
@@ -169,6 +169,7 @@ class Connector:
 
     A jump host needs no callback, because the connections to the nodes behind it report the loss.
     """
+    is_jump_host: bool = False
 
     async def connect(self) -> asyncssh.SSHClientConnection:
         """Open the connection.
@@ -352,13 +353,19 @@ class Connector:
             step = f"Fix the account {self.target.user} on that host, or log in as another user."
         elif isinstance(error, TimeoutError):
             step = "The machine may be overloaded, or LDAP or an NFS home directory may be hanging."
+        elif self.is_jump_host:
+            step = (
+                "As with `ssh -i`, --key and the `key` of cluster.toml apply only to the node, and not to a jump host. "
+                f"Load the key with `ssh-add`, or set IdentityFile and User below `Host {self.target.name}` in "
+                "~/.ssh/config."
+            )
         else:
             step = (
                 f"Install your key with `ssh-copy-id {self.target.destination}`, or correct the user and the key "
                 "(USER@HOST and --key, or `user` and `key` in cluster.toml). The sshd log on that host may have "
                 "details."
             )
-        if self.target.user == "root" and not login.refused_because:
+        if self.target.user == "root" and not login.refused_because and not self.is_jump_host:
             step += " On Proxmox VE, root's keys are in /etc/pve: check `systemctl status pve-cluster` on the console."
             step += " A wrong entry for the node in /etc/hosts is a common reason why that service fails."
         if ignored := self.target.without_effect:

@@ -9,6 +9,7 @@ import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import cast
 
@@ -280,6 +281,29 @@ async def test_connection_succeeds_through_a_chain_of_jump_hosts(
         shell = await factory.shell(sshd.node(jump=jump))
         assert (await shell.run("echo through")).text == "through\n"
         assert "Accepted publickey" in second.log.read_text()
+
+
+async def test_key_of_a_node_is_not_offered_to_its_jump_host_as_in_openssh(
+    factory: ConnectionFactory, sshd: Sshd, bastion: Sshd
+) -> None:
+    factory.know(sshd.known(), bastion.known())
+    authorize(bastion, sshd.key)
+    jump = f"127.0.0.1:{bastion.port}"
+    common = "BatchMode yes\nIdentityAgent none\nStrictHostKeyChecking no\nUserKnownHostsFile /dev/null\n"
+    ssh = ["ssh", "-F", factory.config, "-i", sshd.key, "-J", jump, "-p", str(sshd.port), "127.0.0.1", "true"]
+    run_ssh = partial(asyncio.to_thread, subprocess.run, ssh, capture_output=True, check=False)
+
+    factory.config.write_text(f"{common}IdentityFile none\n")
+    assert b"Permission denied" in (await run_ssh()).stderr
+    with pytest.raises(AuthenticationError, match="jump host") as caught:
+        await factory.shell(sshd.node(jump=jump))
+    assert "IdentityFile" in caught.value.next_step
+    assert "`Host 127.0.0.1`" in caught.value.next_step
+    assert "Accepted" not in bastion.log.read_text()
+
+    factory.config.write_text(f"{common}Host 127.0.0.1\nIdentityFile {sshd.key}\n")
+    assert (await run_ssh()).returncode == 0
+    await factory.shell(sshd.node(jump=jump))
 
 
 async def test_host_key_of_a_jump_host_is_verified(factory: ConnectionFactory, sshd: Sshd, bastion: Sshd) -> None:
