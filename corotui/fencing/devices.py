@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from corotui.cluster.known_secrets import KNOWN_SECRETS
 from corotui.errors import UsageError
 from corotui.pacemaker.cib import FenceDevice
-from corotui.pacemaker.cib_resources import Primitive, as_fence_device, read_primitives
+from corotui.pacemaker.cib_resources import Primitive, as_fence_device, parse_host_map, read_primitives
 from corotui.pacemaker.cib_sets import PairSets
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fencing import is_banned
@@ -21,8 +21,6 @@ from corotui.pacemaker.resource_config import ResourceConfig
 from corotui.pacemaker.status import Pacemaker
 
 _LINE_BREAK = re.compile(r"[\0\r\n]")
-_MAPPING = re.compile(r"((?:\\.|[^\s;:=])+)[:=]((?:\\.|[^\s;])+)")
-_ESCAPE = re.compile(r"\\(.)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,9 +37,9 @@ class DeviceSettings:
     def plug_of(self, target: str) -> str:
         """Return the device's name for a node, according to `pcmk_host_map`."""
         plug = target
-        for node, mapped in _MAPPING.findall(self.parameters.get("pcmk_host_map", "")):
+        for node, mapped in parse_host_map(self.parameters.get("pcmk_host_map", "")).items():
             if node.lower() == target.lower():
-                plug = _ESCAPE.sub(r"\1", mapped)
+                plug = mapped
         return plug
 
 
@@ -122,6 +120,6 @@ def host_options(targets: Mapping[str, str]) -> dict[str, str]:
         return {"pcmk_host_list": " ".join(targets)}
     mappings = []
     for node, plug in targets.items():
-        escaped = re.sub(r"([\s;\\])", r"\\\1", plug or node)
+        escaped = re.sub(r"([\s;:=])", r"\\\1", plug or node)
         mappings.append(f"{node}:{escaped}")
     return {"pcmk_host_map": ";".join(mappings)}

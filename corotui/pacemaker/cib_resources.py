@@ -31,7 +31,8 @@ _FENCING_OPTIONS = re.compile(r"pcmk_\w+|delay|timeout")
 _COLLECTIONS = ("group", "clone", "master", "bundle")
 _DEFAULT_TIMEOUT = 20.0  # seconds, for an action without a timeout
 _SEPARATOR = re.compile(r"[\s,;]+")
-_MAPPED_HOST = re.compile(r"(?:^|[\s;])([^\s;:=]+)[:=]")
+_MAP_ENTRY = re.compile(r"(?:\\.|[^\s;])+")
+_MAP_PART = re.compile(r"((?:\\.|[^\\:=])*+)([:=]?)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,8 +179,26 @@ def _hosts(options: Mapping[str, str]) -> tuple[str, ...] | None:
     if check.lower() != "static-list":
         return None
     listed = split_names(options.get("pcmk_host_list", ""))
-    mapped = _MAPPED_HOST.findall(options.get("pcmk_host_map", ""))
+    mapped = parse_host_map(options.get("pcmk_host_map", ""))
     return tuple(dict.fromkeys((*listed, *mapped)))
+
+
+def parse_host_map(text: str) -> dict[str, str]:
+    """Return the plug of each node in a `pcmk_host_map` (fenced_commands.c, build_port_aliases, 2.1).
+
+    In an entry with several separators, such as node1:vm:101, the fencer takes the last name: it maps vm to 101.
+    """
+    plugs = {}
+    for entry in _MAP_ENTRY.findall(text):
+        node = ""
+        for part, separator in _MAP_PART.findall(entry):
+            if separator:
+                node = part or node
+                continue
+            if node:
+                plugs[node] = part.replace("\\", "")
+            break
+    return plugs
 
 
 def split_names(text: str) -> tuple[str, ...]:
