@@ -131,3 +131,19 @@ def test_removed_node_leaves_only_the_devices_that_list_it() -> None:
     device_warning, _ = leftover_fencing(config, ["node3"])
     assert "corotui fencing remove fence-bmc-node3" in device_warning
     assert leftover_fencing(config, []) == []
+
+
+@pytest.mark.parametrize("plug", ["vm:101", "my vm", "a=b", "a;b", "DOMAIN\\vm"])
+def test_plug_with_a_separator_is_a_parameter_of_its_own_device(plug: str) -> None:
+    values = {FieldKey("ip"): "a", FieldKey("plug", "node1"): plug, FieldKey("plug", "node2"): "2"}
+    devices = devices_of(PDU, AddDevicesRequest("", values))
+    assert [item.parameters for item in devices] == [
+        {"ip": "a", "plug": plug, "pcmk_host_list": "node1"},
+        {"ip": "a", "pcmk_host_map": "node2:2"},
+        {"ip": "a", "pcmk_host_list": "node3"},
+    ]
+    assert devices_of(PDU, request(""), with_fence_edit(EMPTY, FenceEdit(tuple(devices)))) == devices
+
+    shared = with_fence_edit(EMPTY, FenceEdit(tuple(devices_of(PDU, request("ip=a")))))
+    with pytest.raises(RefusedError):
+        devices_of(PDU, AddDevicesRequest("", values), shared)

@@ -21,6 +21,8 @@ from corotui.rollout.node.fence_secrets import new_secret_path, password_in, use
 
 _NAME = re.compile(r"[A-Za-z][\w.-]{0,63}", re.ASCII)
 _HOST_OPTIONS = ("pcmk_host_list", "pcmk_host_map")
+_UNMAPPABLE = re.compile(r"[\s;:=\\]")
+"""The characters that need an escape in a host map. Only some releases of Pacemaker understand one."""
 
 
 @dataclass(frozen=True)  # no slots: cached properties
@@ -70,7 +72,7 @@ class DeviceFamily:
         values = {}
         for name, value in device.parameters.items():
             if name not in _HOST_OPTIONS:
-                values[self.metadata.current_name(name)] = value
+                values[PLUG if name == "port" else self.metadata.current_name(name)] = value
         plug = _draft(device).settings.plug_of(target)
         return values if plug == target else values | {PLUG: plug}
 
@@ -81,24 +83,40 @@ class DeviceFamily:
         first, *others = parameters.values()
         is_per_node = any(item.is_per_node and item.name != PLUG for item in self.form.fields)
         has_own_devices = any(name != self.name for name in self.existing)
-        if not is_per_node and not has_own_devices and all(other == first for other in others):
+        unmappable = self._unmappable_nodes(values)
+        if not (is_per_node or has_own_devices or unmappable) and all(other == first for other in others):
             hosts = host_options(plugs | self._remote_plugs())
             devices = [DeviceDefinition(self.name, self.metadata.name, first | hosts)]
         elif self.name in self.existing:
-            raise RefusedError(
-                f"All nodes share the device {self.name}, so only their plugs can differ.",
-                next_step="To give each node its own device, use --name with another name.",
-            )
+            what = f"All nodes share the device {self.name}, so only their plugs can differ."
+            if unmappable:
+                what = f"The plug of {unmappable[0]} has a character that the host map of {self.name} cannot hold."
+            raise RefusedError(what, next_step="To give each node its own device, use --name with another name.")
         else:
             devices = []
             for node, target in self.nodes.items():
-                own = parameters[node] | host_options({target: plugs[target]})
+                own = parameters[node] | self._own_target(target, plugs[target])
                 devices.append(DeviceDefinition(self.device_name(node), self.metadata.name, own, banned_from=target))
         for device in devices:
             if device.name not in self.existing and is_id_in_use(self.cib, device.name):
                 what = f"Pacemaker already has something named {device.name}, which corotui cannot change."
                 raise RefusedError(what, next_step="Use --name with another name.")
         return devices
+
+    def _unmappable_nodes(self, values: Mapping[str, Mapping[str, str]]) -> list[str]:
+        """Return the nodes whose new plug does not fit in a host map."""
+        nodes = []
+        for node, own in values.items():
+            plug = own.get(PLUG, "")
+            if _UNMAPPABLE.search(plug) and plug != self.form.current.get(node, {}).get(PLUG):
+                nodes.append(node)
+        return nodes
+
+    def _own_target(self, target: str, plug: str) -> dict[str, str]:
+        """Return the parameters that limit a device to one node and its plug."""
+        if _UNMAPPABLE.search(plug):
+            return {self.metadata.host_argument: plug} | host_options({target: ""})
+        return host_options({target: plug})
 
     def _remote_plugs(self) -> dict[str, str]:
         """Return the remote nodes that an operator has added to the shared device."""
