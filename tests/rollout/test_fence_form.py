@@ -147,3 +147,12 @@ def test_plug_with_a_separator_is_a_parameter_of_its_own_device(plug: str) -> No
     shared = with_fence_edit(EMPTY, FenceEdit(tuple(devices_of(PDU, request("ip=a")))))
     with pytest.raises(RefusedError):
         devices_of(PDU, AddDevicesRequest("", values), shared)
+
+
+@pytest.mark.parametrize("script", ["echo hunter22", "/bin/echo hunter22"])
+def test_device_with_a_password_inside_its_script_is_not_copied_into_a_plan(script: str) -> None:
+    parameters = {"ip": "a", "password_script": script, "pcmk_host_list": "node1 node2 node3"}
+    existing = CibCopy(cib("", devices=device("fence-pdu", "fence_pdu", parameters)).encode())
+    with pytest.raises(RefusedError) as caught:
+        devices_of(PDU, request("ip=b"), existing)
+    assert "hunter22" not in str(caught.value.to_json())

@@ -260,6 +260,11 @@ def exposed_secret(key: FieldKey, value: str) -> FormProblem | None:
     )
 
 
+def is_inline_script(name: str, value: str) -> bool:
+    """True if a parameter such as `password_script` is more than a path. It can then contain the password."""
+    return name.endswith("_script") and bool(value) and not re.fullmatch(r"/\S+", value)
+
+
 def form_error(*problems: FormProblem) -> UsageError:
     """Return the error that reports these problems."""
     sentences = [f"{problem.what} {problem.next_step}".rstrip() for problem in problems]
@@ -274,7 +279,7 @@ def _expected(parameter: AgentParameter, value: str) -> str:
     """Return what a parameter accepts, or "" if it accepts this value."""
     if len(value) > MAX_VALUE or not value.isprintable():
         return f"one line of at most {MAX_VALUE} characters"
-    if parameter.name.endswith("_script") and not re.fullmatch(r"/\S+", value):
+    if is_inline_script(parameter.name, value):
         return "the absolute path of a program, without arguments"
     if parameter.choices and value.lower() not in map(str.lower, parameter.choices):
         return f"one of {', '.join(parameter.choices)}"

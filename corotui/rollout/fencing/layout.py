@@ -15,7 +15,7 @@ from corotui.fencing.devices import PowerDevice, draft_device, host_options
 from corotui.fencing.metadata import AgentMetadata
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fence_edit import DeviceDefinition, default_device_name, is_id_in_use, read_device
-from corotui.rollout.fencing.form import PLUG, FenceForm, exposed_secret
+from corotui.rollout.fencing.form import PLUG, FenceForm, exposed_secret, is_inline_script
 from corotui.rollout.fencing.requests import AddDevicesRequest, FieldKey
 from corotui.rollout.node.fence_secrets import new_secret_path, password_in, used_secret_paths
 
@@ -130,9 +130,9 @@ class DeviceFamily:
 def _refuse_secrets(device: DeviceDefinition) -> None:
     """A rollback needs the previous parameters, and the journal must hold no password."""
     for name, value in device.parameters.items():
-        if is_secret_name(name) or exposed_secret(FieldKey(name), value):
+        if is_secret_name(name) or is_inline_script(name, value) or exposed_secret(FieldKey(name), value):
             raise RefusedError(
-                f"The device {device.name} has a secret in the CIB, so corotui cannot change it.",
+                f"The device {device.name} may have a secret in its parameter {name}, so corotui cannot change it.",
                 next_step=f"Add new devices with --name, then run `corotui fencing remove {device.name}`.",
             )
 
