@@ -16,7 +16,7 @@ from corotui.rollout.fencing.delay import with_delay
 from corotui.rollout.fencing.form import FenceForm, FormProblemKind
 from corotui.rollout.fencing.layout import DeviceFamily, PasswordScripts, node_values
 from corotui.rollout.fencing.requests import AddDevicesRequest, FieldKey
-from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY, password_in, secret_script
+from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY, is_secret_path, password_in, secret_script
 from corotui.rollout.plan.prediction import leftover_fencing
 from corotui.ssh.prompts import Secret
 from tests.support.cibs import NODES, cib, device, primitive
@@ -156,3 +156,11 @@ def test_device_with_a_password_inside_its_script_is_not_copied_into_a_plan(scri
     with pytest.raises(RefusedError) as caught:
         devices_of(PDU, request("ip=b"), existing)
     assert "hunter22" not in str(caught.value.to_json())
+
+
+@pytest.mark.parametrize("name", ["api.password", "../password", f"{'x' * 100}_password"])
+def test_script_of_a_secret_with_an_odd_name_is_managed(name: str) -> None:
+    parameters = (AgentParameter(name, script=f"{name}_script"), AgentParameter(f"{name}_script"))
+    metadata = replace(PDU, parameters=(*PDU.parameters, *parameters))
+    (created,) = devices_of(metadata, request("ip=a", **{name: "hunter22"}))
+    assert is_secret_path(created.parameters[f"{name}_script"])

@@ -37,7 +37,8 @@ done
 def new_secret_path(parameter: str, taken: Iterable[str]) -> str:
     """Return a path for a parameter's script, with a higher number than all paths in `taken`."""
     numbers = [int(match[1]) for match in map(_PATH.fullmatch, taken) if match]
-    return f"{SECRET_DIRECTORY}/{parameter}.{max(numbers, default=0) + 1}.sh"
+    name = re.sub(r"[^A-Za-z0-9_-]", "_", parameter)[:100]
+    return f"{SECRET_DIRECTORY}/{name}.{max(numbers, default=0) + 1}.sh"
 
 
 def is_secret_path(path: str) -> bool:
