@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import hashlib
+from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -13,6 +15,7 @@ from corotui.fencing.findings import power_findings
 from corotui.fencing.matrix import PowerMatrix, PowerProblem, PowerReason, PowerState
 from corotui.fencing.query import query_power
 from corotui.messages.glossary import load_finding_codes
+from corotui.rollout.fencing.addition import power_refusals, query_devices
 from corotui.ssh.fanout import Shells
 from tests.support.cibs import ban, cib, device, pairs, primitive
 from tests.support.fence_agents import AGENT, METADATA, MockNodes
@@ -243,3 +246,23 @@ def test_each_problem_has_a_described_code() -> None:
     problems = tuple(PowerProblem(reason, Severity.ERROR, ("node1",)) for reason in set(PowerReason) - unused)
     codes = {finding.code for finding in power_findings(PowerMatrix((), (), (), problems))}
     assert codes <= set(load_finding_codes())
+
+
+@pytest.mark.parametrize(
+    "parameters",
+    [{"pcmk_status_action": "monitor"}, {"pcmk_host_check": "dynamic-list"}, {"pcmk_host_check": "status"}],
+)
+async def test_new_device_without_a_power_state_is_refused(parameters: dict[str, str], nodes: MockNodes) -> None:
+    nodes.install_everywhere(f'{LIST}[ "$(value plug)" != 3 ] || [ "$action" = monitor ]')
+    draft = draft_device("pdu", AGENT, {"ip": "pdu.invalid", "pcmk_host_map": MAP, **parameters}, {})
+    matrix = await query_devices(nodes.shells, nodes.names, [draft], None)
+    assert [refusal.code for refusal in power_refusals(matrix)] == ["fence-not-testable"]
+
+
+@pytest.mark.parametrize("is_online", [True, False])
+async def test_new_device_must_not_report_an_unreachable_member_as_off(is_online: bool, nodes: MockNodes) -> None:
+    nodes.install_everywhere('[ "$(value plug)" != 3 ] || exit 2')
+    draft = draft_device("pdu", AGENT, {"ip": "pdu.invalid", "pcmk_host_map": MAP}, {})
+    status = Mock(nodes=[SimpleNamespace(name="node3", online=is_online)])
+    matrix = await query_devices(nodes.shells.for_nodes(["node1", "node2"]), nodes.names, [draft], status)
+    assert [refusal.code for refusal in power_refusals(matrix)] == (["fence-reports-off"] if is_online else [])

@@ -10,9 +10,10 @@ from corotui.cluster.phrasing import format_list
 from corotui.errors import UsageError
 from corotui.fencing.devices import PowerDevice
 from corotui.fencing.findings import power_findings
-from corotui.fencing.matrix import PowerMatrix
+from corotui.fencing.matrix import PowerMatrix, PowerState
 from corotui.fencing.query import query_power
 from corotui.pacemaker.fence_edit import DeviceDefinition, FenceEdit, with_fence_edit
+from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.fencing.advice import coverage_warnings, level_advice, only_link_warnings, refuse_agent
 from corotui.rollout.fencing.agents import read_agent
 from corotui.rollout.fencing.delay import busiest_node, has_delay, with_delay
@@ -48,7 +49,7 @@ async def plan_addition(request: AddDevicesRequest, scene: FencingScene) -> Fenc
     scripts = PasswordScripts(scene.scripts, scene.cib)
     devices, delay = _with_race_delay(family.devices(node_values(family.form, request, scripts)), request, scene)
     drafts = [with_passwords(device, family.metadata, scripts) for device in devices]
-    matrix = await query_devices(scene.shells, scene.nodes, drafts)
+    matrix = await query_devices(scene.shells, scene.nodes, drafts, scene.state)
     if refusals := power_refusals(matrix):
         return FencingPlan(request, matrix=matrix, failed_checks=refusals)
 
@@ -88,9 +89,14 @@ async def plan_addition(request: AddDevicesRequest, scene: FencingScene) -> Fenc
     return replace(plan, summary=tuple(summary), warnings=(*plan.warnings, *_start_warnings(plan, devices, scene)))
 
 
-async def query_devices(shells: Shells, nodes: Mapping[str, str], devices: Sequence[PowerDevice]) -> PowerMatrix:
-    """Return what the reachable nodes read from the devices. Fencing levels do not exclude a device."""
-    return await query_power(shells.for_nodes(shells.ok), nodes, devices)
+async def query_devices(
+    shells: Shells, nodes: Mapping[str, str], devices: Sequence[PowerDevice], status: Pacemaker | None
+) -> PowerMatrix:
+    """Return what the reachable nodes read from the devices. Fencing levels do not exclude a device.
+
+    `status` shows the nodes that are running although corotui cannot reach them.
+    """
+    return await query_power(shells.for_nodes(shells.ok), nodes, devices, status=status)
 
 
 def power_refusals(matrix: PowerMatrix) -> tuple[Refusal, ...]:
@@ -101,6 +107,13 @@ def power_refusals(matrix: PowerMatrix) -> tuple[Refusal, ...]:
             evidence = [f"{item.text.rstrip('.')}." for item in finding.evidence[:_LIMIT_OF_EVIDENCE]]
             what = " ".join((f"{finding.what.rstrip('.')}.", *evidence))
             refusals.append(Refusal(finding.code, what, next_step=" ".join(item.manual for item in finding.remedies)))
+    unread = [cell for cell in matrix.cells if cell.state not in (PowerState.ON, PowerState.OFF)]
+    if unread and not refusals:
+        devices = format_list(list(dict.fromkeys(cell.device for cell in unread)), most=_MAX_NAMES)
+        targets = format_list(list(dict.fromkeys(cell.target for cell in unread)), most=_MAX_NAMES)
+        what = f"The nodes cannot read the power state of {targets} from {devices}."
+        next_step = "Check the plugs, and remove pcmk_host_check and pcmk_status_action from the device."
+        refusals.append(Refusal("fence-not-testable", what, next_step=next_step))
     return tuple(refusals)
 
 

@@ -154,7 +154,8 @@ class FencingRun:
         """Query the devices as Pacemaker will run them, which is through the scripts."""
         devices = [device for step in self._plan.steps for device in step.edit.writes]
         drafts = [draft_device(device.name, device.agent, device.parameters, {}) for device in devices]
-        for refusal in power_refusals(await query_devices(self._supervisor.shells, self._plan.nodes, drafts)):
+        matrix = await query_devices(self._supervisor.shells, self._plan.nodes, drafts, self._plan.assumed.pacemaker)
+        for refusal in power_refusals(matrix):
             raise RefusedError(refusal.what, next_step=refusal.next_step)
 
     async def _run_step(self, step: FencingStep) -> tuple[Difference, ...]:
