@@ -11,6 +11,8 @@ from corotui.pacemaker.query import fetch_cib
 from corotui.ssh.shell import Shell
 
 PATCH_COMMAND = "cibadmin --patch --xml-pipe"
+UNCONFIRMED_CODES = (None, 102, 124)
+"""The results of cibadmin after which the update may have been made: a signal, CRM_EX_DISCONNECT and CRM_EX_TIMEOUT."""
 _VERSION = ("admin_epoch", "epoch", "num_updates")
 _OLD_VERSION = 103  # CRM_EX_OLD
 _TRIES = 10

@@ -158,6 +158,15 @@ def test_lost_connection_after_the_update_is_recovered(
     assert (state(cluster, pacemaker), cluster.interrupted) == (result, "")
 
 
+@newest_only
+def test_update_that_times_out_is_left_for_recover(
+    run: CommandLine, cluster: Machines, pacemaker: FilePacemaker, tmp_path: Path
+) -> None:
+    pacemaker.before_changes("trap 'exit 124' EXIT")
+    run(*ADD, password_file(tmp_path), "--yes", code=1)
+    assert (state(cluster, pacemaker), bool(cluster.interrupted)) == ((DEVICES, False, {"password.1.sh"}), True)
+
+
 async def test_patch_removes_all_references_and_fails_after_a_concurrent_change(
     cluster: Machines, tools: Tools, tmp_path: Path
 ) -> None:

@@ -14,7 +14,7 @@ from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CommandError, CorotuiError, RefusedError, WorkError
 from corotui.fencing.devices import draft_device
-from corotui.pacemaker.cib_update import CibChangedError, update_configuration
+from corotui.pacemaker.cib_update import UNCONFIRMED_CODES, CibChangedError, update_configuration
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fence_edit import FenceEdit, with_fence_edit
 from corotui.pacemaker.query import fetch_cib
@@ -175,11 +175,14 @@ class FencingRun:
             try:
                 self._is_write_unknown = True
                 await update_configuration(shell, cib, after)
-            except (CibChangedError, CommandError) as error:
+            except CibChangedError:
                 self._is_write_unknown = False
                 tries += 1  # resource agents change permanent node attributes, which is harmless
-                if isinstance(error, CommandError) or tries == _TRIES:
+                if tries == _TRIES:
                     raise
+            except CommandError as error:
+                self._is_write_unknown = error.returncode in UNCONFIRMED_CODES
+                raise
             else:
                 self._is_write_unknown = False
                 self._written.append(edit)
