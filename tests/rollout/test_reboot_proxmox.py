@@ -13,6 +13,8 @@ from corotui.errors import WorkError
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.node import service
+from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot import cycle_run, gates, proxmox_drain
 from corotui.rollout.reboot.cycle import NodeReboot
 from corotui.rollout.reboot.cycle_run import CycleContext, NodeAccess, SurpriseError
@@ -20,15 +22,18 @@ from corotui.rollout.reboot.model import NodeCycle, RebootPlan, RebootRequest
 from corotui.rollout.reboot.plan_text import plan_sentences
 from corotui.rollout.reboot.proxmox_plan import GUESTS, HA, GuestPlan, plan_guests
 from corotui.rollout.reboot.proxmox_state import parse_running_guests
-from corotui.rollout.reboot.record import RebootRecord, read_reboot
+from corotui.rollout.reboot.record import NodeProgress, RebootRecord, read_reboot
+from corotui.rollout.reboot.recovery import InterruptedReboot, plan_reboot_recovery
 from corotui.rollout.reboot.result import describe_leftovers
 from corotui.rollout.reboot.returning import ReturningNode
 from corotui.rollout.reboot.run import RebootRun
+from corotui.rollout.reboot.system import BootState
 from corotui.ssh.fanout import StopRequest
 from corotui.ssh.remote_script import OutputSection
+from tests.support import stacks
 from tests.support.fake_shell import Request
 from tests.support.rollout.fake_proxmox_ha import FakeGuest, FakeProxmox
-from tests.support.rollout.plan_builder import NAMES
+from tests.support.rollout.plan_builder import CONF, NAMES, inputs_of
 
 QM_LIST = """\
 vm 103 - unable to parse value of 'cores'
@@ -106,6 +111,12 @@ async def test_plan_begins_with_empty_node_and_ends_with_master() -> None:
 async def test_refusals_for_one_node(settings: dict[str, Any], expected: set[tuple[str, str | None]]) -> None:
     planned = await plan(cluster(**settings), "node1")
     assert {(refusal.code, refusal.node) for refusal in planned.refusals} == expected
+
+
+async def test_node_with_both_proxmox_and_pacemaker_is_refused() -> None:
+    cycles = [NodeCycle("node1", is_proxmox=True, runs_pacemaker=True), NodeCycle("node2", is_proxmox=True)]
+    (refusal,) = (await plan_guests(cycles, NAMES, cluster().shells)).refusals
+    assert (refusal.code, refusal.node, refusal.override) == ("proxmox", "node1", None)
 
 
 class KilledError(Exception):
@@ -306,3 +317,51 @@ async def test_recovery_after_a_kill_at_any_request(undoes: bool) -> None:
             await reboot.node().undo()
         assert_at_home(proxmox)
     assert number > 30
+
+
+async def recovery_of(
+    progress: NodeProgress, *, moved: tuple[str, ...] = (), stopped: tuple[str, ...] = (), undo: bool = False
+) -> RecoveryPlan:
+    """Plan the recovery of a reboot of node1 and node2, after the guests in `moved` have left node1."""
+    proxmox = cluster()
+    cycles = (await plan(proxmox, "node1", "node2")).cycles[::-1]
+    record = RebootRecord(RebootRequest(), "job", "pve", "", 0, cycles, nodes=(progress,))
+    for name in moved:
+        proxmox.guests[name].node = "node3"
+    snapshots = stacks.cluster(stopped=stopped)
+    ring = stacks.ring_of(snapshots)
+    situation = Situation(inputs_of(CONF, snapshots, ring=ring), ring)
+    reboot = InterruptedReboot(1, "Reboot", record)
+    return await plan_reboot_recovery(reboot, situation, proxmox.shells, ExpectedRing(NAMES), undo=undo)
+
+
+@pytest.mark.parametrize(
+    ("progress", "settings", "started", "restarted"),
+    [
+        ({}, {}, (), ("node1", "node2")),
+        ({}, {"undo": True}, (), ()),
+        ({"is_stopped": True}, {}, (), ("node1", "node2")),
+        ({"is_stopped": True, "rebooted_from": "1"}, {}, (), ("node1", "node2")),
+        ({"is_stopped": True, "rebooted_from": "0"}, {}, (), ("node2",)),
+        ({"is_stopped": True, "rebooted_from": "0"}, {"stopped": ("node1",)}, ("node1",), ("node2",)),
+        ({"rebooted_from": "0", "after": BootState("1")}, {}, (), ("node2",)),
+    ],
+)
+async def test_recovery_announces_a_join_only_for_a_node_that_has_left(
+    progress: dict[str, Any], settings: dict[str, Any], started: tuple[str, ...], restarted: tuple[str, ...]
+) -> None:
+    impact = (await recovery_of(NodeProgress("node1", is_drained=True, **progress), **settings)).impact
+    assert (impact.started, impact.restarted) == (started, restarted)
+
+
+async def test_recovery_stays_approved_if_the_rebooting_node_joins_meanwhile() -> None:
+    progress = NodeProgress("node1", is_drained=True, is_stopped=True, rebooted_from="0")
+    assert (await recovery_of(progress, stopped=("node1",))).fingerprint == (await recovery_of(progress)).fingerprint
+
+
+@pytest.mark.parametrize("moved", [(), ("vm:101",), ("vm:101", "ct:200")])
+async def test_recovery_lists_only_the_guests_that_have_not_left(moved: tuple[str, ...]) -> None:
+    recovery = await recovery_of(NodeProgress("node1", is_drained=True), moved=moved)
+    text = " ".join(recovery.summary)
+    assert tuple(name for name in ("vm:101", "ct:200") if name not in text) == moved
+    assert recovery.reboot.cycles[0].guests == ("ct:200", "vm:101")  # the run still waits for all of them

@@ -82,7 +82,8 @@ class RecoveryPlan:
     @property
     def fingerprint(self) -> Fingerprint:
         """A summary of the plan's inputs and actions. Comparing two summaries shows whether the plan is out of date."""
-        return {**self.observed, "the journal": (self.run_id, self.action), "the impact": self.impact}
+        # The fingerprint of the continued plan takes precedence, because it may ignore a part of the impact.
+        return {"the impact": self.impact, **self.observed, "the journal": (self.run_id, self.action)}
 
     @property
     def summary(self) -> tuple[str, ...]:

@@ -156,7 +156,8 @@ class RebootPlan:
             "the steps": tuple(replace(cycle, attributes=()) for cycle in self.cycles),
             "the boot of a node": self.boot_ids,
             "the health of the cluster": self.tolerated,
-            "the impact": self.impact,
+            # The steps name the nodes. One that is rebooting can leave or join while its recovery is approved.
+            "the impact": replace(self.impact, started=(), restarted=()),
         }
 
     def to_json(self) -> dict[str, object]:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 
 from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.directory import Directory
+from corotui.errors import CorotuiError
 from corotui.pacemaker.scenario import Scenario
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.approval import Approved, raise_if_changed, verify
@@ -32,8 +33,10 @@ from corotui.rollout.reboot.model import NodeCycle, RebootPlan
 from corotui.rollout.reboot.moves import moves_of
 from corotui.rollout.reboot.plan_text import describe_guest_moves, describe_moves, plan_sentences, quoted_command
 from corotui.rollout.reboot.planner import plan_reboot
+from corotui.rollout.reboot.proxmox_state import read_ha
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, read_reboot
 from corotui.rollout.reboot.run import RebootRun
+from corotui.rollout.reboot.system import read_boot_state
 from corotui.ssh.fanout import Shells
 from corotui.ssh.lock import lock_nodes
 
@@ -97,17 +100,26 @@ async def _plan_rest(
         del cycles[len(out) :]
     predictor = settings_predictor(situation)
     checks = []
+    started: tuple[str, ...] = ()
+    restarted = tuple(cycle.node for cycle in cycles[len(out) :])
+    shown = list(cycles)
     if current is not None:
         cycle = await _with_return(cycles[0], current, situation, shells)
         if cycle.returning and not record.allows_moves:
             what = f"When {cycle.node} returns, Pacemaker would {describe_moves(cycle.returning)}."
             checks.append(Refusal("pacemaker", what, None, "Use --allow-pacemaker to proceed.", Override.PACEMAKER))
         cycles[0] = cycle
+        shown[0] = replace(cycle, guests=await _guests_left(cycle, current, shells))
+        if current.node not in situation.current.members:
+            started = out
+        elif await _will_leave(current, shells, undo=undo):
+            restarted = (*out, *restarted)
     names = tuple(cycle.node for cycle in cycles)
+    stays = set(out).isdisjoint((*started, *restarted))
     impact = Impact(
         QuorumImpact(QuorumEffect.KEPT if situation.current.quorate else QuorumEffect.REGAINED),
-        started=out,
-        restarted=names[len(out) :],
+        started=started,
+        restarted=restarted,
         services=tuple(_service_impacts(cycles)),
         rollback=Rollback.STOP,
     )
@@ -120,7 +132,7 @@ async def _plan_rest(
     return RebootPlan(
         record.request,
         tuple(cycles),
-        tuple(_describe_rest(record, cycles, undo=undo)),
+        tuple(_describe_rest(record, shown, stays=stays, undo=undo)),
         failed_checks=tuple(checks),
         impact=impact,
         tolerated=record.tolerated,
@@ -149,6 +161,29 @@ async def _with_return(cycle: NodeCycle, progress: NodeProgress, situation: Situ
     return replace(cycle, returning=moves_of(now.simulation) or cycle.returning)
 
 
+async def _guests_left(cycle: NodeCycle, progress: NodeProgress, shells: Shells) -> tuple[str, ...]:
+    """Return the guests that still have to leave the current node. If that is unknown, return the planned ones."""
+    if progress.is_stopped or progress.after is not None or not cycle.guests:
+        return ()
+    try:
+        return (await read_ha(shells.shell(cycle.node))).local
+    except CorotuiError:
+        return cycle.guests
+
+
+async def _will_leave(progress: NodeProgress, shells: Shells, *, undo: bool) -> bool:
+    """True if the current node, which is a member, may still leave the cluster for its reboot."""
+    if progress.after is not None:
+        return False
+    if not progress.rebooted_from:
+        return not undo
+    try:
+        state = await read_boot_state(shells.shell(progress.node))
+    except CorotuiError:
+        return True
+    return state.boot_id == progress.rebooted_from
+
+
 def _service_impacts(cycles: list[NodeCycle]) -> Iterator[ServiceImpact]:
     moves = [move for cycle in cycles for move in (*cycle.leaving, *cycle.returning)]
     for name in dict.fromkeys(move.service for move in moves):
@@ -156,14 +191,14 @@ def _service_impacts(cycles: list[NodeCycle]) -> Iterator[ServiceImpact]:
         yield ServiceImpact(name, ServiceEffect.SWITCHES_OVER if has_successor else ServiceEffect.INTERRUPTED)
 
 
-def _describe_rest(record: RebootRecord, cycles: list[NodeCycle], *, undo: bool) -> Iterator[str]:
+def _describe_rest(record: RebootRecord, cycles: list[NodeCycle], *, stays: bool, undo: bool) -> Iterator[str]:
     current = record.current
     if current is None:
         yield "End the reboot. No node is changed." if undo else "Wait until the cluster is healthy."
         if cycles:
             yield from plan_sentences(record.request, cycles, ())
         return
-    steps = format_list(list(_remaining_steps(record, current, cycles[0], undo=undo)))
+    steps = format_list(list(_remaining_steps(record, current, cycles[0], stays=stays, undo=undo)))
     if undo:
         yield f"{current.node} is out of service. What is left: {steps}."
         yield "Then end the reboot. Nothing that the command has installed is removed."
@@ -173,14 +208,17 @@ def _describe_rest(record: RebootRecord, cycles: list[NodeCycle], *, undo: bool)
     yield f"{current.node} has already begun. What is left: {steps}."
 
 
-def _remaining_steps(record: RebootRecord, current: NodeProgress, cycle: NodeCycle, *, undo: bool) -> Iterator[str]:
+def _remaining_steps(
+    record: RebootRecord, current: NodeProgress, cycle: NodeCycle, *, stays: bool, undo: bool
+) -> Iterator[str]:
     request = record.request
     if current.after is None and current.rebooted_from:
-        yield "wait until it has rebooted"
+        if not stays:
+            yield "wait until it has rebooted"
     elif current.after is None and not undo:
         if cycle.leaving:
             yield describe_moves(cycle.leaving)
-        if cycle.guests and not current.is_stopped:
+        if cycle.guests:
             yield describe_guest_moves(cycle.guests)
         if not current.is_stopped and not cycle.is_proxmox:
             yield "stop the stack"
@@ -188,7 +226,7 @@ def _remaining_steps(record: RebootRecord, current: NodeProgress, cycle: NodeCyc
             again = " again" if current.exit_code else ", or wait for it if it is running"
             yield f"run {quoted_command(request.command)}{again}"
         yield "reboot if that is needed" if request.if_needed and request.command else "reboot"
-    yield "bring it back into the cluster"
+    yield "check that it can run services" if stays else "bring it back into the cluster"
     if cycle.ha_name and current.is_drained:
         yield "end its maintenance mode, so that HA moves its guests back"
     if cycle.returning:
