@@ -15,6 +15,7 @@ from hypothesis import settings
 from corotui.cluster.known_secrets import KNOWN_SECRETS
 from tests.support.compiled_code import keep_compiled_code
 from tests.support.fake_dependencies import restore_dependencies
+from tests.support.safe_parsing import parse_without_garbage_collection
 
 # A deadline per example would only measure the load of the machine. The seed is set in pyproject.toml, and
 # `--hypothesis-seed=N` selects other examples. Hypothesis would ignore both in CI, where it derandomizes by default.
@@ -26,6 +27,7 @@ os.environ["XDG_STATE_HOME"] = tempfile.mkdtemp(prefix="corotui-tests-state-")
 atexit.register(shutil.rmtree, os.environ["XDG_STATE_HOME"], ignore_errors=True)
 
 keep_compiled_code()
+parse_without_garbage_collection()
 # Textual creates seven caches per rendered line. By default, garbage collection takes a third of a console test.
 gc.set_threshold(100_000)
 

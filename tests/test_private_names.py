@@ -7,6 +7,7 @@ that each name in PRIVATE_NAMES still exists, and that the source uses no privat
 from __future__ import annotations
 
 import ast
+import gc
 import inspect
 import pkgutil
 import textwrap
@@ -118,6 +119,24 @@ def used_names(tree: ast.AST, own: set[str]) -> Iterator[str]:
 def test_private_name_still_exists_in_library(name: str, owner: str) -> None:
     found = pkgutil.resolve_name(owner)
     assert name in (members_of(found) if isinstance(found, type) else vars(found))
+
+
+def test_parsing_survives_a_finalizer_that_also_parses() -> None:
+    class Garbage:
+        def __init__(self) -> None:
+            self.cycle = self
+
+        def __del__(self) -> None:
+            ast.parse("x")
+
+    thresholds = gc.get_threshold()
+    gc.collect(0)
+    gc.set_threshold(100)
+    try:
+        Garbage()
+        assert len(ast.parse("x = 1\n" * 1000).body) == 1000
+    finally:
+        gc.set_threshold(*thresholds)
 
 
 def test_every_private_name_in_the_source_is_listed() -> None:

@@ -62,6 +62,10 @@ class _Protocol(SubprocessStreamProtocol):
         self.exited = asyncio.Event()
         """Set when the process has exited."""
 
+    def pipe_connection_lost(self, fd: int, exc: Exception | None) -> None:
+        # A command need not read its stdin. Python 3.11.2 would log that as an exception that was never retrieved.
+        super().pipe_connection_lost(fd, None if fd == 0 else exc)
+
     def process_exited(self) -> None:
         super().process_exited()
         self.exited.set()

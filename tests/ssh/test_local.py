@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import gc
 import subprocess
 import sys
 
@@ -33,6 +35,15 @@ async def test_command_does_not_inherit_stdin(shell: Shell) -> None:
     """Otherwise a command could consume key presses meant for the console."""
     result = await shell.run("readlink /proc/self/fd/0")
     assert result.text.startswith("pipe:")
+
+
+async def test_command_that_ignores_its_input_logs_no_exception(shell: Shell, caplog: pytest.LogCaptureFixture) -> None:
+    gc.collect()
+    caplog.clear()
+    assert (await shell.run("true", stdin=bytes(1 << 20))).ok
+    await asyncio.sleep(0.05)
+    gc.collect()
+    assert caplog.records == []
 
 
 def test_asyncssh_is_not_imported_before_the_first_connection() -> None:
