@@ -80,7 +80,9 @@ def parse_report(node: str, sections: Mapping[str, OutputSection], taken_at: flo
     text = partial(text_of, sections)
     values = tools.parse_map(text("cmap")) if "cmap" in sections else tools.parse_objects(text("objects"))
     stats = tools.parse_map(text("stats"))
-    quorum = tools.parse_quorum(text("quorumtool"))
+    # A part of this output looks valid, but has fewer members, votes or flags.
+    is_cut_off = sections.get("quorumtool", MISSING_SECTION).is_cut_off
+    quorum = None if is_cut_off else tools.parse_quorum(text("quorumtool"))
     counts = [
         ("corosync-quorumtool", "members", len(quorum.members) if quorum else 0, MAX_NODES),
         ("corosync-cmapctl", "members", len(tools.member_ids(values)), MAX_NODES),
@@ -138,6 +140,9 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     if hung_tools:
         reason = ErrorReason.TIMEOUT
         error = "; ".join(hung_tools)
+    elif cut_off := [name for name, section in report.sections.items() if section.is_cut_off]:
+        reason = ErrorReason.OTHER
+        error = f"the output of `{cut_off[0]}` was cut off"
     elif responded:
         error = _explain_missing_quorum(report, flags)
         reason = ErrorReason.OTHER if error else None

@@ -34,6 +34,7 @@ Other sections are decoded as UTF-8.
 """
 
 _SECTION_LIMIT = 1 << 20
+_KILLED = range(129, 160)  # the exit codes with which sh and sudo report a signal
 _COMMENT = re.compile(r"^ *#.*\n", re.MULTILINE)
 _FUNCTION = re.compile(r"^(\w+)\(\) \{(?: [^\n]*\}|\n.*?^\})\n", re.MULTILINE | re.DOTALL)
 _WORD = re.compile(r"\w+")
@@ -197,6 +198,11 @@ class OutputSection:
         return self.exit_code == TIMEOUT_EXIT_CODE or bool(self.hung_tools)
 
     @property
+    def is_cut_off(self) -> bool:
+        """True if the output ends inside the section, although it reached no limit of size or time."""
+        return self.exit_code is None and not self.timed_out and self.limit is None
+
+    @property
     def is_complete(self) -> bool:
         """True if the section's output is complete."""
         return self.exit_code is not None and not self.timed_out and self.limit is None
@@ -245,7 +251,7 @@ class FramedScript:
         """Run the script on a node and return its output sections by name.
 
         If the script is terminated because of a timeout or too much output, the sections received so far are returned.
-        Raises the errors of `Shell.run`, and WorkError if the output contains no section.
+        Raises the errors of `Shell.run`, and WorkError if the output contains no section or the script was killed.
         """
         sentinel = new_sentinel()
         begun = f"{sentinel} begin ".encode()
@@ -260,6 +266,9 @@ class FramedScript:
         else:
             if begun not in result.stdout:
                 raise script_failed(result, "the node's sh did not run the script")
+            if result.exit_code is None or result.exit_code in _KILLED:  # between two sections, nothing else shows that
+                what = f"The query `{self.name}` was killed by a signal."
+                raise WorkError(what, node=shell.node, next_step="Check whether the node is out of memory.")
             stdout = result.stdout
             is_late = False
             is_cut = result.truncated

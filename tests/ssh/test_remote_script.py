@@ -128,6 +128,11 @@ async def test_sections_before_truncation_are_kept(shell: LocalShell, flood: str
     assert "3 KiB" in truncation
 
 
+async def test_script_that_is_killed_between_sections_raises_error(shell: LocalShell) -> None:
+    with pytest.raises(WorkError):
+        await script("section first true", "kill -9 $$", "section second true").run(shell)
+
+
 async def test_timeout_error_reports_the_tool_that_timed_out() -> None:
     shell = FakeShell(local_processes())
     text = "set -e; echo before; echo given | limit 5 cat; output=$(limit 1 sleep 100); echo after"

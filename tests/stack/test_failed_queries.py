@@ -20,6 +20,7 @@ from corotui.cli.main import main
 from corotui.doctor.examine import examine
 from corotui.errors import RefusedError
 from corotui.ring.model import NodeView
+from corotui.ring.node_report import make_view, parse_report
 from corotui.rollout.approval import approve
 from corotui.rollout.model import Repair, ServiceRequest
 from corotui.rollout.plan.planner import make_plan
@@ -27,6 +28,8 @@ from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.rollout.plan.recovery import finishing_impact, rollback_impact
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation
+from corotui.rollout.plan.unknowns import is_unread
+from corotui.ssh.remote_script import split_sections
 from corotui.stack.model import StackQuery
 from corotui.stack.unknowns import IMPACT_UNKNOWN
 from tests.support import stacks
@@ -174,6 +177,21 @@ def test_change_is_refused_if_the_simulation_fails(command: str) -> None:
 def test_change_is_refused_if_the_ring_query_is_cut_off_before_the_votes() -> None:
     result = run(failing(recording(*CHANGES["stop"]), "ring", "cmap", is_cut_off, "node1"))
     assert (result.is_accepted, result.is_unknown) == (False, True)
+
+
+@pytest.mark.parametrize("command", ["qdevice add", "qdevice remove"])
+def test_view_is_unread_wherever_the_ring_query_is_cut_off(command: str) -> None:
+    output = next(reply.stdout for reply in recording(*CHANGES[command]).replies if reply.query == "sh ring")
+    sentinel = output.split()[0]
+
+    def is_usable(length: int) -> bool:
+        sections = split_sections(output[:length].encode("latin-1"), sentinel)
+        return not is_unread(make_view(parse_report("node1", sections, 0.0), {}))
+
+    begin = output.index(f"{sentinel} begin quorumtool")
+    end = output.index("\n", output.index(f"{sentinel} end quorumtool")) + 1
+    assert is_usable(end)
+    assert list(filter(is_usable, (*range(0, begin, 97), *range(begin, end)))) == []
 
 
 def test_flag_overrides_an_unknown_impact() -> None:
