@@ -25,6 +25,7 @@ from corotui.conf.constants import AUTHKEY_PATH
 from corotui.doctor.causes import (
     daemon,
     discarded_packets,
+    failover_test,
     files,
     general_checks,
     host_network,
@@ -43,6 +44,7 @@ from corotui.doctor.causes import (
 from corotui.doctor.context import DiagnosisContext, addresses_of, affected_nodes
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.explanations import with_errors_and_differences
+from corotui.doctor.injected_fault import InjectedFaultKind
 from corotui.doctor.traffic import has_recent_errors
 from corotui.messages import start_reasons
 from corotui.ring import pmxcfs
@@ -52,6 +54,7 @@ from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
 _MAX_EVIDENCE = 8
 _PACKET_CODES = frozenset({"silent-drop", LINK_DOWN, "path-mtu-small", PACKET_LOSS})
 _LINK_SYMPTOMS = (LINK_DOWN, PACKET_LOSS, SETTLING)
+_DEVICE_SYMPTOMS = (*qnetd.SYMPTOMS, "qnetd-unreached")
 _NO_CAUSE_CODES = frozenset({SETTLING, UNEXPLAINED})
 _PROBLEM_SEVERITIES = (Severity.ERROR, Severity.WARNING)
 _PROBE_CURRENT = 60.0
@@ -97,7 +100,21 @@ def _start_failure(*reasons: str) -> NodeCheck:
     return partial(daemon.start_failed, reasons=reasons)
 
 
+def _injected(kind: InjectedFaultKind) -> ClusterCheck:
+    return partial(failover_test.active_fault, kind=kind)
+
+
 _CAUSES: tuple[KnownCause, ...] = (
+    # The faults of a failover test need no fix.
+    KnownCause(
+        _injected(InjectedFaultKind.CLUSTER_TRAFFIC),
+        explains=(*_LINK_SYMPTOMS, *_DEVICE_SYMPTOMS, "silent-drop", "link-flaps", UNEXPLAINED),
+        explains_everywhere=(SETTLING,),
+    ),
+    KnownCause(_injected(InjectedFaultKind.DEVICE_TRAFFIC), explains=_DEVICE_SYMPTOMS),
+    KnownCause(_injected(InjectedFaultKind.KILLED), explains=("daemon-stopped", LINK_DOWN, UNEXPLAINED)),
+    KnownCause(_injected(InjectedFaultKind.STANDBY), explains=("node-standby",)),
+    KnownCause(_per_node(failover_test.expired_table, lambda node: node.reachable)),
     # A node that Proxmox VE has removed must stay off, so nothing else is reported or offered for it.
     KnownCause(proxmox.removed_nodes, explains=(_EVERYTHING,)),
     KnownCause(_per_node(files.not_a_member, lambda node: node.has_complete_facts), explains=(_EVERYTHING,)),
@@ -366,6 +383,8 @@ def rule_out(context: DiagnosisContext, finding: Finding) -> tuple[str, ...]:
     """Return the causes that the evidence excludes for an error on a single node, with the reason for each."""
     node = context.node(finding.node) if finding.node else None
     if node is None or not node.facts.taken_at or finding.severity is not Severity.ERROR:
+        return ()
+    if finding.code == failover_test.FAILOVER_TEST:
         return ()
     # The causes below are about corosync.
     if finding.code in pmxcfs.CODES or finding.code.startswith(pacemaker.CODE_PREFIXES):

@@ -19,6 +19,7 @@ from corotui.cluster.text import lines_of
 from corotui.conf.document import conf_nodes
 from corotui.conf.document import parse as parse_conf
 from corotui.doctor.evidence import ConfTest, NodeEvidence, resolved
+from corotui.doctor.injected_fault import FAULT_SECTION, parse_injected_fault, without_test_rules
 from corotui.doctor.loaded_files import LOADED_SECTION, parse_loaded_files
 from corotui.doctor.network_state import NETWORK_SECTIONS, parse_network_state
 from corotui.errors import CorotuiError, NodeUnreachableError
@@ -200,7 +201,8 @@ async def _collect_node(shell: Shell, names: Sequence[str]) -> NodeEvidence:
     return NodeEvidence(
         shell.node,
         make_view(report, {}),
-        facts=facts,
+        facts=without_test_rules(facts),
+        injected=parse_injected_fault(sections, facts),
         report=report,
         unit=facts.corosync.service,
         processes=processes,
@@ -378,6 +380,7 @@ section stack-log stack_log
 section log logs
 section log-refused printf %s "$refused"
 """
+    + FAULT_SECTION
     + LOADED_SECTION
     + NETWORK_SECTIONS
     + QDEVICE_SECTIONS,

@@ -8,7 +8,7 @@ from typing import Final
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
-from corotui.doctor.causes.quorum import RECENTLY_LOST
+from corotui.doctor.causes.quorum import MANY_LOSSES, RECENTLY_LOST
 from corotui.doctor.context import affected_nodes
 from corotui.doctor.symptoms import DAEMON_CODES
 from corotui.incidents.change_text import error_text
@@ -23,6 +23,7 @@ LOGS_MISSING: Final = "logs-missing"
 """Finding code for logs that were needed but are not available."""
 RECENT: Final = 24 * 3600
 """The age in seconds up to which the doctor mentions an incident."""
+_LOSS_PERIOD = 1800  # seconds of the journal in which the doctor counts a node's losses
 _MAX_LISTED = 5
 _MAX_ARCHIVED = 20
 _STOPS = (
@@ -64,6 +65,8 @@ def incident_finding(incident: Incident, command: str = "") -> Finding:
 
 def _is_failure(incident: Incident) -> bool:
     """An administrator who moves or disables a resource without sudo leaves only the scheduler's decision."""
+    if incident.is_completed_test:
+        return False
     if incident.trigger.kind is TriggerKind.VOTES_CHANGED and not incident.fencings:
         return any(downtime.resource for downtime in incident.downtimes)  # a second node costs the first its quorum
     return not incident.is_orderly and incident.kind not in (
@@ -80,6 +83,7 @@ def archived_findings(incidents: Sequence[Incident]) -> list[Finding]:
 
 def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> tuple[Finding, ...]:
     """Return the findings, explained by the incidents, with a recent incident after the current problems."""
+    findings = list(_without_tested_losses(findings, incidents, now))
     recent = [incident for incident in incidents if _is_failure(incident) and incident.end >= now - RECENT]
     recent = [incident for incident in recent if not any(_is_reported(incident, finding) for finding in findings)]
     if not recent:
@@ -94,6 +98,20 @@ def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], n
     current = [index for index, finding in enumerate(explained, 1) if _is_current_problem(finding)]
     explained.insert(max(current, default=0), _recent_finding(recent))
     return tuple(explained)
+
+
+def _without_tested_losses(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> Iterator[Finding]:
+    """Yield the findings. A node's recent losses become a note about the test if completed tests caused all of them."""
+    for finding in findings:
+        losses = [item for item in incidents if finding.node in item.nodes and item.end >= now - _LOSS_PERIOD]
+        failures = [item for item in losses if _is_failure(item)]
+        tests = [item for item in losses if item.is_completed_test and item.fencings]
+        if finding.code != RECENTLY_LOST or not tests:
+            yield finding
+        elif not failures:
+            yield incident_finding(tests[-1])
+        else:
+            yield finding if len(failures) >= MANY_LOSSES else replace(finding, severity=Severity.INFO)
 
 
 def _is_reported(incident: Incident, finding: Finding) -> bool:
@@ -142,7 +160,8 @@ def _explained(finding: Finding, incidents: Sequence[Incident]) -> Finding:
 
 
 def _last_loss(finding: Finding, incidents: Sequence[Incident]) -> Incident | None:
-    return _latest([incident for incident in incidents if _has_lost_token(incident)], finding.node or "")
+    losses = [incident for incident in incidents if _has_lost_token(incident) and not incident.is_completed_test]
+    return _latest(losses, finding.node or "")
 
 
 def _has_lost_token(incident: Incident) -> bool:

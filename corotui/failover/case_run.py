@@ -136,6 +136,9 @@ class CaseRun:
                 await run.wait("the state of all nodes", _AFTERMATH, self._watch_aftermath(watch))
 
     async def _cause_fault(self) -> None:
+        if self._case.case.resets_node:
+            peers = [node for node in self._run.expected_ring.nodes if node != self._case.target]
+            await on_each(peers, lambda node: faults.announce(self._run.shell(node), self._case))
         results = await on_each(self._case.nodes, lambda node: faults.cause_fault(self._run.shell(node), self._case))
         results.raise_first()
 

@@ -12,10 +12,12 @@ from corotui.directory import Directory
 from corotui.directory.files import LocalWriteError
 from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.failover.case_run import CaseRun
+from corotui.failover.logged import add_log_evidence
 from corotui.failover.model import CaseChoice, FailoverPlan
-from corotui.failover.probe import Prober, describe_probe
+from corotui.failover.probe import Prober, name_probe
 from corotui.failover.record import FailoverRecord
 from corotui.failover.refusals import find_excess
+from corotui.failover.report_file import with_report
 from corotui.failover.result import describe_end
 from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_fault, describe_result
@@ -72,7 +74,7 @@ async def execute_failover(approved: Approved[FailoverPlan], context: FailoverCo
                 plan.expected_ring,
                 plan.cases,
                 plan.skipped,
-                probe="" if request.probe is None else describe_probe(request.probe),
+                probe="" if request.probe is None else name_probe(request.probe),
                 boot_timeout=request.boot_timeout,
                 check_timeout=request.check_timeout,
                 report_path=request.report_path,
@@ -106,6 +108,7 @@ async def run_to_end(test: FailoverRun, work: Awaitable[None]) -> Outcome:
             test.update(stop=f"{place}{error.what.rstrip('.')}.")
     record = test.record
     outcome = describe_end(record, is_interrupted=isinstance(failure, HaltedError) or test.context.stop.requested)
+    outcome = with_report(outcome, record, steps.report)
     if record.is_open:
         steps.journal.end(steps.run_id, RunState.OPEN)
     elif not record.results:
@@ -131,6 +134,7 @@ async def _run_cases(test: FailoverRun, approved: Approved[FailoverPlan], plan_a
             case = CaseRun(test, plan, prober)
             await case.check()
             await case.run()
+        await add_log_evidence(test)
         result = test.record.results[-1]
         text = f"Result of {result.plan.title}: {describe_result(result)}."
         test.note(text, is_warning=bool(result.problems))

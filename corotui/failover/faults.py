@@ -11,12 +11,10 @@ from contextlib import suppress
 
 from corotui.cluster.commands import command
 from corotui.errors import CommandTimeoutError, NodeUnreachableError
+from corotui.failover.marks import TABLE, UNIT
 from corotui.failover.model import BlockedPorts, CasePlan, FailoverCase
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import CommandResult, Shell
-
-UNIT = "corotui-failover-test"
-TABLE = "corotui_failover_test"
 
 _DISARM = f"systemctl stop {UNIT}.timer {UNIT}.service 2>/dev/null; systemctl reset-failed {UNIT}.service 2>/dev/null\n"
 
@@ -65,6 +63,11 @@ def _announcement(plan: CasePlan) -> str:
     """Return the command for the log line with which `corotui why` attributes an incident to the test."""
     text = command(f"corotui failover test: {plan.case} on {plan.pacemaker_name or 'the cluster'}, user ")
     return f'logger -t corotui {text}"${{SUDO_USER:-root}}"'
+
+
+async def announce(shell: Shell, plan: CasePlan) -> None:
+    """Log the fault on a peer of the target, whose reset destroys its own last lines."""
+    await shell.run(_announcement(plan), privileged=True, timeout=5)
 
 
 def _standby(plan: CasePlan, change: str) -> str:

@@ -54,6 +54,11 @@ def describe_probe(probe: ClientProbe) -> str:
     return f"TCP port {probe.port} of {probe.host}"
 
 
+def name_probe(probe: ClientProbe) -> str:
+    """Return the probe for the journal and the report. A command may have a password that nothing marks as such."""
+    return "the probe command" if probe.command else describe_probe(probe)
+
+
 def outage_seconds(attempts: Sequence[ProbeAttempt], now: float) -> float:
     """Return the total time without a successful attempt. An outage that has not ended counts until `now`. Pure."""
     successes = sorted((attempt for attempt in attempts if not attempt.error), key=lambda attempt: attempt.ended)
@@ -86,8 +91,8 @@ class Prober:
         """Return why the service does not work, or "" if the last attempt that began after `since` has succeeded."""
         last = max(self.attempts, key=lambda attempt: attempt.began, default=None)
         if last is None or last.began < since:
-            return f"{describe_probe(self._probe)} does not respond"
-        return f"{describe_probe(self._probe)} fails ({last.error})" if last.error else ""
+            return f"{name_probe(self._probe)} does not respond"
+        return f"{name_probe(self._probe)} fails ({last.error})" if last.error else ""
 
     async def _repeat(self) -> None:
         async with asyncio.TaskGroup() as group:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from corotui.cluster.phrasing import format_list
 from corotui.directory import Directory
 from corotui.failover.execute import FailoverContext, run_to_end
+from corotui.failover.logged import add_log_evidence
 from corotui.failover.model import CaseStep
 from corotui.failover.record import FailoverRecord, read_failover
 from corotui.failover.restoration import Restoration
@@ -87,6 +88,7 @@ async def recover_test(
 async def _restore(test: FailoverRun) -> None:
     current = test.record.current
     if current is None:
+        await add_log_evidence(test)
         return
     restoration = Restoration(test.record, current.plan, test.context)
     run = restoration.run
@@ -98,3 +100,4 @@ async def _restore(test: FailoverRun) -> None:
     async with run.step(CaseStep.VERIFY, "") as step:
         await restoration.wait_until_healthy()
         step.detail = "the cluster is healthy"
+    await add_log_evidence(test)

@@ -13,6 +13,7 @@ from corotui.incidents.background import logged_errors, with_background
 from corotui.incidents.changes import find_changes
 from corotui.incidents.downtime import service_downtime
 from corotui.incidents.episodes import QUIET, Episode, Signal, find_episodes
+from corotui.incidents.failover_tests import attribute_episode, attribute_interruption
 from corotui.incidents.fencing import WATCHDOG_METHODS, find_fencings
 from corotui.incidents.index import TIME, EventIndex
 from corotui.incidents.interruptions import group_interruptions, interruption_trigger
@@ -81,7 +82,7 @@ def analyse_index(index: EventIndex, since: float | None) -> IncidentReport:
     drafts = _drafts(index, episodes)
     unexplained = _assign_outages(index, drafts, changes)
     for group in group_interruptions(unexplained):
-        trigger = interruption_trigger(index, group[0])
+        trigger = attribute_interruption(index, interruption_trigger(index, group[0]))
         reacted = _end_of_reaction(index, trigger.at, group[-1].start)
         drafts.append(_Draft(Episode(nodes={trigger.node}), trigger, reacted=reacted, downtimes=group))
     owners = {id(event): episode for episode in episodes for _, event in episode.signals}
@@ -114,6 +115,7 @@ def _drafts(index: EventIndex, episodes: Sequence[Episode]) -> list[_Draft]:
         trigger = find_trigger(loss)
         fencings = [fencing for fencing in loss.fencings if not _is_formality(fencing, trigger)]
         failures = list(episode_failures(episode, trigger, fencings, loss.lost_nodes))
+        trigger = attribute_episode(loss, trigger, previous.first if previous else -inf)
         reacted = _end_of_reaction(index, episode.first, episode.last)
         drafts.append(_Draft(episode, trigger, fencings, loss.lost_nodes, earliest, reacted, failures))
     for draft, following in pairwise(drafts):

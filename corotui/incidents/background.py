@@ -109,7 +109,7 @@ def with_background(
     # The trigger may already be a command.
     known = {id(event) for event in trigger.evidence}
     listed = tuple(change for change in listed if id(change.evidence[0]) not in known)
-    if incident.planned:
+    if incident.planned or trigger.kind is TriggerKind.FAILOVER_TEST:
         listed = ()
     if any(change.is_cause and change.kind is not LoggedChangeKind.CONFIGURATION for change in listed):
         errors = [error for error in errors if error.gives_reason]

@@ -103,6 +103,7 @@ def fenced_departures(incidents: Sequence[Incident], *, ahead: float = 0.0) -> I
         has_ended = trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE) or (
             trigger.kind in (TriggerKind.DAEMON_DIED, TriggerKind.OUT_OF_MEMORY) and trigger.subject == "corosync"
         )
+        has_ended = has_ended or (trigger.kind, trigger.action) == (TriggerKind.FAILOVER_TEST, "kill-corosync")
         losses = (entry.at for entry in incident.timeline if entry.event.left or entry.event.kind is LogKind.TOKEN_LOST)
         lost_at = min(losses, default=inf)
         for fencing in incident.fencings:
@@ -122,12 +123,13 @@ def _began(fencing: Fencing) -> float:
 
 
 def _fencings(incidents: Sequence[Incident]) -> Iterator[RingEvent]:
-    for fencing in (fencing for incident in incidents for fencing in incident.fencings):
+    for trigger, fencing in ((incident.trigger, fencing) for incident in incidents for fencing in incident.fencings):
         fields = EventFields(
             action=fencing.action or None,
             fenced_by=fencing.executed_by or fencing.decided_by or None,
             requested_by=fencing.requested_by or None,
             reason=excerpt(fencing.reason, _MAX_REASON) or None,
+            failover_test=trigger.action if trigger.kind is TriggerKind.FAILOVER_TEST else None,
         )
         if fencing.outcome is FenceOutcome.SUCCEEDED:
             fields = replace(fields, cause=_METHOD_CAUSES.get(fencing.method))

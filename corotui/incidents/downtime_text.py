@@ -92,8 +92,9 @@ def link_failures_text(failures: LinkFailures) -> str:
     if failures.count > 1:
         period = format_seconds(failures.last - failures.first)
         when = f"{format_count(failures.count, 'time')} in {period}, last at {format_datetime(failures.last)}"
+    failed = "was cut by a failover test" if failures.is_test else "failed"
     if failures.longest is None:
-        return f"Link {failures.link} {place} failed {when}."
+        return f"Link {failures.link} {place} {failed} {when}."
     longest = format_seconds(failures.longest)
     duration = f"at most {longest} each" if failures.count > 1 else longest
-    return f"Link {failures.link} {place} failed {when}, for {duration}."
+    return f"Link {failures.link} {place} {failed} {when}, for {duration}."

@@ -5,9 +5,11 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
+from dataclasses import replace
 from math import inf
 
 from corotui.incidents.episodes import Episode, Signal
+from corotui.incidents.failover_tests import link_announcement
 from corotui.incidents.index import EventIndex
 from corotui.incidents.model import LinkFailures
 from corotui.logs.kinds import LogKind
@@ -20,7 +22,7 @@ _Failure = tuple[LogEvent, LogEvent | None]
 
 
 def find_link_failures(index: EventIndex, episodes: Sequence[Episode], since: float | None) -> tuple[LinkFailures, ...]:
-    """Return one summary for each link and pair of nodes, the most frequent failure first."""
+    """Return one summary for each link and pair of nodes, the most frequent failure first and tests last."""
     signals = (Signal.LOSS, Signal.STOP, Signal.CRASH, Signal.FENCE)
     events = [event for episode in episodes for event in episode.of(*signals)]
     changes = sorted(event.at for event in (*events, *index.find((LogKind.PVE_NODE_UNKNOWN,))))
@@ -35,12 +37,17 @@ def find_link_failures(index: EventIndex, episodes: Sequence[Episode], since: fl
     summaries = []
     for (node, peer, link), failures in by_link.items():
         alone = [failure for failure in failures if not _is_near(changes, failure[0].at)]
-        if alone:
-            summaries.append(_summary(node, peer, link, alone))
+        tested = [failure for failure in alone if link_announcement(index, failure[0])]
+        if real := [failure for failure in alone if failure not in tested]:
+            summaries.append(_summary(node, peer, link, real))
+        if tested:
+            summary = _summary(node, peer, link, tested)
+            lines = filter(None, [link_announcement(index, tested[-1][0])])
+            summaries.append(replace(summary, is_test=True, evidence=(*lines, *summary.evidence)))
     # Both ends of a link log its failures.
-    by_pair: dict[tuple[frozenset[str], int], LinkFailures] = {}
-    for summary in sorted(summaries, key=lambda summary: (-summary.count, summary.node, summary.peer)):
-        by_pair.setdefault((frozenset((summary.node, summary.peer)), summary.link), summary)
+    by_pair: dict[tuple[frozenset[str], int, bool], LinkFailures] = {}
+    for summary in sorted(summaries, key=lambda summary: (summary.is_test, -summary.count, summary.node, summary.peer)):
+        by_pair.setdefault((frozenset((summary.node, summary.peer)), summary.link, summary.is_test), summary)
     return tuple(by_pair.values())
 
 

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
+from statistics import median
 from typing import Final
 
 from corotui.cluster.commands import command
@@ -94,13 +95,21 @@ async def collect_logs(
     *,
     timeout: float | None = None,
     purpose: Purpose = Purpose.WORK,
+    slow_nodes: SlowNodePolicy | None = None,
 ) -> LogSet:
     """Return the events of all nodes from shortly before `since` on. `names` has the node names by node ID.
 
     A node that fails is reported as a gap. Raises the nodes' errors if no node responds, and WorkError if no node has a
     readable log.
     """
-    return _log_set(await _collect_nodes(shells, since, timeout, purpose, SlowNodePolicy()), names or {})
+    return _log_set(await _collect_nodes(shells, since, timeout, purpose, slow_nodes or SlowNodePolicy()), names or {})
+
+
+def seconds_ahead(logs: LogSet, began: float, ended: float) -> float:
+    """Return how far the nodes' clocks are ahead. A journal ends at the node's time of the read, rounded up."""
+    clocks = [source.last for node in logs.nodes for source in node.sources if source.name == JOURNAL and source.last]
+    clock = median(clocks) if clocks else began
+    return 0.0 if began <= clock <= ended + 1 else clock - began
 
 
 async def _collect_nodes(

@@ -12,6 +12,9 @@ from enum import StrEnum
 from corotui.incidents.evidence import Statement
 from corotui.logs.model import LogEvent, LogGap, NodeLogs
 
+SWITCHOVER = "switchover"
+"""The case of a failover test that moves services without a failure."""
+
 
 class IncidentKind(StrEnum):
     """The most severe result of an incident."""
@@ -78,6 +81,8 @@ class TriggerKind(StrEnum):
     """The scripts of a package stopped a daemon."""
     SCHEDULED = "scheduled"
     """Pacemaker's scheduler stopped, moved, demoted or restarted a resource."""
+    FAILOVER_TEST = "failover-test"
+    """`corotui failover-test` caused the fault. `Trigger.action` is the case."""
     UNKNOWN = "unknown"
 
 
@@ -296,6 +301,8 @@ class LinkFailures(Statement):
     last: float
     longest: float | None
     """The seconds of the longest failure, or None if the logs do not show the end of every failure."""
+    is_test: bool = False
+    """True if a failover test caused these failures."""
 
 
 class EntryRole(StrEnum):
@@ -441,6 +448,20 @@ class Incident:
     def planned(self) -> bool:
         """True for a stop, restart, reboot or move that a logged command requested."""
         return self.kind in _PLANNED_KINDS
+
+    @property
+    def is_completed_test(self) -> bool:
+        """True if a failover test caused the incident, only its target was reset, and the cluster has recovered."""
+        trigger = self.trigger
+        if trigger.kind is not TriggerKind.FAILOVER_TEST:
+            return False
+        if any(downtime.ending is DowntimeEnding.ONGOING for downtime in self.downtimes):
+            return False
+        if self.planned:
+            return True
+        is_reset = self.kind in (IncidentKind.FENCED, IncidentKind.WATCHDOG_RESET) and self.nodes == (trigger.node,)
+        has_rejoined = any(entry.event.joined and entry.at > self.result_at for entry in self.timeline)
+        return is_reset and has_rejoined and all(item.ran_until is None for item in self.fencings)
 
     @property
     def has_failed_to_restart(self) -> bool:

@@ -73,7 +73,17 @@ _TRIGGERS = {
     TriggerKind.UNKNOWN: "The logs do not show what began this incident",
 }
 
+_TEST_FAULTS = {
+    "switchover": "put {node} in standby for a while",
+    "link": "dropped the traffic of a link",
+    "quorum-device": "dropped the traffic to the quorum device",
+    "fence": "requested the fencing of {node}",
+    "isolate": "dropped corosync's traffic on {node}",
+    "kill-corosync": "killed corosync on {node}",
+}
+
 _SHORT_CAUSES = {
+    TriggerKind.FAILOVER_TEST: "failover test: {action}",
     TriggerKind.NETWORK: "network failure",
     TriggerKind.NIC_DOWN: "{subject} lost its carrier",
     TriggerKind.NIC_HANG: "{subject} hung",
@@ -180,6 +190,9 @@ def cause_text(incident: Incident) -> str:
 
 def trigger_text(trigger: Trigger) -> str:
     """Describe the trigger. A cause that is only inferred contains the word "probably"."""
+    if trigger.kind is TriggerKind.FAILOVER_TEST:
+        fault = _TEST_FAULTS[trigger.action].format(node=trigger.node)
+        return f"corotui {fault} in a failover test that {trigger.user} had started."
     quote = excerpt(trigger.detail, _MAX_QUOTE)
     if trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.FENCE_REQUEST):
         sentence = f"{_deliberate_action(trigger)}."

@@ -38,6 +38,7 @@ _OMITTED_KINDS = frozenset(
         *(LogKind.RESOURCE_UNMANAGED, LogKind.KDUMP_WAIT, LogKind.NODE_SHUT_DOWN, LogKind.FENCE_DEVICE_ADDED),
         *(LogKind.FENCE_DELEGATED, LogKind.COROTUI_CHANGE, LogKind.JOURNAL_UNCLEAN, *_UNIT_KINDS),
         *(
+            LogKind.FAILOVER_TEST,
             LogKind.OTHER_COMMAND,
             LogKind.AGENT_OUTPUT,
             LogKind.CIB_CHANGED,
@@ -105,7 +106,7 @@ def _is_shown(index: EventIndex, episode: Episode, event: LogEvent, kinds: set[L
 
 def _context(index: EventIndex, episode: Episode, trigger: Trigger, earliest: float) -> list[LogEvent]:
     """Return what happened shortly before the trigger and may be related to it."""
-    if trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.FENCE_REQUEST):
+    if trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.FENCE_REQUEST, TriggerKind.FAILOVER_TEST):
         return []
     before = index.between(max(earliest, trigger.at - _CONTEXT_PERIOD), trigger.at)
     context = [event for event in before if event.kind in _CONTEXT_KINDS]

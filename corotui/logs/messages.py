@@ -116,6 +116,11 @@ _SUDO = (
 
 _COROTUI = (
     _Row(Kind.COROTUI_CHANGE, "corotui change", r"corotui change: (?P<action>\w+), user (?P<user>\S+)"),
+    _Row(
+        Kind.FAILOVER_TEST,
+        "corotui failover test",
+        r"corotui failover test: (?P<action>[a-z-]+) on (?:the cluster|(?P<target>\S+)), user (?P<user>\S+)",
+    ),
     _Row(Kind.MAINTENANCE, "maintenance-mode", r"corotui set maintenance-mode=(?P<detail>true|false)"),
 )
 

@@ -163,6 +163,8 @@ class EventFields:
     """Pacemaker's reason for the fencing, quoted from its log."""
     is_certain: bool | None = None
     """For a reset by a watchdog: whether the node logged the reset. Otherwise it is inferred or assumed."""
+    failover_test: str | None = None
+    """The case of the failover test that led to the fencing, such as "isolate"."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -115,7 +115,8 @@ def _fencing_method(fields: EventFields) -> str:
 def _fencing_detail(fields: EventFields) -> str:
     request = f"requested by {fields.requested_by}" if fields.requested_by else ""
     doubt = "the node did not log the reset" if fields.is_certain is False else ""
-    return ", ".join(filter(None, (fields.error, fields.reason or request, doubt)))
+    test = f"failover test: {fields.failover_test}" if fields.failover_test else ""
+    return ", ".join(filter(None, (fields.error, test or fields.reason or request, doubt)))
 
 
 def _detail(kind: EventKind, fields: EventFields) -> str:

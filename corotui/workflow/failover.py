@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 
 from corotui.directory import Directory
 from corotui.failover.execute import FailoverContext, execute_failover
@@ -11,6 +12,7 @@ from corotui.failover.model import CaseChoice, CaseStep, FailoverPlan, FailoverR
 from corotui.failover.planner import plan_failover
 from corotui.failover.record import FailoverRecord
 from corotui.failover.recovery import InterruptedTest, plan_test_recovery, recover_test
+from corotui.failover.report_file import check_failover_report_path
 from corotui.failover.survey import survey_cluster
 from corotui.ring.query import query_ring
 from corotui.rollout.approval import Approved
@@ -39,6 +41,8 @@ class FailoverTests(Operations):
 
         Raises UsageError for an unknown node, and the error of a node that is unreachable.
         """
+        if request.report_path:
+            check_failover_report_path(Path(request.report_path))
         request = replace(request, nodes=chosen_nodes(self.state.cluster, request.nodes))
         async with self.store.busy("predicting the failures"):
             refusal = refuse_unfinished(self.directory)

@@ -8,14 +8,12 @@ import time
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from statistics import median
 
 from corotui.cluster.events import Purpose
 from corotui.directory import Directory
 from corotui.errors import CorotuiError, is_known_error
 from corotui.incidents.cluster_events import LoggedEvents, logged_events
-from corotui.incidents.live import collect_logs
-from corotui.logs.model import JOURNAL, LogSet
+from corotui.incidents.live import collect_logs, seconds_ahead
 from corotui.ring.event_kinds import EventCause, EventKind, EventSource
 from corotui.ring.expected import names_from_conf
 from corotui.ring.history.fill import LONGEST
@@ -54,7 +52,7 @@ class LogEventReader(Operations):
         names = names_from_conf(self.state.conf, self.state.cluster.nodes)
         began = time.time()
         logs = await collect_logs(shells, since, names, timeout=_LIVE_TIMEOUT if nodes else None, purpose=Purpose.POLL)
-        ahead = _seconds_ahead(logs, began, time.time())
+        ahead = seconds_ahead(logs, began, time.time())
         return await asyncio.to_thread(logged_events, logs, since, ahead=ahead)
 
     async def try_read(self, since: float, nodes: Sequence[str] | None = None) -> LoggedEvents:
@@ -99,13 +97,6 @@ class LogEventReader(Operations):
         times = [*(event.at for event in found.events), *(departure.start for departure in found.departures)]
         with RingHistory(self.directory) as history:
             history.revise(min(times) - _LOOK_BACK, found.merged)
-
-
-def _seconds_ahead(logs: LogSet, began: float, ended: float) -> float:
-    """Return how far the nodes' clocks are ahead. A journal ends at the node's time of the read, rounded up."""
-    clocks = [source.last for node in logs.nodes for source in node.sources if source.name == JOURNAL and source.last]
-    clock = median(clocks) if clocks else began
-    return 0.0 if began <= clock <= ended + 1 else clock - began
 
 
 class LiveLogEvents:

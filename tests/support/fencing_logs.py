@@ -33,3 +33,27 @@ PLANNED_STOP = """
     101.1 ac corosync [TOTEM ] A new membership (1.e) was formed. Members left: 2
 """
 """alice stops corosync on b."""
+ISOLATED = f"""
+    104 b corosync [TOTEM ] A processor failed, forming new configuration: token timed out (3650ms)
+    108 b corosync [TOTEM ] A new membership (2.e) was formed. Members left: 1 3
+    108 b corosync [QUORUM] This node is within the non-primary component and will NOT provide any services.
+    {LOST_FIRST}
+"""
+"""b is cut off from its peers, and then fenced."""
+REQUESTED = f"""
+    100.2 a fenced Client stonith_admin.9 wants to fence (reboot) b using any device
+    101 a fenced Operation 'reboot' targeting b by a for stonith_admin.9@a: OK (complete)
+    {_LOSS}
+"""
+"""stonith_admin requests the fencing of b."""
+RETURNED = """
+    130 b kernel Linux version 6.1.0
+    134 b corosync [MAIN  ] Corosync Cluster Engine 3.1.7 starting up
+    135 ac corosync [TOTEM ] A new membership (1.f) was formed. Members joined: 2
+"""
+"""b boots and rejoins."""
+
+
+def announced(case: str, target: str = "b", at: float = 100, nodes: str = "a") -> str:
+    """Return the line that a failover test logs before its fault."""
+    return f"{at} {nodes} corotui corotui failover test: {case} on {target}, user alice"

@@ -44,7 +44,7 @@ from corotui.ring.membership import (
 )
 from corotui.ring.qdevice import find_qdevice_faults
 
-_MANY_LOSSES = 3
+MANY_LOSSES = 3
 """The number of failures of one node within 30 minutes that indicates a recurring fault."""
 _RESTART_WINDOW = 60.0  # seconds
 _DETECTION_TIME = 10.0  # seconds until peers detect a node failure, with a typical token timeout
@@ -258,7 +258,7 @@ def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
         when = f"{count} times in the last 30 minutes, most recently at {last}," if count > 1 else f"at {last}"
         manual = f"Run `corotui doctor --at {last[:5]}` to diagnose the cluster at that time."
         yield Finding(
-            Severity.WARNING if count >= _MANY_LOSSES else Severity.INFO,
+            Severity.WARNING if count >= MANY_LOSSES else Severity.INFO,
             RECENTLY_LOST,
             f"{name} dropped out of the cluster {when} and has rejoined.",
             node=name,
@@ -288,7 +288,7 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
         node = context.node(name)
         if node is None or (node.is_down and not exited_recently(node)):
             continue  # the node stayed down, which `daemon-stopped` reports
-        if len(recent) >= _MANY_LOSSES and node.view.taken_at - max(times) < _RESTART_WINDOW:
+        if len(recent) >= MANY_LOSSES and node.view.taken_at - max(times) < _RESTART_WINDOW:
             yield Finding(
                 Severity.WARNING,
                 "restarts",

@@ -1,0 +1,91 @@
+"""Writes the report of a failover test as HTML or Markdown. No text in it can become markup."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from corotui.cluster import markdown
+from corotui.cluster.events import EventSink, Note
+from corotui.directory.files import write_private
+from corotui.errors import CorotuiError, UsageError
+from corotui.failover.record import FailoverRecord
+from corotui.failover.report import (
+    ReportBlock,
+    ReportHeading,
+    ReportLog,
+    ReportParagraph,
+    ReportTable,
+    report_blocks,
+    report_title,
+)
+from corotui.incidents.html import html_element, page_start
+from corotui.incidents.report_file import check_report_path, is_html
+from corotui.rollout.model import Outcome
+
+_STYLE = """
+body { max-width: 60em; } h2 { margin-bottom: .4em; break-after: avoid; } .bad { color: var(--red); font-weight: 600; }
+table { margin: 1em 0; break-inside: avoid; } td, th { overflow-wrap: break-word; } tr > :first-child { width: 12em; }
+pre { padding-left: 2em; text-indent: -2em; } @media print { body { font-size: 11pt; margin: 0; } }
+"""
+
+
+def check_failover_report_path(path: Path) -> None:
+    """Raise UsageError unless the name has a known extension, and the file can be created."""
+    check_report_path(path)
+    if not os.access(path.parent, os.W_OK | os.X_OK) or not path.parent.is_dir() or path.is_dir():
+        raise UsageError(f"The report cannot be written to {path}. Choose a file in a writable folder.", changed="")
+
+
+def with_report(outcome: Outcome, record: FailoverRecord, report: EventSink) -> Outcome:
+    """Write the report, if one was requested. A failure to write it does not change the result of the test."""
+    if not record.report_path:
+        return outcome
+    path = Path(record.report_path)
+    render = _html if is_html(path) else _markdown
+    text = render(report_title(record), report_blocks(record, outcome, time.time()))
+    try:
+        write_private(path, text.encode("utf-8", "replace"))
+    except CorotuiError as error:
+        report(Note(text=f"The report was not written. {error.what}", is_warning=True))
+        return outcome
+    return replace(outcome, what=f"{outcome.what} The report is in {path}.")
+
+
+def _markdown(title: str, blocks: Iterable[ReportBlock]) -> str:
+    parts = [f"# {markdown.escaped(title)}"]
+    for block in blocks:
+        match block:
+            case ReportHeading(text):
+                parts.append(f"## {markdown.escaped(text)}")
+            case ReportParagraph(text, is_bad):
+                parts.append(f"**{markdown.escaped(text)}**" if is_bad else markdown.escaped(text))
+            case ReportTable((), rows):
+                parts.append(markdown.bullets(": ".join(row) for row in rows))
+            case ReportTable(head, rows):
+                parts.append(markdown.table(head, rows))
+            case ReportLog(lines):
+                parts.append(markdown.code_block(lines))
+    return "\n\n".join(parts) + "\n"
+
+
+def _html(title: str, blocks: Iterable[ReportBlock]) -> str:
+    parts = [page_start(title, _STYLE), html_element("h1", title)]
+    for block in blocks:
+        match block:
+            case ReportHeading(text):
+                parts.append(html_element("h2", text))
+            case ReportParagraph(text, is_bad):
+                parts.append(html_element("p", text, "bad" if is_bad else ""))
+            case ReportTable(head, rows):
+                parts += ["<table>", _html_row("th", head), *(_html_row("td", row) for row in rows), "</table>"]
+            case ReportLog(lines):
+                parts += (html_element("pre", line) for line in lines)
+    return "\n".join([*parts, "</body></html>\n"])
+
+
+def _html_row(tag: str, cells: Sequence[str]) -> str:
+    return f"<tr>{''.join(html_element(tag, cell) for cell in cells)}</tr>" if cells else ""
