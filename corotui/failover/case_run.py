@@ -89,7 +89,8 @@ class CaseRun:
         watch = self._watch
         assert watch is not None
         result = CaseResult(self._case, watch.began, self._configuration, watch.boots)
-        test.update(results=(*test.record.results, result), remaining=test.record.remaining[1:], is_open=True)
+        remaining = tuple(case for case in test.record.remaining if case.choice != self._case.choice)
+        test.update(results=(*test.record.results, result), remaining=remaining, is_open=True)
         restoration = Restoration(test.record, self._case, test.context, self._see)
         late: list[CaseProblem] = []
         is_complete = False
@@ -196,7 +197,6 @@ class CaseRun:
             finally:
                 for node, state in restoration.states.items():
                     watch.see_boot(node, state, watch.began)
-            watch.rejoined_at = restoration.joined_at.get(case.target)
             step.detail = f"{case.target} is back" if case.case.resets_node else "removed the fault"
 
     async def _reboot_survivor(self, watch: CaseWatch, run: CycleRun) -> None:

@@ -10,7 +10,7 @@ from corotui.failover.model import BlockedPorts, CaseChoice, CasePlan, FailoverC
 from corotui.failover.survey import FailoverSurvey, FailureKey
 from corotui.pacemaker.status import Pacemaker
 from corotui.review.fencing import detection_seconds
-from corotui.review.model import Caveat, Component, FailureOutcome, Fate, FencingMethod, PredictedFencing
+from corotui.review.model import Caveat, Component, FailureOutcome, Fate, PredictedFencing
 from corotui.ring.quorum import predict_quorum, running_rules
 from corotui.rollout.actions.subjects import hosts_of, leading_resource
 from corotui.rollout.reboot.model import NodeCycle, ServiceMove
@@ -68,6 +68,14 @@ def _choices(case: FailoverCase, nodes: Sequence[str], survey: FailoverSurvey) -
             yield from (CaseChoice(case, node, link) for link in survey.ports)
         else:
             yield CaseChoice(case, node)
+
+
+def next_choice(remaining: Sequence[CaseChoice], survey: FailoverSurvey) -> CaseChoice:
+    """Return the case to run now. Earlier cases move services, so the order of the fencings is decided again."""
+    if remaining[0].case is not FailoverCase.FENCE:
+        return remaining[0]
+    nodes = [choice.node for choice in remaining if choice.case is FailoverCase.FENCE]
+    return CaseChoice(FailoverCase.FENCE, by_load(nodes, survey)[0])
 
 
 def by_load(nodes: Sequence[str], survey: FailoverSurvey) -> list[str]:
@@ -150,17 +158,14 @@ def predict_case(choice: CaseChoice, survey: FailoverSurvey, standby: NodeCycle 
     fencing = _fencing_of(standby.node, survey)
     if outcome is None or fencing is None or survey.sample is None:
         return plan
-    # A request skips the detection, and the delay for the node with the higher priority.
-    saved = detection if choice.case is FailoverCase.FENCE else 0
-    if fencing.method in (FencingMethod.DEVICE, FencingMethod.WATCHDOG):
-        fencing = replace(fencing, earliest=max(0, fencing.earliest - saved), latest=max(0, fencing.latest - saved))
+    # A request needs the detection too: Pacemaker learns the result only once corosync has dropped the node.
     return replace(
         plan,
         ports=BlockedPorts(all_ports, device) if choice.case is FailoverCase.ISOLATE else BlockedPorts(),
         lifetime=fencing.latest + ceil(survey.sample.cib.config.fencing_timeout) + _FENCING_MARGIN,
         fencing=fencing,
         moves=tuple(_moves(outcome, survey.sample.state)),
-        recovery=None if outcome.recovery_seconds is None else max(0, outcome.recovery_seconds - saved),
+        recovery=outcome.recovery_seconds,
     )
 
 

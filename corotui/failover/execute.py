@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 
@@ -36,8 +36,8 @@ from corotui.ssh.shell import Shell
 
 _PACKAGES = (*STACK_PACKAGES, "fence-agents", "fence-agents-common")
 
-Planner = Callable[[CaseChoice | None], Awaitable[FailoverPlan]]
-"""Plans the approved request again, or only one of its cases."""
+Planner = Callable[[Sequence[CaseChoice]], Awaitable[FailoverPlan]]
+"""Plans the approved request again, or only the next of the given cases."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,7 @@ async def execute_failover(approved: Approved[FailoverPlan], context: FailoverCo
     with directory.lock("failover test", context.report) as held, Journal(directory) as journal:
         raise_if_interrupted(journal)
         async with lock_nodes(shells, held.holder, held.show_step) as lock:
-            await verify(approved, lambda: plan_again(None))
+            await verify(approved, lambda: plan_again(()))
             record = FailoverRecord(
                 directory.read_cluster().name,
                 held.holder.operator,
@@ -146,7 +146,7 @@ async def _plan_next(test: FailoverRun, approved: Approved[FailoverPlan], plan_a
     """Predict the next case for the present state. Raises WorkError if the operator has not approved that outcome."""
     if not test.record.results and len(approved.plan.cases) == 1 and not approved.prompted:
         return approved.plan
-    plan = await plan_again(test.record.remaining[0].choice)
+    plan = await plan_again([case.choice for case in test.record.remaining])
     if excess := find_excess(plan, approved.plan, approved.overrides):
         raise WorkError(f"The case {test.record.remaining[0].case} was not run. {excess}", changed="")
     return plan

@@ -8,7 +8,7 @@ from functools import partial
 
 from corotui.errors import WorkError
 from corotui.failover import refusals
-from corotui.failover.cases import choose_cases, failure_key, predict_case, target_of
+from corotui.failover.cases import choose_cases, failure_key, next_choice, predict_case, target_of
 from corotui.failover.model import CaseChoice, CasePlan, FailoverPlan, FailoverRequest
 from corotui.failover.power import refuse_power_problems
 from corotui.failover.survey import FailoverSurvey
@@ -28,12 +28,12 @@ from corotui.stack.resets import Reset, ResetReason
 
 
 async def plan_failover(
-    request: FailoverRequest, survey: FailoverSurvey, shells: Shells, only: CaseChoice | None = None
+    request: FailoverRequest, survey: FailoverSurvey, shells: Shells, remaining: Sequence[CaseChoice] = ()
 ) -> FailoverPlan:
-    """Return the plan for a request or, with `only`, for its next case. Raises the errors of `Shell.run`."""
+    """Return the plan for a request or for the next of its `remaining` cases. Raises the errors of `Shell.run`."""
     if final := tuple(refusals.refuse_cluster(survey)):
         return FailoverPlan(request, failed_checks=final)
-    choices, skipped = choose_cases(request, survey) if only is None else ([only], [])
+    choices, skipped = ([next_choice(remaining, survey)], []) if remaining else choose_cases(request, survey)
     if skipped and (request.cases or not choices):
         return FailoverPlan(request, failed_checks=tuple(refusals.refuse_skipped(skipped)))
     cycles = {name: _cycle(name, survey) for name in survey.expected.nodes}

@@ -60,7 +60,6 @@ class Restoration:
         """The last state of each node that has responded."""
         self.powered_off: dict[str, CaseProblem] = {}
         """The problem of each node whose power stayed off."""
-        self.joined_at: dict[str, float] = {}
         self._old_scores: Mapping[str, int] = {}
         self._settled_at: float | None = None
 
@@ -138,7 +137,6 @@ class Restoration:
         if node in self._reset_nodes or not await _runs_stack(cycle, shell):
             await system.start_corosync()
             await system.start_pacemaker()
-            self.joined_at[node] = time.time()
 
     async def wait_until_healthy(self) -> None:
         """Raise WorkError unless the cluster becomes healthy, and another failure could follow."""

@@ -53,6 +53,7 @@ class CaseWatch:
         self._boots = {node: NodeBoots(node, boot_id, boot_id) for node, boot_id in boots.items()}
         self._responded_at = dict.fromkeys(boots, began)  # with the old boot ID
         self._is_shutting_down = False
+        self._has_left = False
         self._fencing_error = ""
 
     def begin(self, at: float) -> None:
@@ -91,7 +92,10 @@ class CaseWatch:
         if self.detected_at is None and node.unclean and self.plan.case is not FailoverCase.FENCE:
             self.detected_at = state.taken_at
         if not node.online and not node.unclean and not node.pending and name not in state.pending_fencing:
+            self._has_left = True
             self.see_fencing(state.taken_at)
+        if self._has_left and node.online and self.rejoined_at is None:
+            self.rejoined_at = state.taken_at
         failures = [failure for failure in state.fence_failures if failure.resource == name]
         earlier = (
             [failure for failure in self._before.fence_failures if failure.resource == name] if self._before else []
@@ -208,7 +212,8 @@ class CaseWatch:
         if plan.case.is_harmless:
             if self.detected_at is None:
                 return "the cluster has not noticed the fault yet"
-            return "the cluster has noticed the fault" if now < self.detected_at + plan.detection + _HOLD else ""
+            is_held = now < self.detected_at + plan.detection + _HOLD
+            return "the fault must outlast corosync's timeouts" if is_held else ""
         if plan.case.resets_node and not self._boots[plan.target].has_rebooted:
             if self.fenced_at is None:
                 return f"{plan.target} has not been fenced yet"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -48,16 +49,16 @@ class FailoverTests(Operations):
             refusal = refuse_unfinished(self.directory)
             if refusal is not None:
                 return FailoverPlan(request, failed_checks=(refusal,))
-            return await self._plan(request, None)
+            return await self._plan(request, ())
 
-    async def _plan(self, request: FailoverRequest, only: CaseChoice | None) -> FailoverPlan:
+    async def _plan(self, request: FailoverRequest, remaining: Sequence[CaseChoice]) -> FailoverPlan:
         self.shells.forget_failures()
         await self.nodes.refresh_facts()
         self.store.require_reachable()
         state = self.state
         shells = await self.shells.open()
         survey = await survey_cluster(shells, state.cluster.nodes, running_conf(state.facts), self.release, state.facts)
-        return await plan_failover(request, survey, shells, only)
+        return await plan_failover(request, survey, shells, remaining)
 
     async def execute(self, approved: Approved[FailoverPlan]) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date."""

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.failover import refusals
-from corotui.failover.cases import choose_cases, predict_case, target_of
+from corotui.failover.cases import choose_cases, next_choice, predict_case, target_of
 from corotui.failover.model import BlockedPorts, CaseChoice, CasePlan, FailoverCase, FailoverPlan, FailoverRequest
 from corotui.failover.survey import FailoverSurvey
 from corotui.pacemaker.cib_xml import CibCopy
@@ -165,3 +165,8 @@ def test_request_for_one_node_applies_to_each_case() -> None:
         CaseChoice(FailoverCase.LINK, "node3", 1),
         CaseChoice(FailoverCase.FENCE, "node3"),
     ]
+
+
+def test_node_that_has_got_the_services_meanwhile_is_fenced_last() -> None:
+    fencings = [CaseChoice(FailoverCase.FENCE, node) for node in ("node1", "node2")]
+    assert next_choice([*fencings, CaseChoice(FailoverCase.ISOLATE)], surveyed()) == fencings[1]

@@ -67,8 +67,9 @@ def test_fencing_with_a_new_boot_id_passes_and_has_its_times() -> None:
     watch = fenced_and_recovered()
     assert (first_kind(watch, 16), watch.find_obstacle(16)) == (None, "")
     watch.see_boot("node1", NEW, 30)
-    assert final_kinds(watch, 30) == []
-    assert watch.times == CaseTimes(8, 13, 15)
+    watch.see_state(state(34, "node2"))
+    assert final_kinds(watch, 34) == []
+    assert watch.times == CaseTimes(8, 13, 15, 34)
     assert (watch.moves, watch.has_predicted_places) == ((MOVE,), True)
 
 
