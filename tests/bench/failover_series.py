@@ -25,7 +25,7 @@ from corotui import practice
 from corotui.failover.model import FailoverCase
 from corotui.practice.lifecycle import load_running
 from tests.support.nodes.cli_runner import corotui
-from tests.support.nodes.failover import add_bmcs, cases_of, failover_test, leftovers
+from tests.support.nodes.failover import add_bmcs, cases_of, failover_test, final_refusals, leftovers
 from tests.support.nodes.postgresql import Database, wait_until
 from tests.support.nodes.reboots import Event, run_until
 
@@ -111,7 +111,7 @@ def devices(database: Database, only: str) -> Iterator[dict[str, object]]:
         yield {
             "fault": fault,
             "exit_code": result.exit_code,
-            "refusals": [item["code"] for item in result.events[0].get("refusals", ()) if not item["consent"]],
+            "refusals": final_refusals(result),
             "problems": [problem["kind"] for case in cases_of(result) for problem in case["problems"]],
             "what": result.last["what"],
             "recover": run_until("recover", cluster.directory).exit_code,

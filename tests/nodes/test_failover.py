@@ -11,7 +11,7 @@ import pytest
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
 from tests.support.nodes.cli_runner import corotui
-from tests.support.nodes.failover import add_bmcs, cases_of, failover_test, leftovers
+from tests.support.nodes.failover import add_bmcs, cases_of, failover_test, final_refusals, leftovers
 from tests.support.nodes.postgresql import output_of, wait_until
 from tests.support.nodes.reboots import boot_ids, run_until
 
@@ -21,8 +21,7 @@ pytestmark = pytest.mark.nodes
 def refusal_codes(practice: PracticeCluster, *options: str) -> list[str]:
     result = failover_test(practice, *options)
     assert result.exit_code == 4
-    plan = next(event for event in result.events if event.get("event") == "plan")
-    return [refusal["code"] for refusal in plan["refusals"] if not refusal["consent"]]
+    return final_refusals(result)
 
 
 def check_recovery_after_kill(practice: PracticeCluster) -> None:

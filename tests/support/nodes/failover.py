@@ -41,6 +41,12 @@ def cases_of(result: RebootResult) -> list[dict[str, Any]]:
     return cases
 
 
+def final_refusals(result: RebootResult) -> list[str]:
+    """Return the codes of the plan's refusals that no flag overrides."""
+    plan = next(event for event in result.events if event.get("event") == "plan")
+    return [refusal["code"] for refusal in plan["refusals"] if not refusal["consent"]]
+
+
 def leftovers(practice: PracticeCluster) -> dict[str, str]:
     """Return the firewall tables, timers and standby attributes, by node. Nodes without any are omitted."""
     found = {node.name: output_of(practice, node.name, _LEFTOVERS) for node in practice.nodes}
