@@ -21,7 +21,8 @@ from corotui.failover.model import (
     FailoverCase,
     FailoverPlan,
 )
-from corotui.failover.observer import follow_boot, follow_ring, follow_services, in_background
+from corotui.failover.observer import follow_boot, follow_power, follow_ring, follow_services, in_background
+from corotui.failover.power import PowerWatch
 from corotui.failover.probe import Prober, outage_seconds
 from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
@@ -95,7 +96,7 @@ class CaseRun:
         late: list[CaseProblem] = []
         is_complete = False
         try:
-            await self._disturb(watch)
+            await self._disturb(watch, restoration.power)
             self._record(watch, restoration, late, is_complete=False)
             async with restoration.run.supervisor.watching():
                 await self._restore(watch, restoration)
@@ -111,7 +112,7 @@ class CaseRun:
         finally:
             self._record(watch, restoration, late, is_complete=is_complete)
 
-    async def _disturb(self, watch: CaseWatch) -> None:
+    async def _disturb(self, watch: CaseWatch, power: PowerWatch) -> None:
         """Cause the fault, and observe the cluster until the predicted outcome or the first surprise."""
         run = self._run
         run.supervisor.take_down(filter(None, [self._case.target]))
@@ -131,10 +132,14 @@ class CaseRun:
             self._surprise = CaseProblem(CaseProblemKind.FAULT_FAILED, what, error.node or "")
             return
         works += [follow_boot(run, watch, node) for node in run.expected_ring.nodes]
-        async with in_background(*works, follow_ring(run, watch), follow_services(run)):
-            await self._observe(watch)
+        async with in_background(
+            *works, follow_ring(run, watch), follow_services(run), follow_power(run, watch, power)
+        ):
+            await self._observe(watch, power)
             if self._surprise is not None and self._case.case.resets_node:
                 await run.wait("the state of all nodes", _AFTERMATH, self._watch_aftermath(watch))
+        if wrong := watch.find_wrong_node():
+            self._test.note(f"{wrong.what} Switch on any node that does not boot.", is_warning=True)
 
     async def _cause_fault(self) -> None:
         if self._case.case.resets_node:
@@ -155,12 +160,12 @@ class CaseRun:
                 reason = one_line(excerpt(result.error_text.strip(), _MAX_ERROR))
                 watch.see_fencing_error(reason or f"stonith_admin exited with status {result.exit_code}")
 
-    async def _observe(self, watch: CaseWatch) -> None:
+    async def _observe(self, watch: CaseWatch, power: PowerWatch) -> None:
         run = self._run
 
         async def find_obstacle() -> str:
             now = time.time()
-            self._surprise = watch.find_problem(run.supervisor.deviations, now)
+            self._surprise = power.problems.get(self._case.target) or watch.find_problem(run.supervisor.deviations, now)
             if self._surprise is not None or (self._case.case.is_harmless and run.stop.requested):
                 return ""
             obstacle = watch.find_obstacle(now)
@@ -190,7 +195,7 @@ class CaseRun:
         async with run.step(CaseStep.RESTORE, "") as step:
             if watch.runs_despite_fencing and case.moves:
                 await self._reboot_survivor(watch, run)
-            elif not self._is_observed:
+            elif not self._is_observed and case.case is not FailoverCase.FENCE:
                 await restoration.wait_for_pacemaker()
             try:
                 await restoration.bring_back()
@@ -228,10 +233,10 @@ class CaseRun:
     ) -> None:
         """Save what is known. Without `is_complete`, the case cannot pass."""
         outage = None if self._prober is None else round(outage_seconds(self._prober.attempts, time.time()), 1)
-        problems = list(restoration.powered_off.values())
+        problems: list[CaseProblem] = []
         if is_complete or self._surprise is not None:
-            problems[:0] = watch.final_problems(self._surprise)
-        problems += late
+            problems += watch.final_problems(self._surprise)
+        problems += [problem for problem in (*restoration.power.problems.values(), *late) if problem not in problems]
         if outage and self._case.case.is_harmless and not problems:
             what = f"The probe saw an outage of {outage} s, although none was predicted."
             problems.append(CaseProblem(CaseProblemKind.CLIENT_OUTAGE, what))

@@ -158,11 +158,13 @@ def predict_case(choice: CaseChoice, survey: FailoverSurvey, standby: NodeCycle 
     fencing = _fencing_of(standby.node, survey)
     if outcome is None or fencing is None or survey.sample is None:
         return plan
+    timeout = ceil(survey.sample.cib.config.fencing_timeout)
     # A request needs the detection too: Pacemaker learns the result only once corosync has dropped the node.
     return replace(
         plan,
         ports=BlockedPorts(all_ports, device) if choice.case is FailoverCase.ISOLATE else BlockedPorts(),
-        lifetime=fencing.latest + ceil(survey.sample.cib.config.fencing_timeout) + _FENCING_MARGIN,
+        lifetime=fencing.latest + timeout * max(1, len(fencing.devices)) + _FENCING_MARGIN,
+        fencing_timeout=timeout,
         fencing=fencing,
         moves=tuple(_moves(outcome, survey.sample.state)),
         recovery=outcome.recovery_seconds,

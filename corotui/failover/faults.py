@@ -109,6 +109,6 @@ async def force_reboot(shell: Shell) -> None:
 async def request_fencing(shell: Shell, plan: CasePlan) -> CommandResult:
     """Let Pacemaker fence the target, and wait for its result. The fencing continues without corotui."""
     line = command(
-        "stonith_admin", "--reboot", plan.pacemaker_name, "--timeout", str(plan.lifetime), "--tag", "corotui"
+        "stonith_admin", "--reboot", plan.pacemaker_name, "--timeout", str(plan.fencing_timeout), "--tag", "corotui"
     )
     return await shell.run(f"{_announcement(plan)}; {line}", privileged=True, timeout=2.0 * plan.lifetime)

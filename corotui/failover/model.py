@@ -106,6 +106,7 @@ class CasePlan:
     ports: BlockedPorts = BlockedPorts()
     lifetime: int = 0
     """The time after which the fault ends without corotui."""
+    fencing_timeout: int = 0
     detection: int = 0
     """The time that corosync needs to remove a failed node from the membership."""
     fencing: PredictedFencing | None = None

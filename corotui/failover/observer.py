@@ -12,6 +12,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
+from corotui.failover.power import PowerWatch
 from corotui.failover.watch import CaseWatch
 from corotui.rollout.execute.waits import cancel
 from corotui.rollout.reboot.cycle_run import CycleRun
@@ -51,6 +52,15 @@ async def follow_boot(run: CycleRun, watch: CaseWatch, node: str) -> None:
             if isinstance(error, (AuthenticationError, HostKeyError)):
                 pause = LOGIN_PAUSE
         await asyncio.sleep(pause)
+
+
+async def follow_power(run: CycleRun, watch: CaseWatch, power: PowerWatch) -> None:
+    """Query the power of the fenced node while it does not respond, until cancelled."""
+    target = watch.plan.target
+    while watch.plan.case.resets_node:
+        if not watch.boots_of(target).after:
+            await power.check_silent(target, run)
+        await asyncio.sleep(_BOOT_PAUSE)
 
 
 async def follow_ring(run: CycleRun, watch: CaseWatch) -> None:

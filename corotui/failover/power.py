@@ -3,16 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+import time
+from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from corotui.failover.model import CasePlan
+from corotui.cluster.events import Note
+from corotui.cluster.phrasing import format_list
+from corotui.failover.model import CasePlan, CaseProblem, CaseProblemKind
 from corotui.fencing.devices import configured_devices
 from corotui.fencing.matrix import PowerMatrix, PowerState
 from corotui.fencing.query import query_power
 from corotui.rollout.deviations import Sample
 from corotui.rollout.fencing.addition import power_refusals
 from corotui.rollout.overrides import Refusal
+from corotui.rollout.reboot.cycle_run import CycleRun
 from corotui.ssh.fanout import Shells
+
+_QUERY_PAUSE = 15.0
+_CONFIRMING_QUERIES = 2
+_MAX_NAMES = 4
 
 
 async def _query(shells: Shells, names: Mapping[str, str], sample: Sample) -> PowerMatrix:
@@ -29,9 +38,43 @@ async def refuse_power_problems(
     return power_refusals(await _query(shells.for_nodes(names), names, sample))
 
 
-async def devices_reporting_off(
-    node: str, asker: str, names: Mapping[str, str], sample: Sample, shells: Shells
-) -> list[str]:
-    """Return the devices that tell `asker` that the power of `node` is off."""
-    matrix = await _query(shells.for_nodes([asker]), {name: names[name] for name in (asker, node)}, sample)
-    return [cell.device for cell in matrix.cells if cell.state is PowerState.OFF]
+class PowerWatch:
+    """Finds the nodes whose power stays off. `names` has the Pacemaker name of each node."""
+
+    def __init__(self, names: Mapping[str, str]) -> None:
+        self._names = names
+        self._due: dict[str, float] = {}
+        self._off_queries: Counter[str] = Counter()
+        self.problems: dict[str, CaseProblem] = {}
+        """The problem of each node whose power has stayed off."""
+
+    def is_off(self, node: str) -> bool:
+        """True if successive queries have shown that the power is off. One can fall into a normal power cycle."""
+        return self._off_queries[node] >= _CONFIRMING_QUERIES
+
+    async def check_silent(self, node: str, run: CycleRun) -> None:
+        """Query the power of a node that does not respond, if a query is due. Warn if the power stays off."""
+        if time.monotonic() < self._due.setdefault(node, time.monotonic() + _QUERY_PAUSE) or self.is_off(node):
+            return
+        sample = await run.query_services()
+        if sample is None or node not in self._names:
+            return
+        asker = sample.state.asked
+        pair = {name: self._names[name] for name in (asker, node)}
+        matrix = await _query(run.access.shells.for_nodes([asker]), pair, sample)
+        self._due[node] = time.monotonic() + _QUERY_PAUSE
+        devices = [cell.device for cell in matrix.cells if cell.state is PowerState.OFF]
+        self._off_queries[node] = self._off_queries[node] + 1 if devices else 0
+        if self.is_off(node):
+            run.steps.report(Note(text=self._record(node, devices, sample), is_warning=True))
+
+    def _record(self, node: str, devices: Sequence[str], sample: Sample) -> str:
+        """Record the problem unless the cluster is meant to leave the node off, and return the warning."""
+        if sample.cib.config.fencing_action == "off":
+            return f"The power of {node} is off, because the fence action is off. Switch the node on."
+        what = f"The power of {node} stayed off, according to {format_list(devices, most=_MAX_NAMES)}."
+        if any(member.name == self._names[node] and member.unclean for member in sample.state.members):
+            # Under Pacemaker, agents have no timeouts of their own (fence-agents, disable_timeout).
+            what += " The fence agent waits for the power, so Pacemaker recovers none of the node's services."
+        self.problems[node] = CaseProblem(CaseProblemKind.POWER_OFF, what, node)
+        return f"{what} Switch the node on; corotui waits for it."

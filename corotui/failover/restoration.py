@@ -6,12 +6,11 @@ import asyncio
 import time
 from collections.abc import Callable, Mapping
 
-from corotui.cluster.events import Note
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError
 from corotui.failover.faults import remove_fault
-from corotui.failover.model import CasePlan, CaseProblem, CaseProblemKind
-from corotui.failover.power import devices_reporting_off
+from corotui.failover.model import CasePlan
+from corotui.failover.power import PowerWatch
 from corotui.failover.record import FailoverRecord
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.deviations import Sample
@@ -28,8 +27,6 @@ from corotui.ssh.fanout import on_each
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
-_FIRST_POWER_QUERY = 20.0
-_NEXT_POWER_QUERY = 20.0
 _ATTEMPTS = 3
 """How often a node is brought back. Pacemaker can still fence a node that has just returned."""
 _RETRY_PAUSE = 2.0
@@ -52,14 +49,13 @@ class Restoration:
         self._plan = plan
         self._cycles = record.cycles
         self._reset_nodes = plan.nodes if plan.case.resets_node else ()
-        self._names = {cycle.node: cycle.pacemaker_name for cycle in record.cycles if cycle.pacemaker_name}
-        watched = Supervised(Assumptions(pacemaker_names=self._names), record.expected_ring, (), on_sample=on_sample)
+        names = {cycle.node: cycle.pacemaker_name for cycle in record.cycles if cycle.pacemaker_name}
+        watched = Supervised(Assumptions(pacemaker_names=names), record.expected_ring, (), on_sample=on_sample)
         self.run = CycleRun(context, watched, boot_timeout=record.boot_timeout, check_timeout=record.check_timeout)
         self.run.supervisor.take_down(filter(None, [plan.target]))
         self.states: dict[str, BootState] = {}
         """The last state of each node that has responded."""
-        self.powered_off: dict[str, CaseProblem] = {}
-        """The problem of each node whose power stayed off."""
+        self.power = PowerWatch(names)
         self._old_scores: Mapping[str, int] = {}
         self._settled_at: float | None = None
 
@@ -96,37 +92,15 @@ class Restoration:
                 return
 
     async def _wait_for_response(self, node: str, system: ReturningNode) -> None:
-        next_query = time.monotonic() + _FIRST_POWER_QUERY
-
         async def find_obstacle() -> str:
-            nonlocal next_query
             silence = await system.find_silence()
-            if silence and node not in self.powered_off and time.monotonic() >= next_query:
-                await self._query_power(node)
-                next_query = time.monotonic() + _NEXT_POWER_QUERY
-            return "its power is off" if silence and node in self.powered_off else silence
+            if silence:
+                await self.power.check_silent(node, self.run)
+            return "its power is off" if silence and self.power.is_off(node) else silence
 
         if await system.find_silence():
             await self.run.until(f"{node} to return", self.run.boot_timeout, find_obstacle)
         self.states[node] = system.state
-
-    async def _query_power(self, node: str) -> None:
-        sample = await self.run.query_services()
-        if sample is None or node not in self._names or sample.state.pending_fencing:
-            return
-        shells = self.run.access.shells
-        devices = await devices_reporting_off(node, sample.state.asked, self._names, sample, shells)
-        if not devices:
-            return
-        if sample.cib.config.fencing_action == "off":
-            text = f"The power of {node} is off, because the fence action is off. Switch the node on."
-            self.run.steps.report(Note(text=text, is_warning=True))
-            return
-        what = (
-            f"The power of {node} stayed off after its fencing, according to {format_list(devices, most=_MAX_NAMES)}."
-        )
-        self.powered_off[node] = CaseProblem(CaseProblemKind.POWER_OFF, what, node)
-        self.run.steps.report(Note(text=f"{what} Switch the node on; corotui waits for it.", is_warning=True))
 
     async def _start(self, cycle: NodeCycle, system: ReturningNode) -> None:
         node = cycle.node

@@ -22,7 +22,7 @@ _ADVICE = {
         "power button, then repeat the test."
     ),
     CaseProblemKind.POWER_OFF: (
-        "Check that the device's account may switch the power on, and the agent's power_wait and power_timeout."
+        "Check why the device does not switch the power on, for example the privileges of its account."
     ),
     CaseProblemKind.NO_EFFECT: "Check that corosync uses the ports that corosync.conf names.",
 }

@@ -127,7 +127,9 @@ def form(nodes: int, release: str) -> practice.PracticeCluster:
     corotui("apply", cluster.directory, "--yes").check_returncode()
     Database(cluster).wait_until_ready()
     if cluster.qnetd is not None:
-        corotui("qdevice", "add", "-C", cluster.directory, cluster.qnetd.host, "--yes").check_returncode()
+        corotui(
+            "qdevice", "add", cluster.directory, f"{cluster.qnetd.user}@{cluster.qnetd.host}", "--yes"
+        ).check_returncode()
     add_bmcs(cluster)
     return cluster
 
