@@ -32,7 +32,7 @@ from corotui.rollout.deviations import Sample
 from corotui.rollout.execute.supervision import Supervised
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.reboot import gates
-from corotui.rollout.reboot.cycle_run import CycleRun, StoppedError
+from corotui.rollout.reboot.cycle_run import CycleRun
 from corotui.rollout.reboot.returning import ReturningNode
 from corotui.rollout.reboot.system import read_boot_state
 from corotui.ssh.fanout import attempts, on_each
@@ -103,8 +103,6 @@ class CaseRun:
                 test.update(is_open=False)
                 late += await self._verify(restoration)
             is_complete = self._is_observed
-        except StoppedError:
-            pass
         except (HaltedError, LocalWriteError):
             raise
         except CorotuiError as error:

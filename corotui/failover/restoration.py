@@ -114,7 +114,7 @@ class Restoration:
 
     async def wait_until_healthy(self) -> None:
         """Raise WorkError unless the cluster becomes healthy, and another failure could follow."""
-        await gates.wait_until_healthy(self.run, self._find_old_scores)
+        await gates.wait_until_healthy(self.run, self._find_old_scores, is_patient=True)
 
     async def _find_old_scores(self) -> str:
         sample = self.run.supervisor.last

@@ -23,10 +23,13 @@ _MAX_OUTPUT = 200  # characters
 _MAX_NAMES = 4
 
 
-async def wait_until_healthy(run: CycleRun, find_other_obstacle: Callable[[], Awaitable[str]] | None = None) -> None:
+async def wait_until_healthy(
+    run: CycleRun, find_other_obstacle: Callable[[], Awaitable[str]] | None = None, *, is_patient: bool = False
+) -> None:
     """Wait until the cluster has no new problem and no other obstacle. Call this only while no node is out of service.
 
-    Raises WorkError after the timeout, SurpriseError after a deviation, and HaltedError after Ctrl+C.
+    Raises WorkError after the timeout, SurpriseError after a deviation, and HaltedError after Ctrl+C. With
+    `is_patient`, only a second Ctrl+C ends the wait.
     """
 
     async def find_obstacle() -> str:
@@ -37,7 +40,7 @@ async def wait_until_healthy(run: CycleRun, find_other_obstacle: Callable[[], Aw
             obstacle = BUSY  # an instance that is starting has no problem yet
         if not obstacle and find_other_obstacle is not None:
             obstacle = await find_other_obstacle()
-        if obstacle:
+        if obstacle and not is_patient:
             run.raise_if_stopped()
         return obstacle
 
