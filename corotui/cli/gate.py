@@ -9,12 +9,14 @@ import argparse
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Generic
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output, has_terminal
 from corotui.cli.prompts import confirm, confirm_outage
 from corotui.cli.session import exit_code, open_workflow, print_outcome, report_steps, stop_on_signals
+from corotui.cluster.commands import command
 from corotui.errors import CorotuiError, PlanChangedError, RefusedError, is_known_error, known_errors
 from corotui.rollout.approval import Approved, P, all_overrides, approve, raise_refusals, refusals_of
 from corotui.rollout.impact_text import describe_outages
@@ -159,6 +161,8 @@ async def run_command(args: argparse.Namespace, out: Output, work: Callable[[Gat
             with closing(Gate(workflow, args, out)) as gate, report_steps(workflow, args, out, prints_waits=True):
                 outcome = await work(gate)
             print_outcome(out, outcome)
+            if workflow.state.interrupted and workflow.directory.path.resolve() != Path().resolve():
+                out.important(f"Name the directory: `{command('corotui', 'recover', str(args.directory))}`.")
             return exit_codes.INTERRUPTED if gate.interrupted else exit_code(outcome)
     except DryRunEnded:
         return exit_codes.DONE

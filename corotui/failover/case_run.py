@@ -126,7 +126,7 @@ class CaseRun:
         except LocalWriteError:
             raise
         except CorotuiError as error:
-            what = f"corotui could not cause the fault: {error.what.rstrip('.')}."
+            what = f"{error.what.rstrip('.')}."
             self._surprise = CaseProblem(CaseProblemKind.FAULT_FAILED, what, error.node or "")
             return
         works += [follow_boot(run, watch, node) for node in run.expected_ring.nodes]

@@ -10,11 +10,15 @@ from __future__ import annotations
 from contextlib import suppress
 
 from corotui.cluster.commands import command
-from corotui.errors import CommandTimeoutError, NodeUnreachableError
+from corotui.cluster.phrasing import excerpt
+from corotui.cluster.text import lines_of
+from corotui.errors import CommandTimeoutError, NodeUnreachableError, WorkError
 from corotui.failover.marks import TABLE, UNIT
 from corotui.failover.model import BlockedPorts, CasePlan, FailoverCase
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import CommandResult, Shell
+
+_MAX_ERROR = 200  # characters
 
 _DISARM = f"systemctl stop {UNIT}.timer {UNIT}.service 2>/dev/null; systemctl reset-failed {UNIT}.service 2>/dev/null\n"
 
@@ -41,18 +45,18 @@ def firewall_rules(ports: BlockedPorts, seconds: int) -> str:
     """Return an nftables table that drops the traffic in both directions. The kernel ends that after `seconds`."""
     sets = []
     rules: dict[str, list[str]] = {"input": [], "output": []}
-    for name, numbers in (("cluster", ports.cluster), ("device", ports.device)):
+    for name, numbers in (("cluster_ports", ports.cluster), ("device_ports", ports.device)):
         if numbers:
             elements = ", ".join(f"{port} timeout {seconds}s" for port in numbers)
             sets.append(f"set {name} {{ type inet_service; flags timeout; elements = {{ {elements} }}; }}")
     if ports.cluster:
         for protocol in ("udp", "sctp"):
-            rules["input"].append(f"iif != lo {protocol} dport @cluster drop")
-            rules["output"].append(f"oif != lo {protocol} dport @cluster drop")
+            rules["input"].append(f"iif != lo {protocol} dport @cluster_ports drop")
+            rules["output"].append(f"oif != lo {protocol} dport @cluster_ports drop")
     if ports.device:
         # These directions leave a qnetd on the node itself alone, which may serve other clusters.
-        rules["input"].append("tcp sport @device drop")
-        rules["output"].append("tcp dport @device drop")
+        rules["input"].append("tcp sport @device_ports drop")
+        rules["output"].append("tcp dport @device_ports drop")
     chains = [
         f"chain {hook} {{ type filter hook {hook} priority -10; {'; '.join(lines)}; }}" for hook, lines in rules.items()
     ]
@@ -75,7 +79,7 @@ def _standby(plan: CasePlan, change: str) -> str:
 
 
 async def cause_fault(shell: Shell, plan: CasePlan) -> None:
-    """Cause the fault of any case except `fence` on one node. Raises the errors of `Shell.run` and CommandError."""
+    """Cause the fault of any case except `fence` on one node. Raises WorkError, and the errors of `Shell.run`."""
     if plan.case is FailoverCase.SWITCHOVER:
         # In the middle of a switchover, the end of the standby would make Pacemaker switch back, which can fail.
         undo = f"crm_resource --wait; {_standby(plan, '--delete')}"
@@ -86,7 +90,7 @@ async def cause_fault(shell: Shell, plan: CasePlan) -> None:
     else:
         undo = _DELETE_TABLE
         cause = f"{command('echo', firewall_rules(plan.ports, plan.lifetime))} | nft -f -"
-    (await _CAUSE.run(shell, str(plan.lifetime), undo, f"{_announcement(plan)}; {cause}")).expect()
+    _raise_failure(await _CAUSE.run(shell, str(plan.lifetime), undo, f"{_announcement(plan)}; {cause}"), "cause")
 
 
 async def remove_fault(shell: Shell, plan: CasePlan) -> None:
@@ -97,7 +101,14 @@ async def remove_fault(shell: Shell, plan: CasePlan) -> None:
         undo = f"! systemctl -q is-active pacemaker || {_standby(plan, '--delete')}"
     elif plan.ports != BlockedPorts():
         undo = _DELETE_TABLE
-    (await _REMOVE.run(shell, undo)).expect()
+    _raise_failure(await _REMOVE.run(shell, undo), "remove")
+
+
+def _raise_failure(result: CommandResult, action: str) -> None:
+    if not result.ok:
+        lines = lines_of(result.error_text.strip())
+        reason = excerpt(lines[0], _MAX_ERROR) if lines else f"exit status {result.exit_code}"
+        raise WorkError(f"Could not {action} the fault ({reason})", node=result.node, changed="")
 
 
 async def force_reboot(shell: Shell) -> None:

@@ -4,7 +4,7 @@
     python -m tests.bench.failover_series killed [--only CASE]
     python -m tests.bench.failover_series devices [--only FAULT]
 
-`cases` runs all cases, and compares the probe's outages with those of the practice cluster's own client. `killed` kills
+`cases` runs all cases, and compares the probe's outages with those of an independent client. `killed` kills
 corotui during each case, waits for the fault to end, and runs `recover`. `devices` runs the case `fence` with a faulty
 BMC. Two nodes get a quorum device.
 
@@ -16,14 +16,22 @@ from __future__ import annotations
 import argparse
 import json
 import signal
+import socket
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from itertools import pairwise
+from pathlib import Path
 
 from corotui import practice
+from corotui.cluster.commands import command
 from corotui.failover.model import FailoverCase
+from corotui.practice import write_client
 from corotui.practice.lifecycle import load_running
+from corotui.practice.writes import Write
 from tests.support.nodes.cli_runner import corotui
 from tests.support.nodes.failover import add_bmcs, cases_of, failover_test, final_refusals, leftovers
 from tests.support.nodes.postgresql import Database, wait_until
@@ -31,12 +39,53 @@ from tests.support.nodes.reboots import Event, run_until
 
 NAME = "failover-series"
 _FAULTS = ("bmc-password-changed", "bmc-unreachable", "power-stays-off", "bmc-swapped")
-_WRITE_PAUSE = 0.3
-"""Seconds between two writes of the practice cluster's client, which are not a part of an outage."""
+_CLIENT_PAUSE = 0.05
+_CLIENT_LIMIT = 0.5
+_INSERT = "INSERT INTO writes VALUES (-1 - (random() * 1e9)::int)"
+_WRITE = "import sys; from write_client import DatabaseSession as S; S(sys.argv[1]).query(sys.argv[2])"
+
+
+@contextmanager
+def independent_client(address: str, *, writes: bool) -> Iterator[list[Write]]:
+    """Yield the growing list of a client's successes. Unlike the probe, it makes one short attempt at a time."""
+    successes: list[Write] = []
+    ended = threading.Event()
+
+    def use() -> None:
+        while not ended.wait(_CLIENT_PAUSE):
+            began = time.time()
+            with suppress(OSError):
+                socket.create_connection((address, 5432), _CLIENT_LIMIT).close()
+                if writes:
+                    with closing(write_client.DatabaseSession(address)) as session:
+                        session._socket.settimeout(_CLIENT_LIMIT)
+                        session.query(_INSERT)
+                successes.append(Write(0, began, time.time(), is_acknowledged=True))
+
+    thread = threading.Thread(target=use)
+    thread.start()
+    try:
+        yield successes
+    finally:
+        ended.set()
+        thread.join()
+
+
+def _total_outage(successes: list[Write], start: float, end: float) -> float:
+    times = [start, *(item.ended for item in successes if start < item.ended < end), end]
+    return round(sum(later - earlier for earlier, later in pairwise(times) if later - earlier > 1), 1)
 
 
 def all_cases(database: Database, only: str) -> Iterator[dict[str, object]]:
-    result = failover_test(database.practice, "--probe", f"{database.address}:5432", *(["--case", only] * bool(only)))
+    """With two nodes, writes also wait for the standby, so the probe and the client write instead of connecting."""
+    writes = len(database.nodes) == 2
+    probe = ["--probe", f"{database.address}:5432"]
+    if writes:
+        folder = Path(load_running(database.practice.name).tmpfs)
+        line = command("env", f"PYTHONPATH={folder}", sys.executable, "-S", "-c", _WRITE, database.address, _INSERT)
+        probe = ["--probe-command", line]
+    with independent_client(database.address, writes=writes) as successes:
+        result = failover_test(database.practice, *probe, *(["--case", only] if only else []))
     cases = cases_of(result)
     for case, end in zip(cases, [*(later["began"] - 1 for later in cases[1:]), time.time()], strict=False):
         yield {
@@ -45,7 +94,7 @@ def all_cases(database: Database, only: str) -> Iterator[dict[str, object]]:
             **case["seconds"],
             "predicted_recovery": case["predicted"]["recovery_seconds"],
             "probe": case["client_outage"],
-            "client": round(max(0.0, database.outage(case["began"] - 1, end) - _WRITE_PAUSE), 1),
+            "client": _total_outage(successes, case["began"] - 1, end),
         }
     yield {
         "exit_code": result.exit_code,

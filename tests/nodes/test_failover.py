@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
 from pathlib import Path
 
 import pytest
 
 from corotui import practice as practice_clusters
+from corotui.failover.faults import firewall_rules
+from corotui.failover.model import BlockedPorts
 from corotui.practice import PracticeCluster, Shape
 from tests.support.nodes.cli_runner import corotui
 from tests.support.nodes.failover import add_bmcs, cases_of, failover_test, final_refusals, leftovers
@@ -45,6 +48,16 @@ def check_isolation(practice: PracticeCluster, report: Path) -> None:
     assert [node for node in before if before[node] != after[node]] == isolation["predicted"]["nodes"]
     assert 0 < isolation["seconds"]["detection"] <= isolation["seconds"]["fencing"] < isolation["seconds"]["rejoin"]
     assert leftovers(practice) == {}
+
+
+@pytest.mark.parametrize("ports", [BlockedPorts((5405, 5406)), BlockedPorts(device=(5403,)), BlockedPorts((1,), (2,))])
+def test_nft_accepts_the_rules_and_each_port_expires(ports: BlockedPorts) -> None:
+    script = "nft -f - && nft list ruleset"
+    rules = firewall_rules(ports, 90)
+    done = subprocess.run(
+        ["unshare", "-n", "sh", "-c", script], input=rules, capture_output=True, text=True, check=True
+    )
+    assert done.stdout.count("expires") == len(ports.cluster + ports.device)
 
 
 def test_fencing_is_set_up_and_proven_without_exposing_the_password(tmp_path: Path) -> None:

@@ -164,3 +164,10 @@ async def test_outage_lasts_from_the_last_working_state_until_the_next(tools: To
     assert [(outage.since, outage.until) for outage in down.after(back, []).outages] == [
         (stopped.before.taken_at, back.taken_at)
     ]
+
+
+@newest_only
+@pytest.mark.parametrize(("values", "count"), [((1001, 1000), 1), ((1001, 1000, 990), 0)])
+async def test_plan_warns_if_a_primary_would_have_no_standby(tools: Tools, values: tuple[int, ...], count: int) -> None:
+    text = tools.started(cib(PAF, PAF_CONSTRAINTS, nodes=len(values), attributes=scores(*values)), transitions=2)
+    assert len(list(refusals.move_warnings(CYCLES[1:2], (await tools.simulate(text)).before))) == count

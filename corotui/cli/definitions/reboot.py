@@ -30,7 +30,7 @@ once the current node is back. A TIME is in seconds, or has the unit s, m or h."
     examples={
         "corotui reboot db --dry-run --allow-pacemaker": "Show the order and the switchovers",
         "corotui reboot db --run 'apt-get -y dist-upgrade' -o ticket.md": "Patch all nodes, and write a report",
-        "corotui reboot db db2 db3 --check /usr/local/bin/lag-ok": "Reboot two nodes, each after a check",
+        "corotui reboot db db2 db3 --check 'lag-ok 2'": "Reboot two nodes, each after a check",
     },
 )
 def reboot(parser: Parser) -> None:

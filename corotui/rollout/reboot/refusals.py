@@ -11,6 +11,7 @@ from corotui.facts.model import NodeFacts
 from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import Ring
+from corotui.rollout.actions.subjects import leading_resource
 from corotui.rollout.impact import Impact
 from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.reboot.health import HealthKind, HealthProblem, describe_problems
@@ -133,6 +134,14 @@ def move_warnings(cycles: Sequence[NodeCycle], state: Pacemaker) -> Iterator[str
             f"Pacemaker will interrupt {format_list(returning, most=_MAX_NAMES)} again when a node returns. A higher "
             "resource-stickiness would prevent that."
         )
+    emptied = {cycle.pacemaker_name for cycle in cycles}
+    for service in state.services:
+        resource = leading_resource(service)
+        if resource.promoted and len(resource.working) == 2 and not emptied.isdisjoint(resource.working):
+            yield (
+                f"While one of its two nodes is down, {service.name} has no standby. If its replication is "
+                "synchronous, writes can wait for all that time, which Pacemaker does not report as an outage."
+            )
     switched = {move.service for cycle in cycles for move in cycle.leaving if move.is_switchover}
     for service in state.services:
         if service.name in switched and traits_of(service.main.agent).election is not None:

@@ -62,7 +62,7 @@ def describe_end(end: RebootEnd) -> Outcome:
     sentences = describe_causes(end)
     if not record.has_begun:
         what = " ".join((*sentences, NOTHING_CHANGED))
-        return replace(outcome, status=status, what=what, next_step="Run the command again to see a new plan.")
+        return replace(outcome, status=status, what=what, next_step="Remove the cause, then run the command again.")
     sentences += [*_describe_cluster(end), *_describe_outages(outages), *_describe_progress(record)]
     outcome = replace(outcome, status=status, what=" ".join(sentences), next_step=_next_step(end, is_interrupted))
     current = record.current
