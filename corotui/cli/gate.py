@@ -161,7 +161,7 @@ async def run_command(args: argparse.Namespace, out: Output, work: Callable[[Gat
             with closing(Gate(workflow, args, out)) as gate, report_steps(workflow, args, out, prints_waits=True):
                 outcome = await work(gate)
             print_outcome(out, outcome)
-            if workflow.state.interrupted and workflow.directory.path.resolve() != Path().resolve():
+            if workflow.state.interrupted and workflow.directory.path.resolve() != Path.cwd():
                 out.important(f"Name the directory: `{command('corotui', 'recover', str(args.directory))}`.")
             return exit_codes.INTERRUPTED if gate.interrupted else exit_code(outcome)
     except DryRunEnded:

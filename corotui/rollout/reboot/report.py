@@ -24,8 +24,8 @@ _MARKDOWN = (".md", ".markdown", ".txt")
 _JSON = ".json"
 _OUTAGE_METHOD = (
     "Each outage is counted from the last query at which Pacemaker reported the service as working, until the first "
-    "at which it did so again. Clients can need longer to reconnect, and writes that wait for a synchronous standby are "
-    "not counted."
+    "at which it did so again. Clients can need longer to reconnect, and writes that wait for a synchronous standby "
+    "are not counted."
 )
 
 
