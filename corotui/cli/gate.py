@@ -9,7 +9,6 @@ import argparse
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Generic
 
 from corotui.cli import exit_codes
@@ -161,7 +160,7 @@ async def run_command(args: argparse.Namespace, out: Output, work: Callable[[Gat
             with closing(Gate(workflow, args, out)) as gate, report_steps(workflow, args, out, prints_waits=True):
                 outcome = await work(gate)
             print_outcome(out, outcome)
-            if workflow.state.interrupted and workflow.directory.path.resolve() != Path.cwd():
+            if workflow.state.interrupted and args.directory not in (".", None):
                 out.important(f"Name the directory: `{command('corotui', 'recover', str(args.directory))}`.")
             return exit_codes.INTERRUPTED if gate.interrupted else exit_code(outcome)
     except DryRunEnded:

@@ -92,7 +92,7 @@ def describe_missing(name: str) -> str:
     named = [f"`{command('corotui', str(path))}`" for path in clusters_named(name)]
     if not named:
         advice = f"`{command('corotui', 'new', name)}` creates a new cluster"
-        if Path(name).absolute() == Path().absolute():
+        if name == ".":
             return f"name the cluster directory after the command, or change into it. {advice}"
         if similar := similar_directory(name):
             advice += f", and the cluster directory {similar} has a similar name"

@@ -8,6 +8,7 @@ also ends the fault. No interface is taken down, because corosync treats that di
 from __future__ import annotations
 
 from contextlib import suppress
+from pathlib import PurePosixPath
 
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import excerpt
@@ -15,6 +16,7 @@ from corotui.cluster.text import lines_of
 from corotui.errors import CommandTimeoutError, NodeUnreachableError, WorkError
 from corotui.failover.marks import TABLE, UNIT
 from corotui.failover.model import BlockedPorts, CasePlan, FailoverCase
+from corotui.rollout.node.service import START_DEVICE
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import CommandResult, Shell
 
@@ -39,6 +41,15 @@ eval "$3"
 _REMOVE = RemoteScript(f'shift\neval "$1" || exit 1\n{_DISARM}exit 0\n', name="end-fault", reuse_shell=True)
 
 _DELETE_TABLE = f"! nft list table inet {TABLE} >/dev/null 2>&1 || nft delete table inet {TABLE}"
+
+# Without this, systemd starts corosync again within a second if it has Restart=, or if corosync-qdevice restarts. The
+# node then rejoins with or without a fencing, depending on the timing (systemd 252, Pacemaker 2.1.5).
+_HOLD_FILE = f"/run/systemd/system/corosync.service.d/{UNIT}.conf"
+_HOLD = (
+    f"mkdir -p {PurePosixPath(_HOLD_FILE).parent} && "
+    f"printf '[Unit]\\nConditionPathExists=!{_HOLD_FILE}\\n' >{_HOLD_FILE} && systemctl daemon-reload"
+)
+_RELEASE = f"[ ! -e {_HOLD_FILE} ] || {{ rm {_HOLD_FILE} && systemctl daemon-reload; }}"
 
 
 def firewall_rules(ports: BlockedPorts, seconds: int) -> str:
@@ -85,8 +96,8 @@ async def cause_fault(shell: Shell, plan: CasePlan) -> None:
         undo = f"crm_resource --wait; {_standby(plan, '--delete')}"
         cause = _standby(plan, "--update=on")
     elif plan.case is FailoverCase.KILL_COROSYNC:
-        undo = "systemctl start corosync pacemaker"
-        cause = "kill -9 $corosync_pids"
+        undo = f"{_RELEASE}; systemctl reset-failed 'corosync*'; systemctl start corosync pacemaker; {START_DEVICE}"
+        cause = f"{_HOLD} && kill -9 $corosync_pids"
     else:
         undo = _DELETE_TABLE
         cause = f"{command('echo', firewall_rules(plan.ports, plan.lifetime))} | nft -f -"
@@ -99,6 +110,8 @@ async def remove_fault(shell: Shell, plan: CasePlan) -> None:
     if plan.case is FailoverCase.SWITCHOVER:
         # A transient attribute ends with Pacemaker.
         undo = f"! systemctl -q is-active pacemaker || {_standby(plan, '--delete')}"
+    elif plan.case is FailoverCase.KILL_COROSYNC:
+        undo = _RELEASE
     elif plan.ports != BlockedPorts():
         undo = _DELETE_TABLE
     _raise_failure(await _REMOVE.run(shell, undo), "remove")

@@ -5,11 +5,14 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 
+from corotui.cluster.events import Note
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError
 from corotui.failover.faults import remove_fault
 from corotui.failover.model import CasePlan
+from corotui.failover.observer import in_background
 from corotui.failover.power import PowerWatch
 from corotui.failover.record import FailoverRecord
 from corotui.rollout.assumptions import Assumptions
@@ -30,6 +33,7 @@ from corotui.ssh.shell import Shell
 _ATTEMPTS = 3
 """How often a node is brought back. Pacemaker can still fence a node that has just returned."""
 _RETRY_PAUSE = 2.0
+_EXIT_PAUSE = 5.0
 _MAX_NAMES = 4
 _RUNS_DAEMONS = RemoteScript(
     'shift\nfor name; do [ -n "$(daemon_pids "$name")" ] || exit 1; done\n', name="runs-stack", reuse_shell=True
@@ -114,7 +118,27 @@ class Restoration:
 
     async def wait_until_healthy(self) -> None:
         """Raise WorkError unless the cluster becomes healthy, and another failure could follow."""
-        await gates.wait_until_healthy(self.run, self._find_old_scores, is_patient=True)
+        async with in_background(self._restart_after_exit()):
+            await gates.wait_until_healthy(self.run, self._find_old_scores, is_patient=True)
+
+    async def _restart_after_exit(self) -> None:
+        """Start the fenced node's stack once more. Pacemaker exits if it hears of its own node's fencing."""
+        for cycle in self._cycles:
+            if cycle.node in self._reset_nodes:
+                with suppress(CorotuiError):  # the wait for a healthy cluster reports a node that stays out
+                    await self._wait_for_exit(cycle)
+                    text = (
+                        f"The stack on {cycle.node} has stopped after its boot, probably because the node was back "
+                        "before its fencing was confirmed. corotui starts it again. Delay its start at boot."
+                    )
+                    self.run.steps.report(Note(text=text, is_warning=True))
+                    await self._bring_back(cycle)
+
+    async def _wait_for_exit(self, cycle: NodeCycle) -> None:
+        misses = 0
+        while misses < 2:  # systemd may be restarting it
+            await asyncio.sleep(_EXIT_PAUSE)
+            misses = 0 if await _runs_stack(cycle, self.run.shell(cycle.node)) else misses + 1
 
     async def _find_old_scores(self) -> str:
         sample = self.run.supervisor.last

@@ -35,7 +35,7 @@ def describe_fault(case: CasePlan) -> str:
             device = " and to the quorum device" if case.ports.device else ""
             return f"drop the traffic from {case.target} to its peers' corosync{device}"
         case FailoverCase.KILL_COROSYNC:
-            return f"kill corosync on {case.target}"
+            return f"kill corosync on {case.target}, and keep systemd from restarting it"
 
 
 def describe_fault_done(case: CasePlan) -> str:

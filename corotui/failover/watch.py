@@ -14,6 +14,7 @@ from corotui.ring.model import Ring
 from corotui.rollout.actions.subjects import leading_resource
 from corotui.rollout.deviation_text import describe_deviations
 from corotui.rollout.deviations import Deviation, DeviationKind
+from corotui.rollout.reboot.health import BUSY
 from corotui.rollout.reboot.model import ServiceMove
 from corotui.rollout.reboot.outages import Availability
 from corotui.rollout.reboot.system import BootState
@@ -94,6 +95,7 @@ class CaseWatch:
         if not node.online and not node.unclean and not node.pending and name not in state.pending_fencing:
             self._has_left = True
             self.see_fencing(state.taken_at)
+            self.rejoined_at = None
         if self._has_left and node.online and self.rejoined_at is None:
             self.rejoined_at = state.taken_at
         failures = [failure for failure in state.fence_failures if failure.resource == name]
@@ -221,7 +223,8 @@ class CaseWatch:
                 return f"{plan.target} has not stopped responding yet"
         if waiting := self._unrecovered():
             return f"{format_list(waiting, most=_MAX_NAMES)} has not recovered yet"
-        return "Pacemaker is still running actions" if self._state is None or self._state.in_transition else ""
+        state = self._state
+        return BUSY if state is None or state.in_transition or state.pending_fencing else ""
 
     def _unrecovered(self) -> list[str]:
         """Return the services that are down, or that have not left the target."""

@@ -194,7 +194,7 @@ _TRY_AGAIN_CODE = 6  # the exit code of corosync-cfgtool for this error before 3
 _BUSY_LIMIT = 40.0
 # corosync-qdevice requires corosync.service and stops with it, but does not start with it (systemd 252). If the device
 # fails to start, corosync keeps running and the cluster check reports the missing vote.
-_START_DEVICE = f"! grep -Eqs '^[[:space:]]*model[[:space:]]*:' {CONF_PATH} || systemctl start corosync-qdevice"
+START_DEVICE = f"! grep -Eqs '^[[:space:]]*model[[:space:]]*:' {CONF_PATH} || systemctl start corosync-qdevice"
 """The command that starts corosync-qdevice if corosync.conf has a quorum device. pcs does not enable it at boot."""
 RESET_AND_START_DEVICE = "systemctl reset-failed corosync-qdevice 2>/dev/null; systemctl start corosync-qdevice"
 """The command that starts corosync-qdevice, even after it has failed too often."""
@@ -282,7 +282,7 @@ async def change_corosync(node: NodePlan, shell: Shell) -> str:
         # systemctl only prints a pointer to the log, which `recent_log` reads instead.
         raise WorkError(f"corosync did not start (`{line}` returned {result.exit_code})", node=shell.node, changed="")
     if manager is ServiceManager.SYSTEMD:
-        await shell.run(_START_DEVICE, privileged=True, timeout=60)
+        await shell.run(START_DEVICE, privileged=True, timeout=60)
     if node.dlm:
         (await shell.run(manager.command("start", "dlm"), privileged=True, timeout=LIMIT)).expect()
     return "restarted corosync" if node.rejoins else "started corosync"

@@ -16,6 +16,7 @@ ALLOWED = ("--yes", "--allow-pacemaker", "--allow-reset", "--allow-finding", "da
 _LEFTOVERS = f"""\
 nft list tables | grep {TABLE}
 systemctl list-units --all --plain --no-legend '{UNIT}*'
+ls /run/systemd/system/corosync.service.d | grep {UNIT}
 cibadmin --query | grep 'name="standby"'
 """
 
@@ -48,6 +49,6 @@ def final_refusals(result: RebootResult) -> list[str]:
 
 
 def leftovers(practice: PracticeCluster) -> dict[str, str]:
-    """Return the firewall tables, timers and standby attributes, by node. Nodes without any are omitted."""
+    """Return the firewall tables, timers, drop-ins and standby attributes, by node. Nodes without any are omitted."""
     found = {node.name: output_of(practice, node.name, _LEFTOVERS) for node in practice.nodes}
     return {node: text for node, text in found.items() if text}
