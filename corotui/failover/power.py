@@ -14,7 +14,7 @@ from corotui.fencing.devices import configured_devices
 from corotui.fencing.matrix import PowerMatrix, PowerState
 from corotui.fencing.query import query_power
 from corotui.rollout.deviations import Sample
-from corotui.rollout.fencing.addition import power_refusals
+from corotui.rollout.fencing.addition import refuse_failed_queries
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.reboot.cycle_run import CycleRun
 from corotui.ssh.fanout import Shells
@@ -35,7 +35,7 @@ async def refuse_power_problems(
     """Refuse a fencing unless every node can query the devices. `names` has the Pacemaker name of each node."""
     if not sample.cib.config.devices or not any(case.case.resets_node for case in cases):
         return ()
-    return power_refusals(await _query(shells.for_nodes(names), names, sample))
+    return refuse_failed_queries(await _query(shells.for_nodes(names), names, sample))
 
 
 class PowerWatch:

@@ -99,7 +99,7 @@ async def query_devices(
     return await query_power(shells.for_nodes(shells.ok), nodes, devices, status=status)
 
 
-def power_refusals(matrix: PowerMatrix) -> tuple[Refusal, ...]:
+def refuse_failed_queries(matrix: PowerMatrix) -> tuple[Refusal, ...]:
     """Return a refusal for each problem of the matrix. No flag overrides them."""
     refusals = []
     for finding in power_findings(matrix):
@@ -107,6 +107,12 @@ def power_refusals(matrix: PowerMatrix) -> tuple[Refusal, ...]:
             evidence = [f"{item.text.rstrip('.')}." for item in finding.evidence[:_LIMIT_OF_EVIDENCE]]
             what = " ".join((f"{finding.what.rstrip('.')}.", *evidence))
             refusals.append(Refusal(finding.code, what, next_step=" ".join(item.manual for item in finding.remedies)))
+    return tuple(refusals)
+
+
+def power_refusals(matrix: PowerMatrix) -> tuple[Refusal, ...]:
+    """Return the refusals for new devices, each of which must report a power state to each node."""
+    refusals = list(refuse_failed_queries(matrix))
     unread = [cell for cell in matrix.cells if cell.state not in (PowerState.ON, PowerState.OFF)]
     if unread and not refusals:
         devices = format_list(list(dict.fromkeys(cell.device for cell in unread)), most=_MAX_NAMES)

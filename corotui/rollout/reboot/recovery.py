@@ -121,7 +121,7 @@ async def _plan_rest(
         started=started,
         restarted=restarted,
         services=tuple(_service_impacts(cycles)),
-        rollback=Rollback.STOP,
+        rollback=Rollback.NONE if undo else Rollback.STOP,
     )
     assumed = assumptions_of(impact, predictor.context)
     known = {cycle.node: cycle.pacemaker_name for cycle in record.cycles if cycle.pacemaker_name}
