@@ -14,20 +14,22 @@ from corotui.errors import RefusedError, UsageError, WorkError
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import DeviceView
 from corotui.ring.unfinished import with_change
+from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute.transaction import raise_if_interrupted
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
 from corotui.rollout.model import RolloutStatus
 from corotui.rollout.reboot import refusals
+from corotui.rollout.reboot.cycle_run import DeviatedError
 from corotui.rollout.reboot.health import HealthKind, HealthProblem, ring_problems
-from corotui.rollout.reboot.job import units_to_hold
+from corotui.rollout.reboot.job import log_path, units_to_hold
 from corotui.rollout.reboot.model import NodeCycle, RebootRequest, ServiceMove
 from corotui.rollout.reboot.moves import unannounced_moves
 from corotui.rollout.reboot.outages import Availability, LastWorking, MeasuredOutage
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, StepTime, read_reboot
 from corotui.rollout.reboot.report import check_reboot_report_path, write_reboot_report
-from corotui.rollout.reboot.result import RebootEnd, describe_end
+from corotui.rollout.reboot.result import RebootEnd, describe_causes, describe_end
 from corotui.rollout.reboot.system import BootState, PackageChange
 from corotui.workflow.unfinished import find_unfinished
 from tests.support.changing_rings import healthy_ring, linked, ring
@@ -174,3 +176,19 @@ def test_markdown_report_keeps_output_inside_its_code_block(tmp_path: Path) -> N
 def test_unusable_report_path_is_a_usage_error(tmp_path: Path, name: str) -> None:
     with pytest.raises(UsageError):
         check_reboot_report_path(tmp_path / name)
+
+
+def test_stop_after_a_deviation_reports_the_missing_vote_instead_of_the_general_error() -> None:
+    vote = HealthProblem(HealthKind.VOTES, node="node1", text="the quorum device does not vote for node1")
+    error = DeviatedError("The cluster has deviated from the plan")
+    end = RebootEnd(RECORD, (error,), (Deviation(DeviationKind.QUORUM_LOST),), problems=(vote,))
+    causes = " ".join(describe_causes(end))
+    assert vote.text in causes
+    assert error.what not in causes
+
+
+@pytest.mark.parametrize(("exit_code", "is_named"), [(None, True), (100, False)])
+def test_stop_names_the_log_of_a_command_that_may_still_run(exit_code: int | None, is_named: bool) -> None:
+    record = RECORD.with_progress(replace(FAILED, files={"corosync.conf": "sum"}, exit_code=exit_code))
+    outcome = describe_end(RebootEnd(record, (HaltedError("Stopped waiting"),)))
+    assert (log_path(record.job) in outcome.what) is is_named

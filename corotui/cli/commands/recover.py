@@ -47,7 +47,8 @@ async def _prepare_recovery(workflow: Workflow, args: argparse.Namespace, out: O
         if args.dry_run:
             out.data("Nothing to recover.")
         return Change(plan, recovery.execute, "")
-    out.lines(outage_lines(out, plan.impact), plan.summary, impact_lines(plan.impact))
+    is_unplanned = plan.reboot is not None and plan.reboot.expected_ring is None  # refused before it had any step
+    out.lines(outage_lines(out, plan.impact), plan.summary, () if is_unplanned else impact_lines(plan.impact))
     return Change(plan, recovery.execute, PROCEED, plan.inherited, needs_yes=False)
 
 

@@ -40,6 +40,10 @@ class SurpriseError(WorkError):
         super().__init__(what, node=node, changed="")
 
 
+class DeviatedError(SurpriseError):
+    """The supervisor has seen a deviation. The deviation itself says more than this error."""
+
+
 class StoppedError(SurpriseError, HaltedError):
     """The operator has interrupted the run before the current node's command or reboot began."""
 
@@ -161,7 +165,7 @@ class CycleRun:
     def raise_if_disturbed(self) -> None:
         """Raise SurpriseError if the supervisor has seen a deviation. A lost SSH connection is not one."""
         if self.supervisor.is_disturbed:
-            raise SurpriseError("The cluster has deviated from the plan")
+            raise DeviatedError("The cluster has deviated from the plan")
 
     def raise_if_stopped(self) -> None:
         """Raise StoppedError if the operator has interrupted the run."""

@@ -26,6 +26,7 @@ from corotui.rollout.overrides import Override
 from corotui.rollout.reboot import gates
 from corotui.rollout.reboot.cycle import NodeReboot
 from corotui.rollout.reboot.cycle_run import CycleContext, NodeAccess, SurpriseError
+from corotui.rollout.reboot.health import HealthKind, ring_problems
 from corotui.rollout.reboot.model import RebootPlan, RebootStep
 from corotui.rollout.reboot.record import RebootRecord
 from corotui.rollout.reboot.refusals import DEGRADED
@@ -127,7 +128,9 @@ async def _supervised(run: RebootRun, is_undo: bool) -> RebootEnd:
             await _query_final_state(run)
     deviations = tuple(item for item in supervisor.deviations if item.kind is not DeviationKind.NODE_UNREACHABLE)
     state = None if supervisor.is_blind or supervisor.last is None else supervisor.last.state
-    return RebootEnd(run.record, errors, deviations, run.ring, state, is_undo)
+    problems = [] if run.ring is None else ring_problems(run.ring, run.expected_ring)
+    lasting = [problem for problem in problems if problem.kind in (HealthKind.LINK, HealthKind.VOTES)]
+    return RebootEnd(run.record, errors, deviations, run.ring, state, is_undo, lasting)
 
 
 async def _query_final_state(run: RebootRun) -> None:

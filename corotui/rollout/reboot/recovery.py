@@ -226,6 +226,8 @@ def _remaining_steps(
             again = " again" if current.exit_code else ", or wait for it if it is running"
             yield f"run {quoted_command(request.command)}{again}"
         yield "reboot if that is needed" if request.if_needed and request.command else "reboot"
+    elif current.after is None and current.files and not current.has_run_command and current.exit_code is None:
+        yield "wait for the command if it is still running"
     yield "check that it can run services" if stays else "bring it back into the cluster"
     if cycle.ha_name and current.is_drained:
         yield "end its maintenance mode, so that HA moves its guests back"

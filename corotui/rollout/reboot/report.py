@@ -34,7 +34,7 @@ def check_reboot_report_path(path: Path) -> None:
     if path.suffix.lower() not in (*_MARKDOWN, _JSON):
         raise UsageError(f"The name of the report must end in .md or .json: {path}", changed="")
     if not path.parent.is_dir() or path.is_dir():
-        raise UsageError(f"The report cannot be written to {path}, because that is not in a folder.", changed="")
+        raise UsageError(f"The report cannot be written to {path}. Choose a file in an existing folder.", changed="")
 
 
 def write_reboot_report(path: Path, record: RebootRecord, outcome: Outcome) -> None:

@@ -18,7 +18,9 @@ from corotui.rollout.downtime import ServiceDowntime
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.model import Outcome, RolloutStatus
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod
-from corotui.rollout.reboot.job import HOLD_FILE
+from corotui.rollout.reboot.cycle_run import DeviatedError
+from corotui.rollout.reboot.health import HealthProblem, describe_problems
+from corotui.rollout.reboot.job import HOLD_FILE, log_path
 from corotui.rollout.reboot.outages import MeasuredOutage
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord
 
@@ -39,6 +41,8 @@ class RebootEnd:
     state: Pacemaker | None = None
     """Pacemaker's final state, or None if it is unknown."""
     is_undo: bool = False
+    problems: Sequence[HealthProblem] = ()
+    """What is wrong with corosync's links and votes in the end, which may be the cause of a deviation."""
 
 
 def describe_end(end: RebootEnd) -> Outcome:
@@ -75,7 +79,11 @@ def describe_end(end: RebootEnd) -> Outcome:
 def describe_causes(end: RebootEnd) -> list[str]:
     """Return why the run has stopped."""
     sentences = describe_deviations(end.deviations)
+    if end.deviations and end.problems:
+        sentences.append(f"At the end, {describe_problems(end.problems)}.")
     for error in end.errors:
+        if isinstance(error, DeviatedError) and end.deviations:
+            continue
         place = f"{error.node}: " if error.node else ""
         sentences.append(f"{place}{error.what.rstrip('.')}.")
     return sentences
@@ -85,6 +93,7 @@ def _describe_cluster(end: RebootEnd) -> Iterator[str]:
     current = end.record.current
     if current is not None:
         yield f"{current.node} {_describe_node(current, end.ring, end.record)}."
+        yield from _describe_command(current, end.record)
     ring = end.ring
     if ring is None or not ring.any_reachable:
         yield "The state of the cluster is unknown, because no node responds."
@@ -92,11 +101,17 @@ def _describe_cluster(end: RebootEnd) -> Iterator[str]:
     if not ring.quorate:
         yield "The cluster has no quorum."
     else:
-        yield f"The cluster has quorum with {format_list(ring.members, most=_MAX_NAMES)}."
+        yield f"The cluster now has quorum with {format_list(ring.members, most=_MAX_NAMES)}."
     if end.state is not None:
         yield from _describe_places(end.state)
     elif end.record.availability.services:
         yield "The state of the services is unknown."
+
+
+def _describe_command(progress: NodeProgress, record: RebootRecord) -> Iterator[str]:
+    has_begun = bool(progress.files) and not progress.has_run_command
+    if has_begun and progress.exit_code is None:
+        yield f"The command may still be running there, and writes to {log_path(record.job)}."
 
 
 def _describe_node(progress: NodeProgress, ring: Ring | None, record: RebootRecord) -> str:
@@ -180,6 +195,8 @@ def _describe_progress(record: RebootRecord) -> Iterator[str]:
 
 def _next_step(end: RebootEnd, is_interrupted: bool) -> str:
     start = "Run" if is_interrupted else "Remove the cause, then run"
+    if end.deviations:
+        start = "Find the cause with `corotui doctor` and remove it, then run"
     current = end.record.current
     if current is None:
         return f"{start} `corotui recover` to continue. To end the reboot here, run `corotui recover --undo`."
