@@ -75,15 +75,8 @@ def parameter_lines(form: FenceForm) -> Iterator[str]:
     """Yield one line for each field of the form."""
     width = max(len(item.name) for item in form.fields)
     for item in form.fields:
-        parameter = item.parameter
-        notes = ["required"] if item.is_needed else []
-        if parameter.is_secret:
-            notes.append("secret" if parameter.script else "secret, not supported")
-        if parameter.choices:
-            notes.append("|".join(parameter.choices))
-        if parameter.default:
-            notes.append(f"default: {parameter.default}")
-        yield f"{item.name:{width}}  {parameter.description}" + (f" ({'; '.join(notes)})" if notes else "")
+        notes = "; ".join(item.notes)
+        yield f"{item.name:{width}}  {item.parameter.description}" + (f" ({notes})" if notes else "")
 
 
 class FormPrompter:

@@ -16,7 +16,7 @@ from corotui.console.session import Session
 from corotui.errors import UsageError
 from corotui.rollout.approval import Approved
 from corotui.rollout.model import Outcome, Plan, Request, RolloutStatus, ServiceRequest
-from corotui.workflow.state import Step
+from corotui.workflow.state import Step, WorkflowState
 
 if TYPE_CHECKING:  # the console opens sooner without the planners
     from corotui.rollout.actions.model import ActionPlan, ActionRequest
@@ -35,15 +35,25 @@ def can_move(plan: Plan) -> bool:
     return bool(plan.kept_resources) and plan.keeps_quorum
 
 
+def _lacks_fence_devices(state: WorkflowState) -> bool:
+    """True if Pacemaker is running, and is not known to have a fence device."""
+    status = None if state.ring is None else state.ring.pacemaker
+    if status is not None and status.fence_devices:
+        return False
+    return any(facts.pacemaker_running for facts in state.facts.values())
+
+
 def rollout_dialog(console: Session, title: str, plan: Plan, lines: Sequence[str] = ()) -> PlanDialog[Plan]:
     """Return the dialog for the plan that the Rollout step shows."""
     workflow = console.workflow
 
     async def execute(approved: Approved[Plan]) -> None:
+        had_pacemaker = any(facts.pacemaker_running for facts in workflow.state.facts.values())
         outcome = await workflow.rollout.execute(approved)
         is_complete = outcome.healthy and not outcome.manual_steps  # the Rollout step lists the manual steps
         if workflow.state.step is Step.ROLLOUT and is_complete:  # the operator may have left the step meanwhile
-            workflow.go_to(Step.RING)
+            is_fencing_next = not had_pacemaker and _lacks_fence_devices(workflow.state)
+            workflow.go_to(Step.FENCING if is_fencing_next else Step.RING)
 
     async def move_resources() -> None:
         workflow.edit.set_plan_options(replace(workflow.state.plan_options, move_resources=True))
@@ -161,7 +171,7 @@ async def recover(console: Session, *, undo: bool = False) -> None:
 
     async def execute(approved: Approved[RecoveryPlan]) -> None:
         outcome = await workflow.recovery.execute(approved)
-        if approved.plan.reboot is not None:
+        if approved.plan.reboot is not None or approved.plan.fencing is not None:
             _show_success(console, outcome)
         if device is not None and not workflow.state.error:
             await plan_and_confirm(console, partial(plan_device, console, device))

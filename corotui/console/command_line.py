@@ -186,7 +186,7 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
     """Return the commands by name, in the order in which they are suggested."""
     console = screen.console
     return {
-        **{name: partial(console.go_to_step, step) for name, step in STEP_NAMES.items()},
+        **{name: partial(console.go_to_step, step) for name, step in STEP_NAMES.items() if step is not Step.FENCING},
         "ring": console.show_ring,
         "overview": partial(console.go_to_step, Step.RING),
         "setup": partial(console.go_to_step, Step.NODES),
@@ -211,4 +211,5 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
         "undo": console.undo,
         "use sudo": partial(_use_sudo, console),
         "why": partial(console.show_extra_pane, "incidents"),  # an alias, after the command
+        "fencing": partial(console.go_to_step, Step.FENCING),
     }

@@ -14,6 +14,8 @@ from corotui.console.session import Session
 from corotui.errors import PlanChangedError
 from corotui.rollout.approval import Approved, P, all_overrides, approve, raise_refusals
 
+_NOTHING_TO_DO = "There is nothing to do."
+
 
 @dataclass(frozen=True)
 class PlanDialog(Generic[P]):
@@ -35,16 +37,23 @@ Prepare = Callable[[], Awaitable[PlanDialog[P] | None]]
 """A function that makes a plan from the current files and nodes, or returns None if there is nothing to do."""
 
 
-async def plan_and_confirm(console: Session, prepare: Prepare[P], notice: str = "") -> None:
-    """Make a plan and ask the operator to confirm it. `notice` is shown above the plan."""
+async def plan_and_confirm(
+    console: Session, prepare: Prepare[P], notice: str = "", *, if_none: str = _NOTHING_TO_DO
+) -> None:
+    """Make a plan and ask the operator to confirm it.
+
+    `notice` is shown above the plan. `if_none` is the message if `prepare` returns None.
+    """
     dialog = await prepare()
     if dialog is None:
-        console.show_message(f"{notice} There is nothing to do.".lstrip())
+        console.show_message(f"{notice} {if_none}".strip())
     else:
-        confirm_plan(console, dialog, prepare, notice)
+        confirm_plan(console, dialog, prepare, notice, if_none=if_none)
 
 
-def confirm_plan(console: Session, dialog: PlanDialog[P], prepare: Prepare[P], notice: str = "") -> None:
+def confirm_plan(
+    console: Session, dialog: PlanDialog[P], prepare: Prepare[P], notice: str = "", *, if_none: str = _NOTHING_TO_DO
+) -> None:
     """Ask the operator to confirm a plan, and run the plan if confirmed.
 
     Raises RefusedError if the plan fails a safety check that cannot be overridden.
@@ -60,7 +69,7 @@ def confirm_plan(console: Session, dialog: PlanDialog[P], prepare: Prepare[P], n
         try:
             await dialog.execute(approve(plan, overrides))
         except PlanChangedError as error:
-            await plan_and_confirm(console, prepare, f"{error.what} {error.changed}".rstrip())
+            await plan_and_confirm(console, prepare, f"{error.what} {error.changed}".rstrip(), if_none=if_none)
 
     lines = (
         *([notice] if notice else []),

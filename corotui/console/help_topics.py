@@ -72,6 +72,15 @@ TOPICS = (
         node_commands=("corosync-keygen", "corosync -t", "systemctl enable --now corosync", "corosync-cfgtool -R"),
     ),
     HelpTopic(
+        "Fencing",
+        about="Lists the fence devices, and the power state that each node reads from the device of each peer. "
+        "The form for new devices comes from the agent's own description of its parameters.",
+        why="Pacemaker recovers a lost node's services only after it has fenced that node. A password is stored only "
+        "on the nodes, in a file that only root can read.",
+        commands=("corotui fencing status", "corotui fencing add", "corotui fencing remove DEVICE"),
+        node_commands=("stonith_admin --list NODE", "stonith_admin --reboot NODE", "pcs stonith config"),
+    ),
+    HelpTopic(
         "Overview",
         about="Shows the worst problems, the nodes with their links, each service on each node, and the latest events. "
         'The number after "primary" or "standby" is the promotion score, and "2×" is a fail count.',

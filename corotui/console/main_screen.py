@@ -23,8 +23,9 @@ from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.help import HelpDialog
 from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.help_topics import help_topic
+from corotui.console.keymap.actions import STEP_KEYS
 from corotui.console.keys import KeyBinding, default_key, with_own_keys
-from corotui.console.navigation import OVERVIEW, SCREEN_ORDER, SETUP_STEPS, TABS, ExtraPane, render_tabs, screen_of
+from corotui.console.navigation import OVERVIEW, SETUP_STEPS, TABS, ExtraPane, render_tabs, screen_of, screen_order
 from corotui.console.panes.base import StepPane
 from corotui.console.reboot import stop_reboot
 from corotui.console.render.header import render_header
@@ -42,7 +43,9 @@ LOG_MIN_HEIGHT = 14  # lines below which the log and the rules are hidden
 def render_step_list(state: WorkflowState) -> list[Row]:
     """Return a row for each setup step, for the step list of the main screen."""
     rows = []
-    for status in state.steps[: len(SETUP_STEPS)]:
+    for status in state.steps:
+        if status.step not in state.setup_steps:
+            continue
         is_current = status.step is state.step
         is_calm = status.state in (StepState.TODO, StepState.DONE, StepState.STALE)
         first = mark("running" if is_current and is_calm else status.state)
@@ -119,6 +122,7 @@ class MainScreen(ConsolePart, Screen[None]):
             KeyBinding("ctrl+p", "search", self._search, "search for a command, node, finding, option or term"),
             KeyBinding("0", "overview", partial(console.go_to_step, Step.RING), "show the nodes and services"),
             KeyBinding("6", "ring", console.show_ring, "show the links, history and logs"),
+            KeyBinding("7", "fencing", partial(console.go_to_step, Step.FENCING), "set up and check fencing"),
             KeyBinding("d", "doctor", partial(self.show_extra_pane, "doctor"), "diagnose the cluster"),
             KeyBinding("i", "incidents", partial(self.show_extra_pane, "incidents"), "explain fencings and reboots"),
             KeyBinding("V", "review", partial(self.show_extra_pane, "review"), "predict single failures"),
@@ -141,7 +145,7 @@ class MainScreen(ConsolePart, Screen[None]):
             "N": partial(self._next_match, -1),
             "ctrl+s": console.save_log,
             "ctrl+c": console.request_quit,
-            **{str(number): partial(console.go_to_step, step) for number, step in enumerate(SETUP_STEPS, 1)},
+            **{STEP_KEYS[step]: partial(console.go_to_step, step) for step in SETUP_STEPS},
         }
         """The actions of keys that the current pane does not handle."""
 
@@ -205,7 +209,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.app.call_later(self.show_current_pane)
 
     def show_screen(self, name: str) -> None:
-        """Show an entry of `SCREEN_ORDER`."""
+        """Show an entry of `screen_order`."""
         if name in SETUP_STEPS:
             self.console.go_to_step(Step(name))
         else:
@@ -216,11 +220,11 @@ class MainScreen(ConsolePart, Screen[None]):
         if offset < 0 and self._wanted == Step.NODES and not self.console.state.is_formed:
             self.console.show_message("This is the first step.")
             return
-        position = SCREEN_ORDER.index(screen_of(self._wanted))
-        self.show_screen(SCREEN_ORDER[(position + offset) % len(SCREEN_ORDER)])
+        order = screen_order(self.console.state)
+        self.show_screen(order[(order.index(screen_of(self._wanted)) + offset) % len(order)])
 
     def in_pane(self, name: str, act: Callable[[StepPane], object]) -> None:
-        """Show an entry of `SCREEN_ORDER`, then call `act` with its pane."""
+        """Show an entry of `screen_order`, then call `act` with its pane."""
 
         def run() -> None:
             if self.pane is self._panes.get(name):
@@ -296,9 +300,9 @@ class MainScreen(ConsolePart, Screen[None]):
     def _render_change(self, state: WorkflowState) -> None:
         """Show the last error, and the deviations and the wait of a running change, unless the pane shows them."""
         progress = state.rollout_progress
-        is_in_pane = self._wanted == Step.ROLLOUT and state.reboot is None
+        is_in_pane = progress is not None and self._wanted == progress.step and state.reboot is None
         warnings = progress.warnings if progress else ()
-        is_shown = (is_in_pane and state.error in warnings) or _is_end_of_reboot(state)
+        is_shown = (is_in_pane and self._wanted == Step.ROLLOUT and state.error in warnings) or _is_end_of_reboot(state)
         self.message_bar.failure = "" if is_shown else state.error
         hidden = progress if progress and progress.running and not is_in_pane else None
         self._deviations.failure = " ".join(warnings) if hidden else ""
@@ -466,5 +470,6 @@ class MainScreen(ConsolePart, Screen[None]):
     def on_click(self, event: events.Click) -> None:
         if event.widget is self._step_list:
             row = event.y + self._step_list.scroll_offset.y
-            if row < len(SETUP_STEPS):
-                self.console.go_to_step(SETUP_STEPS[row])
+            steps = self.console.state.setup_steps
+            if row < len(steps):
+                self.console.go_to_step(steps[row])

@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple
 
 from corotui.console.keys import NO_KEY, display_key
 from corotui.console.render.layout import StyledLine
-from corotui.workflow.state import Step
+from corotui.workflow.state import Step, WorkflowState
 
 ExtraPane = Literal["ring", "doctor", "incidents", "review", "details"]
 """The panes that are shown in place of the workflow's current step."""
@@ -33,12 +33,15 @@ TABS = (
     Tab("review", "V"),
     Tab(SETUP, "1"),
 )
-SCREEN_ORDER = (*(tab.name for tab in TABS if tab.name != SETUP), *(step.value for step in SETUP_STEPS))
-"""The order in which the left and right keys move through the screens."""
+
+
+def screen_order(state: WorkflowState) -> tuple[str, ...]:
+    """Return the screens in the order in which the left and right keys move through them."""
+    return (*(tab.name for tab in TABS if tab.name != SETUP), *(step.value for step in state.setup_steps))
 
 
 def screen_of(pane: str) -> str:
-    """Return the entry of `SCREEN_ORDER` to which a pane belongs."""
+    """Return the entry of `screen_order` to which a pane belongs."""
     return OVERVIEW if pane == "details" else pane
 
 

@@ -97,6 +97,8 @@ def instructions(tour: Tour, state: WorkflowState) -> Instructions:
         case TourStage.SET_UP:
             topic = help_topic("Overview" if state.step is Step.RING else state.step.title())
             action = "Press Enter to run this step. It prompts before changing a node."
+            if state.step is Step.FENCING:
+                action = "The tour skips this step. Press 0 to continue."
             return Instructions(topic.title, action, topic.why, "; ".join(topic.commands))
         case TourStage.BREAK:
             action = f"Press Space to make {tour.node}'s firewall drop corosync traffic."
@@ -139,9 +141,9 @@ def instructions(tour: Tour, state: WorkflowState) -> Instructions:
 def render_guide(tour: Tour, state: WorkflowState, context: RenderContext) -> list[Row]:
     """Return the tour's instructions as screen lines. At most `HEIGHT` lines are returned."""
     title, now, why, shell = instructions(tour, state)
-    steps = list(Step)
+    steps = [step for step in Step if step is not Step.FENCING]
     # SET_UP ends at the overview. BREAK has the number of that step, and each later stage the next one.
-    number = steps.index(state.step) + 1
+    number = steps.index(Step.RING if state.step is Step.FENCING else state.step) + 1
     if tour.stage is not TourStage.SET_UP:
         number = len(steps) + tour.stage.value - TourStage.BREAK.value
     last = len(steps) + TourStage.END.value - TourStage.BREAK.value

@@ -25,6 +25,7 @@ from textual.widgets import Input
 from corotui.console.keys import KeyBinding, choose_hints
 from corotui.console.render.layout import BLANK, EMPTY_LINE, Piece, Row, StyledLine, faint, mark
 from corotui.console.terminal.app import ConsolePart
+from corotui.ssh.prompts import Secret
 
 
 class StatusLine(ConsolePart, Widget):
@@ -99,6 +100,7 @@ class TabLine(ClickableLine):
 
 _LABEL_WIDTH = 10  # minimum cells for the labels of a form
 YES_OR_NO = ("yes", "no")
+SECRET_ENTERED = "as entered; type to replace it"  # noqa: S105 - not a password
 _MAX_LINES = 6  # lines of a message that are shown
 
 
@@ -575,7 +577,7 @@ class FormFields(ConsolePart, Vertical):
     """A label and an input for each field. Arrow keys and Tab move between fields and wrap around."""
 
     DEFAULT_CSS = """
-    FormFields { height: auto; }
+    FormFields { height: auto; max-height: 10; overflow-y: auto; scrollbar-size-vertical: 1; }
     FormFields Horizontal { height: 1; }
     FormFields Input { border: none; height: 1; padding: 0; width: 1fr; background: $panel; margin: 0 1 0 0; }
     """
@@ -590,11 +592,13 @@ class FormFields(ConsolePart, Vertical):
         values: Mapping[str, str],
         multiline: Collection[str] = (),
         choices: Mapping[str, Sequence[str]] | None = None,
+        masked: Collection[str] = (),
     ) -> None:
         """Create the form fields.
 
         `hints` maps each label to its placeholder, and `values` maps labels to initial values. The fields in
         `multiline` accept pasted text with several lines. In the fields in `choices`, Space switches the value.
+        The fields in `masked` hold secrets, which only `take_secret` returns.
         """
         super().__init__(classes="field")
         self._label_width = max([_LABEL_WIDTH, *(len(label) + 2 for label in hints)])
@@ -605,6 +609,7 @@ class FormFields(ConsolePart, Vertical):
                 self._inputs[label] = _ChoiceInput(value, hint, choices[label])
             else:
                 self._inputs[label] = (_LinesInput if label in multiline else _field)(value, hint)
+            self._inputs[label].password = label in masked
 
     def compose(self) -> ComposeResult:
         for label, field in self._inputs.items():
@@ -620,7 +625,22 @@ class FormFields(ConsolePart, Vertical):
         return {
             label: (field.full_text if isinstance(field, _LinesInput) else field.value).strip()
             for label, field in self._inputs.items()
+            if not field.password
         }
+
+    def take_secret(self, label: str) -> Secret:
+        """Return the value of a masked field, and clear the field."""
+        field = self._inputs[label]
+        secret = Secret.from_text(field.value)
+        if secret:
+            field.value = ""
+            field.placeholder = SECRET_ENTERED
+        return secret
+
+    @property
+    def focused_label(self) -> str:
+        """The label of the field that has the focus, or ""."""
+        return next((label for label, field in self._inputs.items() if field.has_focus), "")
 
     def edit(self, label: str) -> None:
         """Focus a field."""

@@ -72,7 +72,7 @@ _WORDINGS = {
     PowerReason.PARAMETERS: _Wording(
         "fence-parameters",
         "A parameter of {devices} is missing or not accepted",
-        "Compare the parameters with the agent's manual page and the device's settings.",
+        "Compare the parameters with the agent's manual page and the device's settings. With IPMI, try lanplus=1.",
     ),
     PowerReason.AGENT_MISSING: _Wording(
         "fence-agent-missing", "{nodes} cannot find {agents}", "Install the package that contains {agents} on {nodes}."

@@ -34,7 +34,10 @@ async def query_configured_devices(
     askers = shells.for_nodes(members)
     matrix = await query_power(askers, nodes, devices, cib=cib.config, status=status, on_progress=on_progress)
     unreachable = tuple(node for node, error in askers.errors.items() if isinstance(error, NodeUnreachableError))
-    return replace(matrix, unreachable=unreachable, is_fencing_enabled=cib.config.is_fencing_enabled)
+    config = cib.config
+    return replace(
+        matrix, unreachable=unreachable, is_fencing_enabled=config.is_fencing_enabled, cib_version=config.version
+    )
 
 
 async def _read_configuration(shells: Shells) -> tuple[CibCopy, Pacemaker | None]:

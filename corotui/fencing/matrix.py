@@ -110,6 +110,8 @@ class PowerMatrix:
     """The problems, errors first. `corotui.fencing.findings` turns them into findings."""
     unreachable: tuple[str, ...] = ()
     is_fencing_enabled: bool = True
+    cib_version: tuple[int, ...] = ()
+    """The version of the CIB that the devices were read from."""
 
     @property
     def passed(self) -> bool:

@@ -25,6 +25,7 @@ from corotui.rollout.plan.situation import take_situation
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.rollout import Rollout
+from corotui.workflow.state import Step
 from corotui.workflow.unfinished import refuse_unfinished
 
 
@@ -77,7 +78,7 @@ class FenceDevices(Operations):
                 plan_again=partial(self.plan, plan.request),
                 stop=self.store.stop_request,
             )
-            return await self.rollout.track(plan.title, work, steps=plan.step_names)
+            return await self.rollout.track(plan.title, work, steps=plan.step_names, shown_in=Step.FENCING)
 
     async def plan_recovery(self, change: InterruptedFencing, *, undo: bool) -> RecoveryPlan:
         """Return the plan that finishes or rolls back an interrupted change."""

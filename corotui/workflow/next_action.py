@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from corotui.cluster.destination import is_named_by_address
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_count
+from corotui.workflow.fencing_stage import FencingStage, fence_devices, fencing_stage
 from corotui.workflow.setup_errors import fixable_errors, remedy_commands
 from corotui.workflow.state import Step, WorkflowState
 
@@ -28,7 +29,17 @@ class NextActionKind(StrEnum):
     SAVE_CONF = "save-conf"
     APPLY = "apply"
     RECOVER = "recover"
+    CHOOSE_PACEMAKER = "choose-pacemaker"
+    ADD_DEVICES = "add-devices"
+    CHANGE_DEVICES = "change-devices"
+    CHECK_DEVICES = "check-devices"
     NEXT = "next"
+
+    @property
+    def is_change(self) -> bool:
+        """True if the action can change the cluster directory or a node."""
+        kinds = NextActionKind
+        return self not in (kinds.NONE, kinds.DISCOVER, kinds.CHECK_DEVICES, kinds.NEXT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +53,6 @@ class NextAction:
     """Why the action is unavailable; empty if it is available."""
 
 
-_NEXT_STEP = dict(pairwise(Step))
 _CONTINUE = NextAction("Continue", NextActionKind.NEXT)
 
 
@@ -138,6 +148,29 @@ def _rollout(state: WorkflowState) -> NextAction:
     return NextAction(label, NextActionKind.APPLY, reason=final[0] if final else "")
 
 
+_CHECK_DEVICES = NextAction("Check the devices", NextActionKind.CHECK_DEVICES)
+_ADD_DEVICES = NextAction("Add fence devices", NextActionKind.ADD_DEVICES)
+_FENCING_ACTIONS = {
+    FencingStage.NO_PACEMAKER: NextAction("Add Pacemaker", NextActionKind.CHOOSE_PACEMAKER),
+    FencingStage.NOT_RUNNING: replace(_ADD_DEVICES, reason="Start Pacemaker in the Rollout step first."),
+    FencingStage.UNREAD: _CHECK_DEVICES,
+    FencingStage.NO_DEVICES: _ADD_DEVICES,
+    FencingStage.DISABLED: NextAction("Enable fencing", NextActionKind.CHANGE_DEVICES),
+    FencingStage.UNCHECKED: _CHECK_DEVICES,
+    FencingStage.FAILING: replace(_CHECK_DEVICES, label="Check again"),
+    FencingStage.WORKING: _CONTINUE,
+}
+
+
+def _fencing(state: WorkflowState) -> NextAction:
+    if state.interrupted:
+        return NextAction("Recover the interrupted change", NextActionKind.RECOVER)
+    stage = fencing_stage(state)
+    if stage is FencingStage.DISABLED and not fence_devices(state):
+        return _ADD_DEVICES
+    return _FENCING_ACTIONS[stage]
+
+
 def _ring(state: WorkflowState) -> NextAction:
     return NextAction("Watch", NextActionKind.NONE, reason="The cluster is monitored automatically.")
 
@@ -148,6 +181,7 @@ _ACTION_BY_STEP = {
     Step.NETWORK: _network,
     Step.CONFIGURATION: _configuration,
     Step.ROLLOUT: _rollout,
+    Step.FENCING: _fencing,
     Step.RING: _ring,
 }
 
@@ -169,12 +203,14 @@ async def run_action(workflow: Workflow, action: NextAction) -> None:
             workflow.edit.propose_conf()
         case NextActionKind.SAVE_CONF if workflow.state.proposed_conf is not None:
             workflow.edit.save_conf(workflow.state.proposed_conf)
-        case NextActionKind.FIX | NextActionKind.INSTALL | NextActionKind.APPLY | NextActionKind.RECOVER:
+        case NextActionKind.CHECK_DEVICES:
+            await workflow.power.matrix()
+        case kind if kind.is_change and not is_complete:
             raise ValueError(f"the action {action.kind} needs an approved plan")
     if is_complete and workflow.state.step is Step.NODES:
         await _name_nodes(workflow)
     if is_complete:
-        workflow.go_to(_NEXT_STEP.get(workflow.state.step, Step.RING))
+        workflow.go_to(dict(pairwise(workflow.state.setup_steps)).get(workflow.state.step, Step.RING))
         if workflow.state.step is Step.ROLLOUT:
             await workflow.rollout.plan()
 

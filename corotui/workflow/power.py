@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection
 from dataclasses import dataclass
 
@@ -13,6 +14,7 @@ from corotui.fencing.matrix import PowerMatrix
 from corotui.ring.expected import names_from_conf
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
+from corotui.workflow.state import PowerCheck
 
 
 @dataclass
@@ -22,14 +24,20 @@ class PowerQueries(Operations):
     shells: NodeShells
 
     async def matrix(self) -> PowerMatrix:
-        """Return what each node reads from each device. Raises the errors of `query_configured_devices`."""
+        """Return what each node reads from each device, and store it in `state.power`.
+
+        Raises the errors of `query_configured_devices`.
+        """
 
         def show_progress(done: int, total: int) -> None:
             self.store.update(busy=f"querying the fence devices ({done} of {total})")
 
         async with self.store.busy("querying the fence devices"):
             names = names_from_conf(self.state.conf, self.state.cluster.nodes)
-            return await query_configured_devices(await self.shells.open(), names, show_progress)
+            members = () if self.state.ring is None else self.state.ring.members
+            matrix = await query_configured_devices(await self.shells.open(), names, show_progress)
+            self.store.update(power=PowerCheck(matrix, time.time(), members))
+            return matrix
 
     async def findings(self, known_codes: Collection[str] = ()) -> tuple[Finding, ...]:
         """Return the findings of the matrix, except those with `known_codes`. A failed query becomes a finding."""

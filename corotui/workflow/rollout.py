@@ -52,7 +52,7 @@ from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
 from corotui.workflow.saved_session import SavedSession
-from corotui.workflow.state import Progress, ProgressKind
+from corotui.workflow.state import Progress, ProgressKind, Step
 
 DIRECTORY_CONF = ConfRequest()
 """The request to roll out the corosync.conf in the cluster directory."""
@@ -291,7 +291,13 @@ class Rollout(Operations):
             self.local.refresh_if_changed()
 
     async def track(
-        self, title: str, work: Awaitable[Outcome], plan: Plan | None = None, *, steps: Sequence[str] | None = None
+        self,
+        title: str,
+        work: Awaitable[Outcome],
+        plan: Plan | None = None,
+        *,
+        steps: Sequence[str] | None = None,
+        shown_in: Step = Step.ROLLOUT,
     ) -> Outcome:
         """Await an operation on the nodes, and show its progress and outcome.
 
@@ -302,7 +308,9 @@ class Rollout(Operations):
         leaving = () if plan is None else plan.members.leaving_names
         nodes = (*self.state.node_names, *leaving)
         shown = steps_of(plan) if steps is None else tuple(steps)
-        store.update(progress=Progress(ProgressKind.ROLLOUT, title, shown, nodes, running=True), outcome=None)
+        store.update(
+            progress=Progress(ProgressKind.ROLLOUT, title, shown, nodes, running=True, step=shown_in), outcome=None
+        )
         try:
             outcome = await work
             error = _failure_text(outcome)

@@ -19,6 +19,7 @@ if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.errors import CorotuiError
     from corotui.facts.model import IpNetwork, NodeFacts
     from corotui.failover.record import FailoverRecord
+    from corotui.fencing.matrix import PowerMatrix
     from corotui.incidents.model import IncidentReport
     from corotui.network.model import LinkProposal
     from corotui.network.probe_report import ProbeReport
@@ -39,6 +40,8 @@ class Step(StrEnum):
     NETWORK = "network"
     CONFIGURATION = "configuration"
     ROLLOUT = "rollout"
+    FENCING = "fencing"
+    """Only a cluster with Pacemaker has this step."""
     RING = "ring"
     """The cluster is running. The console shows the overview."""
 
@@ -156,6 +159,8 @@ class Progress:
     """What the work is waiting for."""
     warnings: tuple[str, ...] = ()
     """What has gone wrong in the cluster during the work."""
+    step: Step = Step.ROLLOUT
+    """The setup step that shows the table of a change."""
 
     def after(self, event: StepChanged) -> Progress:
         """Return a copy of the progress with the event applied. A new step is appended to the table."""
@@ -219,6 +224,17 @@ class RebootStatus:
 
 
 @dataclass(frozen=True, slots=True)
+class PowerCheck:
+    """The result of querying the fence devices."""
+
+    matrix: PowerMatrix
+    taken_at: float
+    """When the queries ended, in Unix seconds."""
+    members: tuple[str, ...] = ()
+    """The members of the cluster when the queries began."""
+
+
+@dataclass(frozen=True, slots=True)
 class MemberEdit:
     """A proposed membership change, with the resulting cluster.toml and corosync.conf."""
 
@@ -249,7 +265,7 @@ class WorkflowState:
     step: Step
     """The operator's current step."""
     steps: tuple[StepStatus, ...]
-    """Status of all steps in the order of `Step`, derived from the other fields by `step_status`."""
+    """Status of the cluster's steps in the order of `Step`, derived from the other fields by `step_status`."""
     nodes: tuple[NodeStatus, ...]
     """The nodes, in the order of cluster.toml."""
     links: tuple[LinkProposal, ...] = ()
@@ -273,6 +289,8 @@ class WorkflowState:
     """The last observed cluster state; None until the nodes are queried."""
     review: Review | None = None
     """The latest resilience review, or None if there has been none."""
+    power: PowerCheck | None = None
+    """The last result of querying the fence devices, or None if there has been none."""
     doctor: tuple[Finding, ...] | None = None
     """The doctor's findings, most likely cause first; None until the doctor has run."""
     evidence: tuple[NodeEvidence, ...] = ()
@@ -321,6 +339,19 @@ class WorkflowState:
     def runs_corosync(self) -> bool:
         """True if corosync is running on any node, according to the latest facts."""
         return any(facts.corosync.running for facts in self.facts.values())
+
+    @property
+    def has_pacemaker(self) -> bool:
+        """True if cluster.toml requests Pacemaker, or if a node has it."""
+        if self.cluster.install.pacemaker or (self.ring is not None and self.ring.pacemaker is not None):
+            return True
+        return any("pacemakerd" in facts.commands for facts in self.facts.values())
+
+    @property
+    def setup_steps(self) -> tuple[Step, ...]:
+        """The steps before the running cluster. Without Pacemaker, Fencing is listed only while it is shown."""
+        has_fencing = self.has_pacemaker or self.step is Step.FENCING
+        return tuple(step for step in Step if step is not Step.RING and (has_fencing or step is not Step.FENCING))
 
     @property
     def is_formed(self) -> bool:
@@ -412,6 +443,11 @@ class WorkflowState:
         """The current progress table if it belongs to a rollout; otherwise None."""
         return self.progress if self.progress is not None and self.progress.kind is ProgressKind.ROLLOUT else None
 
+    def progress_of(self, step: Step) -> Progress | None:
+        """Return the progress table of a change if this step shows it; otherwise None."""
+        progress = self.rollout_progress
+        return progress if progress is not None and progress.step is step else None
+
     @property
     def running_reboot(self) -> RebootStatus | None:
         """The reboot if a process is working on it; otherwise None."""
@@ -448,6 +484,7 @@ class StateChanges(TypedDict, total=False):
     progress: Progress | None
     ring: Ring | None
     review: Review | None
+    power: PowerCheck | None
     doctor: tuple[Finding, ...] | None
     evidence: tuple[NodeEvidence, ...]
     incidents: IncidentReport | None

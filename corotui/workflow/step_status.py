@@ -5,12 +5,13 @@ from __future__ import annotations
 from corotui.cluster.events import Connection
 from corotui.cluster.finding import COROSYNC_MISSING
 from corotui.cluster.phrasing import format_count
+from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import Step, StepState, StepStatus, WorkflowState
 
 
 def step_statuses(state: WorkflowState) -> tuple[StepStatus, ...]:
-    """Return the status of all setup steps in order, without reading `state.steps`."""
-    return tuple(StepStatus(step, *status(state)) for step, status in _STATUS_BY_STEP.items())
+    """Return the status of the cluster's steps in order, without reading `state.steps`."""
+    return tuple(StepStatus(step, *_STATUS_BY_STEP[step](state)) for step in (*state.setup_steps, Step.RING))
 
 
 StateAndSummary = tuple[StepState, str]
@@ -85,7 +86,7 @@ def _configuration(state: WorkflowState) -> StateAndSummary:
 
 
 def _rollout(state: WorkflowState) -> StateAndSummary:
-    progress = state.rollout_progress
+    progress = state.progress_of(Step.ROLLOUT)
     plan = state.plan
     if progress is not None and progress.running:
         return StepState.BUSY, progress.title
@@ -111,6 +112,25 @@ def _is_applied(state: WorkflowState) -> bool:
     return all(daemon.running > 0 and daemon.conf == conf_text for daemon in daemons)
 
 
+_FENCING_STATUS = {
+    FencingStage.NO_PACEMAKER: (StepState.TODO, "needs Pacemaker"),
+    FencingStage.NOT_RUNNING: (StepState.TODO, ""),
+    FencingStage.UNREAD: (StepState.TODO, ""),
+    FencingStage.NO_DEVICES: (StepState.NEEDS_ATTENTION, "no devices"),
+    FencingStage.DISABLED: (StepState.NEEDS_ATTENTION, "disabled"),
+    FencingStage.UNCHECKED: (StepState.TODO, "not checked"),
+    FencingStage.FAILING: (StepState.FAILED, "the check has failed"),
+    FencingStage.WORKING: (StepState.DONE, "the check has passed"),
+}
+
+
+def _fencing(state: WorkflowState) -> StateAndSummary:
+    progress = state.progress_of(Step.FENCING)
+    if progress is not None and progress.running:
+        return StepState.BUSY, progress.title
+    return _FENCING_STATUS[fencing_stage(state)]
+
+
 def _ring(state: WorkflowState) -> StateAndSummary:
     """Return the state of the Ring step. The summary is empty, because the console's header summarizes the cluster."""
     if state.ring is None:
@@ -124,5 +144,6 @@ _STATUS_BY_STEP = {
     Step.NETWORK: _network,
     Step.CONFIGURATION: _configuration,
     Step.ROLLOUT: _rollout,
+    Step.FENCING: _fencing,
     Step.RING: _ring,
 }

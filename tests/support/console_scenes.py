@@ -16,8 +16,8 @@ from corotui.ring.model import Ring
 from corotui.rollout.overrides import Override, Refusal
 from corotui.workflow.state import NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states as states
+from tests.support import fencing_states, overviews, reboot_states, reviews
 from tests.support import incident_samples as samples
-from tests.support import overviews, reboot_states, reviews
 from tests.support.states import NAMES, NOW, facts
 
 FINGERPRINT = "SHA256:1hCwNQV9mXDvGZL5sRP3hHcu2zFQk2Q0eZqzT1pLbCE"
@@ -162,6 +162,13 @@ PANES: tuple[Scene, ...] = (
     Scene("rollout-loading", states.rolling()),
     Scene("rollout-error", states.rolling(running=False, error="corosync -t refuses the file.")),
     Scene("rollout-lost", replace(_lost(states.planned()), interrupted="A rollout to 3 nodes")),
+    Scene("fencing-empty", _empty(Step.FENCING)),
+    Scene("fencing-no-devices", fencing_states.without_devices()),
+    Scene("fencing-unchecked", fencing_states.unchecked()),
+    Scene("fencing-normal", fencing_states.checked()),
+    Scene("fencing-error", fencing_states.checked(fencing_states.unreachable())),
+    Scene("fencing-outdated", fencing_states.outdated()),
+    Scene("fencing-lost", _lost(fencing_states.interrupted())),
     Scene("overview-empty", _without_ring(busy=False)),
     Scene("overview-ring", states.ring()),
     Scene("overview-ring-lost", states.ring(healthy=False)),
@@ -230,6 +237,10 @@ DIALOGS: tuple[Scene, ...] = (
     Scene("dialog-maintenance", overviews.database(), ("M",)),
     Scene("dialog-reboot", overviews.database(), ("O",)),
     Scene("dialog-recover-reboot", reboot_states.failed(), ("O",)),
+    Scene("dialog-fence-agents", fencing_states.without_devices(), ("a",)),
+    Scene("dialog-fence-advice", fencing_states.without_devices(), ("a", *"SBD", "enter")),
+    Scene("dialog-fence-form", fencing_states.without_devices(), ("a", "enter", "tab", "tab", "tab", *"secret")),
+    Scene("dialog-recover-fencing", fencing_states.interrupted(), ("enter",)),
     Scene("dialog-quit", states.rolling(), ("q",)),
     Scene("dialog-difference", states.configured(), ("D",)),
     Scene(

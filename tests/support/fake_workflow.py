@@ -16,6 +16,8 @@ from corotui.console.panes.rollout import nodes_by_conf
 from corotui.directory import Directory
 from corotui.errors import CorotuiError, RefusedError
 from corotui.facts.model import IpNetwork
+from corotui.fencing.matrix import PowerMatrix
+from corotui.pacemaker.fence_edit import FenceEdit
 from corotui.pacemaker.inspection import Inspection
 from corotui.pacemaker.resource_config import AgentAction
 from corotui.pacemaker.scenario import Scenario
@@ -23,6 +25,11 @@ from corotui.ring.model import LoggedLine
 from corotui.rollout.actions.model import CHANGE, ActionPlan, ActionRequest, ActionStep
 from corotui.rollout.approval import Approved
 from corotui.rollout.execute.forget import ForgetPlan
+from corotui.rollout.fencing.addition import power_refusals
+from corotui.rollout.fencing.agents import AgentChoices
+from corotui.rollout.fencing.form import FenceForm
+from corotui.rollout.fencing.model import DEVICES, FencingPlan, FencingStep
+from corotui.rollout.fencing.requests import FencingRequest, InstallAgentRequest
 from corotui.rollout.model import (
     DEFAULT_OPTIONS,
     ConfRequest,
@@ -42,9 +49,11 @@ from corotui.workflow.edit import Edit
 from corotui.workflow.fix_plan import FixPlan, installation_plan
 from corotui.workflow.pull import DifferentFilesError, PullPlan
 from corotui.workflow.setup_errors import remedy_commands
-from corotui.workflow.state import MemberEdit, NodeStatus, Step, WorkflowState
+from corotui.workflow.state import MemberEdit, NodeStatus, PowerCheck, Step, WorkflowState
 from corotui.workflow.workflow import Workflow
+from tests.support import fencing_states
 from tests.support.console_states import CONF
+from tests.support.fence_metadata import BMC, PDU
 from tests.support.reboot_states import CYCLES
 from tests.support.states import NOW
 
@@ -68,12 +77,17 @@ class FakeWorkflow(Workflow):
         self.log: tuple[LoggedLine, ...] = ()
         self.service_plan = Plan("db", CONF, "", ())
         self.inspection = Inspection(NOW)
+        self.matrix = fencing_states.matrix()
+        """What the nodes read from the existing and the planned fence devices."""
+        self.fence_form = FenceForm(BMC, state.node_names)
+        self.has_agent = True
 
     # This class also implements each group of operations.
     edit = nodes = members = rollout = ring = doctor = incidents = resilience = property(lambda self: self)
     qdevice = property(lambda self: FakeQdevice(self))
     actions = property(lambda self: FakeActions(self))
     reboots = property(lambda self: FakeReboots(self))
+    fence_devices = power = property(lambda self: FakeFencing(self))
     fixes = property(lambda self: FakeFixes(self))
     pull = property(lambda self: FakePull(self))
     recovery = property(lambda self: FakeRecovery(self))
@@ -300,6 +314,36 @@ class FakeReboots:
 
     async def execute(self, approved: Approved[RebootPlan]) -> Outcome:
         await self.workflow._work("reboot", approved.plan.request)
+        return DONE
+
+
+@dataclass
+class FakeFencing:
+    workflow: FakeWorkflow
+
+    async def matrix(self) -> PowerMatrix:
+        await self.workflow._work("matrix")
+        self.workflow.update(power=PowerCheck(self.workflow.matrix, NOW, self.workflow.state.node_names))
+        return self.workflow.matrix
+
+    async def agents(self) -> AgentChoices:
+        return AgentChoices({BMC.name: "Servers with a BMC"}, (PDU.name,))
+
+    async def form(self, agent: str, name: str = "") -> FenceForm:
+        await self.workflow._work("form", agent, name)
+        return self.workflow.fence_form
+
+    async def plan(self, request: FencingRequest) -> FencingPlan:
+        workflow = self.workflow
+        if isinstance(request, InstallAgentRequest):
+            return FencingPlan(request, installations={} if workflow.has_agent else {"node1": ("apt-get install",)})
+        await workflow._work("plan_fencing", request)
+        steps = (FencingStep(DEVICES, FenceEdit()),)
+        refusals = power_refusals(workflow.matrix)
+        return FencingPlan(request, ("Change.",), "Done.", steps=steps, matrix=workflow.matrix, failed_checks=refusals)
+
+    async def execute(self, approved: Approved[FencingPlan]) -> Outcome:
+        await self.workflow._work("fencing", approved.plan.request)
         return DONE
 
 

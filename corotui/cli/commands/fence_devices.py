@@ -20,6 +20,7 @@ from corotui.rollout.fencing.requests import (
     FencingRequest,
     InstallAgentRequest,
     RemoveDevicesRequest,
+    full_agent_name,
 )
 from corotui.rollout.model import Outcome, RolloutStatus
 from corotui.workflow.workflow import Workflow
@@ -40,8 +41,7 @@ async def add_devices(args: argparse.Namespace, out: Output) -> int:
         raise UsageError(
             "The agent must come before its parameters.", next_step="Run `corotui fencing add` to list agents."
         )
-    if agent != "sbd" and not agent.startswith("fence_"):
-        agent = f"fence_{agent}"
+    agent = full_agent_name(agent)
     if args.prompt and (out.json or not has_terminal()):
         raise UsageError("--prompt needs a terminal, and does not work with --json.", next_step="Use --password-file.")
     request = AddDevicesRequest(agent, values, read_secrets(args.password_file), args.name, args.survivor)
@@ -127,8 +127,7 @@ async def _prepare(workflow: Workflow, out: Output, request: FencingRequest) -> 
     plan = await workflow.fence_devices.plan(request)
     out.document({"event": "plan", **plan.to_json()})
     summary = ["Nothing to do."] if plan.is_empty else list(plan.summary)
-    if plan.matrix is not None and plan.matrix.passed:
-        summary.insert(0, f"{out.mark('ok')} Each reachable node has read the power state of each peer.")
+    summary = [*(f"{out.mark('ok')} {check}" for check in plan.checks), *summary]
     advice = [line for item in plan.advice for line in item.lines]
     print_summary(out, plan.impact, summary, plan.warnings, plan.conclusion, advice)
     return Change(plan, workflow.fence_devices.execute, "" if plan.is_empty else PROCEED)

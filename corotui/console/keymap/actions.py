@@ -11,6 +11,15 @@ CLUSTER_LIST = "clusters"
 STEPS = tuple(step.value for step in Step)
 SCREENS = (*STEPS, CLUSTER_LIST)
 """The names of all screens that have their own keys. All screens after the setup use the table "ring"."""
+STEP_KEYS = {
+    Step.NODES: "1",
+    Step.SOFTWARE: "2",
+    Step.NETWORK: "3",
+    Step.CONFIGURATION: "4",
+    Step.ROLLOUT: "5",
+    Step.RING: "6",
+    Step.FENCING: "7",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,8 +66,8 @@ def _disruptive(name: str, key: str, *screens: str) -> BindableAction:
     return BindableAction(name, key, screens, is_disruptive=True)
 
 
-def _action(name: str, key: str) -> BindableAction:
-    return BindableAction(name, key, ("ring",), is_disruptive=True, is_named_only=True)
+def _action(name: str, key: str, screen: str = "ring") -> BindableAction:
+    return BindableAction(name, key, (screen,), is_disruptive=True, is_named_only=True)
 
 
 def _editor(name: str, key: str) -> BindableAction:
@@ -76,7 +85,8 @@ _ALL = (
     _global("back", "escape"),
     _global("previous-step", "left"),
     _global("next-step", "right"),
-    *(_global(f"go-to-{step}", str(number)) for number, step in enumerate(STEPS, 1)),
+    *(_global(f"go-to-{step}", key) for step, key in STEP_KEYS.items() if step is not Step.FENCING),
+    BindableAction("go-to-fencing", STEP_KEYS[Step.FENCING], is_global=True, is_named_only=True),
     _global("switch-pane", "tab"),
     _global("next-match", "n"),
     _global("previous-match", "N"),
@@ -125,6 +135,9 @@ _ALL = (
     _local("pull-config", "g", "rollout"),
     _local("keep-failed", "K", "rollout"),
     _local("choose-authkey", "c", "rollout"),
+    _action("add-devices", "a", "fencing"),
+    _action("edit-devices", "e", "fencing"),
+    _action("remove-devices", "x", "fencing"),
     _local("show-logs", "o", "ring"),
     _local("time-span", "c", "ring"),
     _local("earlier", "less_than_sign", "ring"),

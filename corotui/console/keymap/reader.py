@@ -129,7 +129,7 @@ class _Assignment:
         """
         if entry.table != TOP_LEVEL or entry.is_named or self._screen == CLUSTER_LIST:
             return False
-        is_old_key = action.key in action.file_keys and action.key not in NEW_KEYS[self._screen]
+        is_old_key = action.key in action.file_keys and action.key not in NEW_KEYS.get(self._screen, ())
         return self._screen in action.screens and is_old_key
 
     def _report(self, text: str) -> None:

@@ -96,7 +96,7 @@ class StepPane(ConsolePart, Vertical):
 
     def summary(self, state: WorkflowState) -> str:
         """Return the text to show beside the pane's title while no operation is running."""
-        return next(status.summary for status in state.steps if status.step is self.step)
+        return next((status.summary for status in state.steps if status.step is self.step), "")
 
     def data_time(self, state: WorkflowState) -> float:
         """Return the Unix time of the oldest data in the pane, or 0 if it is unknown or the rows show their own times.
@@ -165,7 +165,7 @@ class StepPane(ConsolePart, Vertical):
         """
         title = self.title()
         if self.app.size.width < _NARROW_WIDTH and not self.needs_full_width:
-            title = f"{SETUP_STEPS.index(self.step) + 1}/{len(SETUP_STEPS)} {title}"
+            title = f"{SETUP_STEPS.index(self.step) + 1}/{len(state.setup_steps)} {title}"
         data_time = self.data_time(state)
         parts = (self.summary(state), f"as of {format_clock(data_time)}" if data_time else "")
         right = faint(", ".join(filter(None, parts)))
@@ -215,11 +215,10 @@ class StepPane(ConsolePart, Vertical):
         """Return the binding that runs the step's main action. Its label is empty if there is no action."""
         action = self.action()
         label = "" if action.kind is NextActionKind.NONE else action.label[:1].lower() + action.label[1:]
-        is_change = action.kind not in (NextActionKind.NEXT, NextActionKind.DISCOVER, NextActionKind.NONE)
-        reason = self.console.refusal(changes=is_change) or action.reason
-        return KeyBinding("enter", label, partial(self._run, action), disabled_reason=reason)
+        reason = self.console.refusal(changes=action.kind.is_change) or action.reason
+        return KeyBinding("enter", label, partial(self.run_main_action, action), disabled_reason=reason)
 
-    def _run(self, action: NextAction) -> None:
+    def run_main_action(self, action: NextAction) -> None:
         """Run an action. If the action changes nodes, show its plan and prompt for confirmation first."""
         console = self.console
         match action.kind:

@@ -185,7 +185,7 @@ class OverviewPane(ClusterPane):
         corosync = [replace(key, label=labels.get(key.key, key.label)) for key in self.corosync_keys(state, node)]
         reboot = reboot_key(self.console, node)
         others = (self._fold_key(), *corosync, self.discover_key())
-        return (reboot, *actions, *others) if state.interrupted_reboot else (*actions, reboot, *others)
+        return (reboot, *actions, *others) if state.interrupted else (*actions, reboot, *others)
 
     def _fold_key(self) -> KeyBinding:
         selected = self.selected

@@ -39,7 +39,7 @@ def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[L
 
     A wide screen shows the active node's log beside the progress, and the diff beside the plan.
     """
-    progress = state.rollout_progress
+    progress = state.progress_of(Step.ROLLOUT)
     plan = state.plan
     if state.reboot is not None:
         return _render_reboot(state.reboot, context)

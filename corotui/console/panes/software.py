@@ -42,6 +42,7 @@ def render_software(state: WorkflowState, context: RenderContext, *, show_ok: bo
     for status in state.nodes:
         nodes += _render_node(status, state, context, show_ok=show_ok)
     methods = [row for method in _METHODS for row in _render_method(method, state, context)]
+    methods += _render_pacemaker(state, context)
     is_install_next = state.packages_to_install and not fixable_errors(state)
     return sections(
         render_progress(progress, context) if progress and is_own and (progress.running or progress.error) else [],
@@ -73,7 +74,7 @@ def _render_findings(findings: list[Finding], context: RenderContext, *, show_ok
 
 def _render_method(method: InstallMethod, state: WorkflowState, context: RenderContext) -> list[Row]:
     install = state.cluster.install
-    text = f"{_METHODS[method]}{', with Pacemaker' * install.pacemaker}"
+    text = _METHODS[method]
     is_chosen = install.method is method
     first = StyledLine(mark("running") if is_chosen else "  ", (f"{method.value:<8}  ", "strong" if is_chosen else ""))
     if not is_chosen:
@@ -86,6 +87,14 @@ def _render_method(method: InstallMethod, state: WorkflowState, context: RenderC
     if vulnerabilities:
         rows += context.text(vulnerabilities, style="needs", first=" " * first.width)
     return item(method, rows)
+
+
+def _render_pacemaker(state: WorkflowState, context: RenderContext) -> list[Row]:
+    if state.cluster.install.pacemaker:
+        return context.text("with Pacemaker, which runs services and fences nodes", first=mark("done"))
+    if state.has_pacemaker:
+        return []
+    return context.text("Press P to add Pacemaker, for services and fencing.", style="accent", first="  ")
 
 
 def _describe_build(install: Install) -> tuple[str, str]:

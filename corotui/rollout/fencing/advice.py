@@ -27,7 +27,7 @@ _CLOUD_AGENTS = {
     "openstack": {"fence_openstack": "OpenStack"},
 }
 _COMMON_AGENTS = {
-    "fence_ipmilan": "Servers with a BMC, such as iDRAC, iLO or XClarity, through IPMI",
+    "fence_ipmilan": "Servers with a BMC (iDRAC, iLO, XClarity), through IPMI",
     "fence_redfish": "Servers with a BMC, through Redfish",
     "fence_vmware_rest": "Virtual machines in VMware vCenter",
     "fence_pve": "Virtual machines in Proxmox VE",
@@ -45,6 +45,18 @@ SBD_ADVICE = ManualAdvice(
     ),
     crmsh=("crm cluster init sbd -s DISK",),
 )
+
+
+def _two_levels(what: str, node: str, first: str, second: str) -> ManualAdvice:
+    levels = (("1", node, first), ("2", node, second))
+    return ManualAdvice(
+        what,
+        pcs=tuple(command("pcs", "stonith", "level", "add", *level) for level in levels),
+        crmsh=(command("crm", "configure", "fencing_topology", f"{node}:", first, second),),
+    )
+
+
+LEVEL_ADVICE = _two_levels("Fencing levels set the order in which a node's devices are tried.", "NODE", "BMC", "PDU")
 
 
 def proposed_agents(facts: Iterable[NodeFacts]) -> dict[str, str]:
@@ -150,11 +162,5 @@ def level_advice(after: Cib, own: Mapping[str, str], *, is_bmc: bool) -> Iterato
         else:
             continue
         second = others[0] if others else "DEVICE"
-        yield ManualAdvice(
-            f"{what} To set the order, add fencing levels for each node:",
-            pcs=tuple(
-                command("pcs", "stonith", "level", "add", *level) for level in (("1", node, name), ("2", node, second))
-            ),
-            crmsh=(command("crm", "configure", "fencing_topology", f"{node}:", name, second),),
-        )
+        yield _two_levels(f"{what} To set the order, add fencing levels for each node:", node, name, second)
         return

@@ -60,6 +60,19 @@ class FormField:
     def name(self) -> str:
         return self.parameter.name
 
+    @property
+    def notes(self) -> list[str]:
+        """Short remarks for a description of the field, such as "required" and its default."""
+        parameter = self.parameter
+        notes = ["required"] if self.is_needed else []
+        if parameter.is_secret:
+            notes.append("secret" if parameter.script else "secret, not supported")
+        if parameter.choices:
+            notes.append("|".join(parameter.choices))
+        if parameter.default:
+            notes.append(f"default: {parameter.default}")
+        return notes
+
     def to_json(self) -> dict[str, object]:
         parameter = self.parameter
         return {

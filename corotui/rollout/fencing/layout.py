@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
@@ -23,6 +23,15 @@ _NAME = re.compile(r"[A-Za-z][\w.-]{0,63}", re.ASCII)
 _HOST_OPTIONS = ("pcmk_host_list", "pcmk_host_map")
 _UNMAPPABLE = re.compile(r"[\s;:=\\]")
 """The characters that need an escape in a host map. Only some releases of Pacemaker understand one."""
+
+
+def family_name(device: str, nodes: Iterable[str]) -> str:
+    """Return the name of a device's family. `nodes` are Pacemaker's names."""
+    return min([device, *(device.removesuffix(_suffix(node)) for node in nodes)], key=len)
+
+
+def _suffix(node: str) -> str:
+    return "-" + re.sub(r"[^A-Za-z0-9_.-]", "-", node)
 
 
 @dataclass(frozen=True)  # no slots: cached properties
@@ -45,7 +54,7 @@ class DeviceFamily:
 
     def device_name(self, node: str) -> str:
         """Return the name of a node's own device."""
-        return f"{self.name}-{re.sub(r'[^A-Za-z0-9_.-]', '-', self.nodes[node])}"
+        return self.name + _suffix(self.nodes[node])
 
     @cached_property
     def existing(self) -> dict[str, DeviceDefinition]:

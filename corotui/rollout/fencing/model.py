@@ -115,6 +115,18 @@ class FencingPlan:
         return tuple(names)
 
     @property
+    def commands(self) -> tuple[tuple[str, str], ...]:
+        """Each command of the installation, with its node."""
+        return tuple((node, line) for node, lines in self.installations.items() for line in lines)
+
+    @property
+    def checks(self) -> tuple[str, ...]:
+        """One sentence for each check that the planned devices have passed."""
+        if self.matrix is None or not self.matrix.passed:
+            return ()
+        return ("Each reachable node has read the power state of each peer.",)
+
+    @property
     def next_step(self) -> str:
         """What the operator should do after the change, or ""."""
         if self.matrix is None or not any(step.edit.writes for step in self.steps):
@@ -155,7 +167,7 @@ class FencingPlan:
         if isinstance(self.request, InstallAgentRequest | AddDevicesRequest):
             action = "install" if isinstance(self.request, InstallAgentRequest) else "add"
         edits = [step.edit for step in self.steps]
-        commands = [{"node": node, "command": line} for node, lines in self.installations.items() for line in lines]
+        commands = [{"node": node, "command": line} for node, line in self.commands]
         return {
             "action": action,
             "title": self.title,

@@ -10,6 +10,11 @@ from corotui.cluster.phrasing import format_list
 from corotui.ssh.prompts import Secret
 
 
+def full_agent_name(text: str) -> str:
+    """Return the name of an agent that an operator has typed, possibly without its prefix."""
+    return text if text == "sbd" or text.startswith("fence_") else f"fence_{text}"
+
+
 class FieldKey(NamedTuple):
     """A parameter for one node or, without a node, for all nodes."""
 

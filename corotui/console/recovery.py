@@ -1,0 +1,54 @@
+"""The choices after an interrupted change: continue it, undo it, or forget it."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from corotui.console import changes
+from corotui.console.dialogs.base import Sheet
+from corotui.console.gate import plan_and_confirm
+from corotui.console.render.layout import RenderContext, Row, sections
+from corotui.console.render.reboot import render_interruption
+from corotui.console.session import Session
+from corotui.workflow.state import WorkflowState
+
+_OUTPUT_LINES = 8
+
+
+def choose_recovery(console: Session) -> None:
+    """Prompt for the kind of recovery. Each kind shows its own plan afterwards."""
+    state = console.state
+    reboot = state.interrupted_reboot
+    choices = {
+        "c": partial(changes.recover, console),
+        "x": partial(changes.recover, console, undo=True),
+        "F": partial(plan_and_confirm, console, partial(changes.plan_forget, console)),
+    }
+
+    def render(context: RenderContext) -> list[Row]:
+        rows = [row for name, text in _explanations(state).items() for row in context.text(text, first=name.ljust(10))]
+        return sections([] if reboot is None else render_interruption(reboot, context, _OUTPUT_LINES), rows)
+
+    def answered(key: str) -> None:
+        if key in choices:
+            console.background.start(choices[key])
+
+    title = state.interrupted if reboot is None else reboot.title
+    sheet = Sheet(f"{title} was interrupted", render, n="cancel", c="continue", x="undo", F="forget")
+    console.open_dialog(sheet, answered)
+
+
+def _explanations(state: WorkflowState) -> dict[str, str]:
+    reboot = state.interrupted_reboot
+    if reboot is None:
+        return {
+            "continue": "Finish the change, or roll it back if it cannot be finished.",
+            "undo": "Roll the change back.",
+            "forget": "Close the change without changing any node, for example if a node is lost.",
+        }
+    absent = next((node.name for node in reboot.nodes if node.is_out), "")
+    return {
+        "continue": "Run the remaining steps. A failed command runs again.",
+        "undo": f"Bring {absent} back as it is, and end the reboot." if absent else "End the reboot here.",
+        "forget": "End the reboot without changing any node, for example if a node is lost.",
+    }
