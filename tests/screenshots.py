@@ -7,7 +7,8 @@
 
 The part "setup" starts three bare nodes with two links, sets up a cluster with key presses, blocks a node's firewall
 and runs the doctor. The parts "overview" and "reboot" start replicated PostgreSQL, and isolate its primary or reboot
-its nodes. All remove their nodes again, and have the same requirements as `corotui practice`. The cluster list
+its nodes. The part "fencing" sets up fencing on bare nodes with BMCs, and tests it.
+All remove their nodes again, and have the same requirements as `corotui practice`. The cluster list
 shows example data.
 """
 
@@ -39,9 +40,11 @@ from corotui.console.terminal.app import ConsoleApp
 from corotui.directory import Directory
 from corotui.errors import NodeUnreachableError
 from corotui.practice.lifecycle import load_running
+from corotui.practice.model import BMC_USER, PracticeCluster
 from corotui.ring.overview.model import TroubleKind, make_overview
 from corotui.rollout.reboot.model import RebootStep
 from corotui.workflow.clusters import ClusterOverview
+from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
 from tests.support.nodes.postgresql import Database
@@ -210,6 +213,29 @@ async def take_setup(camera: Camera) -> None:
     await camera.take_wide("incidents-wide")
 
 
+async def take_fencing(camera: Camera, cluster: PracticeCluster) -> None:
+    """Build a cluster with Pacemaker, add its BMCs as fence devices, and fence each node."""
+    for key in ("enter", "P", "enter", "y", "enter", "enter", "enter", "enter", "y"):
+        await camera.press(key)
+    await camera.until(lambda state: fencing_stage(state) is FencingStage.NO_DEVICES)
+    for key in ("enter", "enter", "y"):
+        await camera.press(key)
+    for node in cluster.nodes:
+        await camera.press(*node.bmc, "tab")
+    await camera.press(*BMC_USER, "tab", *cluster.bmc_password_file.read_text().strip(), *["tab"] * 4, "space")
+    await camera.take("fencing-form")
+    await camera.press("enter")
+    await camera.press("y")
+    await camera.press("enter")
+    await camera.press("enter")
+    await camera.begin("y")
+    await camera.until(lambda state: state.failover is not None and len(state.failover.results) == 3)
+    await camera.take("failover-test")
+    await camera.idle()
+    await camera.press("enter")
+    await camera.take("fencing")
+
+
 def _reached(state: WorkflowState, step: str) -> bool:
     progress = state.progress
     return progress is not None and any(cell.since for cell in progress.cells.get(step, {}).values())
@@ -274,6 +300,15 @@ async def run_setup(folder: Path) -> None:
         practice.down(NAME)
 
 
+async def run_fencing(folder: Path) -> None:
+    cluster = practice.up("bmc", practice.Shape(bmc=True))
+    try:
+        async with open_camera(cluster.directory, folder) as camera:
+            await take_fencing(camera, cluster)
+    finally:
+        practice.down(cluster.name)
+
+
 async def run_on_database(take: Callable[[Camera, Database], Awaitable[None]], folder: Path, name: str) -> None:
     cluster = load_running(name).to_practice() if name else practice.up("db", practice.Shape(postgresql=True))
     try:
@@ -294,12 +329,14 @@ async def main() -> int:
     """Take the screenshots."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("folder", nargs="?", type=Path, default=Path(__file__).parent.parent / "screenshots")
-    parser.add_argument("--only", choices=("setup", "overview", "reboot", "list"))
+    parser.add_argument("--only", choices=("setup", "fencing", "overview", "reboot", "list"))
     parser.add_argument("--name", default="", help="the practice cluster to use; the overview's fault is not healed")
     arguments = parser.parse_args()
     arguments.folder.mkdir(exist_ok=True)
     if arguments.only in (None, "setup"):
         await run_setup(arguments.folder)
+    if arguments.only in (None, "fencing"):
+        await run_fencing(arguments.folder)
     if arguments.only in (None, "overview"):
         await run_on_database(take_overview, arguments.folder, arguments.name)
     if arguments.only in (None, "reboot"):

@@ -16,7 +16,7 @@ from corotui.console.session import Session
 from corotui.errors import UsageError
 from corotui.rollout.approval import Approved
 from corotui.rollout.model import Outcome, Plan, Request, RolloutStatus, ServiceRequest
-from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
 if TYPE_CHECKING:  # the console opens sooner without the planners
     from corotui.rollout.actions.model import ActionPlan, ActionRequest
@@ -170,6 +170,8 @@ async def recover(console: Session, *, undo: bool = False) -> None:
     device = workflow.recovery.device_request(undo=undo)
 
     async def execute(approved: Approved[RecoveryPlan]) -> None:
+        if approved.plan.failover_steps:
+            console.show_extra_pane(FAILOVER_VIEW)
         outcome = await workflow.recovery.execute(approved)
         if approved.plan.reboot is not None or approved.plan.fencing is not None:
             _show_success(console, outcome)
@@ -181,6 +183,8 @@ async def recover(console: Session, *, undo: bool = False) -> None:
         title = "Roll back the interrupted change" if undo else "Recover the interrupted change"
         if plan.reboot is not None:
             title = "End the interrupted reboot" if undo else "Continue the interrupted reboot"
+        elif plan.failover_steps:
+            title = "End the interrupted failover test"
         return PlanDialog(title, plan, execute, plan.summary) if plan.summary else None
 
     await plan_and_confirm(console, prepare)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Protocol
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
 from corotui.console.changes import plan_request
+from corotui.console.failover import open_failover
 from corotui.console.gate import plan_and_confirm
 from corotui.console.navigation import OVERVIEW
 from corotui.console.panes.base import StepPane, why_not_interrupted
@@ -212,4 +213,5 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
         "use sudo": partial(_use_sudo, console),
         "why": partial(console.show_extra_pane, "incidents"),  # an alias, after the command
         "fencing": partial(console.go_to_step, Step.FENCING),
+        "failover-test": partial(open_failover, console),
     }

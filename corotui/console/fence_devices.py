@@ -167,7 +167,7 @@ class FenceDeviceChanges:
             await self._check(approved.plan.result)
 
     async def _check(self, result: str) -> None:
-        await self._console.workflow.power.matrix()
+        await self._console.workflow.resilience.check_fencing()
         self._console.show_message(result)
 
     def remove(self, device: FenceDevice) -> None:

@@ -120,6 +120,14 @@ TOPICS = (
         node_commands=("crm_simulate -SL --node-fail NODE", "stonith_admin --list NODE"),
     ),
     HelpTopic(
+        "Failover test",
+        about="Shows each case of a failover test with its prediction and its result. Times count from the fault.",
+        why="The test stops at the first surprise, and brings all nodes back. Every fault ends automatically, even if "
+        "corotui is killed.",
+        commands=("corotui failover-test", "corotui failover-test --case fence", "corotui recover"),
+        node_commands=("stonith_admin --reboot NODE", "cat /proc/sys/kernel/random/boot_id", "crm_mon -1"),
+    ),
+    HelpTopic(
         "Incidents",
         about="Reconstructs past fencings, reboots and failures from the logs of all nodes. Each event of the timeline "
         "begins in the column of the node that logged it.",

@@ -141,6 +141,7 @@ LETTERS = {
     "P": "choose whether to install Pacemaker too",
     "R": "restart corosync",
     "S": "start or end standby",
+    "T": "test the failover",
     "U": "upgrade corosync",
     "V": "review the cluster",
     "W": "regenerate the text from the links",

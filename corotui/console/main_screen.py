@@ -34,7 +34,7 @@ from corotui.console.render.progress import describe_wait
 from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import CommandInput, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine, TabLine
-from corotui.workflow.state import Step, StepState, WorkflowState
+from corotui.workflow.state import FAILOVER_VIEW, Step, StepState, WorkflowState
 
 STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
 LOG_MIN_HEIGHT = 14  # lines below which the log and the rules are hidden
@@ -300,11 +300,13 @@ class MainScreen(ConsolePart, Screen[None]):
     def _render_change(self, state: WorkflowState) -> None:
         """Show the last error, and the deviations and the wait of a running change, unless the pane shows them."""
         progress = state.rollout_progress
-        is_in_pane = progress is not None and self._wanted == progress.step and state.reboot is None
+        is_in_pane = progress is not None and self._wanted == progress.shown_in and state.reboot is None
         warnings = progress.warnings if progress else ()
         is_shown = (is_in_pane and self._wanted == Step.ROLLOUT and state.error in warnings) or _is_end_of_reboot(state)
         self.message_bar.failure = "" if is_shown else state.error
-        hidden = progress if progress and progress.running and not is_in_pane else None
+        hidden = (
+            progress if progress and progress.running and (not is_in_pane or self._wanted == FAILOVER_VIEW) else None
+        )
         self._deviations.failure = " ".join(warnings) if hidden else ""
         self._wait.message = describe_wait(hidden, self.style_context.now()) if hidden else ""
 
@@ -395,7 +397,9 @@ class MainScreen(ConsolePart, Screen[None]):
 
     @property
     def _escape_stops(self) -> bool:
-        """A reboot takes long enough to visit other screens, so Esc stops it only on the overview."""
+        """A reboot or a failover test takes long enough to visit other screens, so Esc stops it only on its own."""
+        if self.console.state.running_test is not None:
+            return False
         return self.console.stoppable and (self._wanted == OVERVIEW or not self.console.state.running_reboot)
 
     def _go_back(self) -> None:

@@ -7,9 +7,9 @@ from typing import Literal, NamedTuple
 
 from corotui.console.keys import NO_KEY, display_key
 from corotui.console.render.layout import StyledLine
-from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
-ExtraPane = Literal["ring", "doctor", "incidents", "review", "details"]
+ExtraPane = Literal["ring", "doctor", "incidents", "review", "details", "failover"]
 """The panes that are shown in place of the workflow's current step."""
 OVERVIEW = "overview"
 """The pane of the workflow's last step, in which the cluster is running."""
@@ -42,7 +42,7 @@ def screen_order(state: WorkflowState) -> tuple[str, ...]:
 
 def screen_of(pane: str) -> str:
     """Return the entry of `screen_order` to which a pane belongs."""
-    return OVERVIEW if pane == "details" else pane
+    return {"details": OVERVIEW, FAILOVER_VIEW: "review"}.get(pane, pane)
 
 
 def render_tabs(pane: str, chosen: Mapping[str, str], width: int, *, ascii: bool) -> list[tuple[str, StyledLine]]:

@@ -7,10 +7,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from corotui.console import changes
-from corotui.console.dialogs.base import Sheet
 from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding
-from corotui.console.recovery import choose_recovery
+from corotui.console.recovery import choose_recovery, stop_gradually
 from corotui.console.session import Session
 
 if TYPE_CHECKING:
@@ -54,16 +53,9 @@ def open_reboot(console: Session, nodes: Sequence[str] = (), *, selected: str = 
 
 
 def stop_reboot(console: Session) -> None:
-    """Stop after the current node. A second request ends the wait for that node, and is confirmed first."""
-    workflow = console.workflow
-    if not workflow.stop_requested():
-        workflow.interrupt()
-        return
+    """Stop after the current node. A second request ends the wait for that node."""
     text = (
         "The reboot already stops after the current node. If you stop now, that node may stay out of service until you "
         "recover the reboot. A command or a boot that has begun continues on the node."
     )
-    sheet = Sheet(
-        "Stop without finishing the node?", lambda context: context.text(text), n="keep waiting", y="stop now"
-    )
-    console.open_dialog(sheet, lambda key: workflow.interrupt() if key == "y" else None)
+    stop_gradually(console, "Stop without finishing the node?", text)

@@ -1,4 +1,4 @@
-"""The choices after an interrupted change: continue it, undo it, or forget it."""
+"""Stopping a long change, and the choices after an interruption: continue, undo or forget."""
 
 from __future__ import annotations
 
@@ -13,6 +13,16 @@ from corotui.console.session import Session
 from corotui.workflow.state import WorkflowState
 
 _OUTPUT_LINES = 8
+
+
+def stop_gradually(console: Session, question: str, consequence: str) -> None:
+    """Request a stop at the next safe point. A second request ends the current wait, and is confirmed first."""
+    workflow = console.workflow
+    if not workflow.stop_requested():
+        workflow.interrupt()
+        return
+    sheet = Sheet(question, lambda context: context.text(consequence), n="keep waiting", y="stop now")
+    console.open_dialog(sheet, lambda key: workflow.interrupt() if key == "y" else None)
 
 
 def choose_recovery(console: Session) -> None:
@@ -42,7 +52,7 @@ def _explanations(state: WorkflowState) -> dict[str, str]:
     reboot = state.interrupted_reboot
     if reboot is None:
         return {
-            "continue": "Finish the change, or roll it back if it cannot be finished.",
+            "continue": "Finish the change if that is possible. Otherwise roll it back.",
             "undo": "Roll the change back.",
             "forget": "Close the change without changing any node, for example if a node is lost.",
         }

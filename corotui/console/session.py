@@ -86,6 +86,8 @@ class Session:
         """The node name or `GridItem` whose details were opened last."""
         self.reboot_draft: dict[str, str] = {}
         """The fields of the reboot form when it was last closed."""
+        self.failover_draft: dict[str, str] = {}
+        """The same for the form of the failover test."""
         self.change_count = 0
         """How often the overview has changed, not counting the first reports. A result is outdated after a change."""
         self.changed_at = 0.0

@@ -35,7 +35,8 @@ def predict_fencing(
     is_remote = node in evidence.remote_nodes
     if cib is None and evidence.stack.of(node).runs_pacemaker:
         return PredictedFencing(node, FencingMethod.UNKNOWN)
-    if cib is None or not cib.agents or not (is_remote or evidence.stack.of(node).runs_pacemaker):
+    has_resources = cib is not None and bool(cib.agents or cib.devices)  # a fence device is a resource too
+    if cib is None or not has_resources or not (is_remote or evidence.stack.of(node).runs_pacemaker):
         return PredictedFencing(node, FencingMethod.NOT_USED)
     # The loss of a remote node is noticed by the next monitor action of its connection.
     earliest = 0 if is_remote else detection_seconds(evidence)

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
 from corotui.directory import Directory
+from corotui.errors import CorotuiError
+from corotui.failover.coverage import with_last_tests
 from corotui.failover.execute import FailoverContext, execute_failover
 from corotui.failover.model import CaseChoice, CaseStep, FailoverPlan, FailoverRequest
 from corotui.failover.planner import plan_failover
-from corotui.failover.record import FailoverRecord
+from corotui.failover.record import FailoverRecord, past_results
 from corotui.failover.recovery import InterruptedTest, plan_test_recovery, recover_test
 from corotui.failover.report_file import check_failover_report_path
 from corotui.failover.survey import survey_cluster
@@ -25,6 +28,7 @@ from corotui.workflow.operations import Operations
 from corotui.workflow.reboots import chosen_nodes, node_access
 from corotui.workflow.review import running_conf
 from corotui.workflow.rollout import Rollout
+from corotui.workflow.state import FAILOVER_VIEW
 from corotui.workflow.unfinished import refuse_unfinished
 
 
@@ -66,7 +70,7 @@ class FailoverTests(Operations):
         async with self.store.busy("running the failover test"):
             self.store.update(failover=None)
             work = execute_failover(approved, await self._context(), partial(self._plan, plan.request))
-            return await self.rollout.track(plan.title, work, steps=tuple(CaseStep))
+            return await self.rollout.track(plan.title, work, steps=tuple(CaseStep), shown_in=FAILOVER_VIEW)
 
     async def plan_recovery(self, test: InterruptedTest, *, undo: bool) -> RecoveryPlan:
         """Return the plan that ends an interrupted test."""
@@ -78,7 +82,9 @@ class FailoverTests(Operations):
         """Run the approved recovery of a test."""
         reachable = list((await self.shells.open()).ok)
         work = recover_test(approved, await self._context(), reachable)
-        return await self.rollout.track(approved.plan.title, work, steps=(CaseStep.RESTORE, CaseStep.VERIFY))
+        return await self.rollout.track(
+            approved.plan.title, work, steps=(CaseStep.RESTORE, CaseStep.VERIFY), shown_in=FAILOVER_VIEW
+        )
 
     async def _context(self) -> FailoverContext:
         access = await node_access(self.shells)
@@ -86,3 +92,8 @@ class FailoverTests(Operations):
 
     def _show(self, record: FailoverRecord) -> None:
         self.store.update(failover=record)
+        review = self.state.review
+        if review is not None and record.results and not record.is_open:
+            with suppress(CorotuiError):  # a journal that cannot be read must not stop the test
+                results = past_results(self.directory)
+                self.store.update(review=with_last_tests(review, results, record.results[-1].configuration))

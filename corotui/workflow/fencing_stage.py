@@ -5,6 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import TYPE_CHECKING
 
+from corotui.review.model import Component, LastTest, TrialStatus
 from corotui.workflow.state import WorkflowState
 
 if TYPE_CHECKING:
@@ -23,7 +24,9 @@ class FencingStage(Enum):
     UNCHECKED = auto()
     """There is no power matrix, or it is outdated."""
     FAILING = auto()
-    WORKING = auto()
+    UNPROVEN = auto()
+    """The matrix passes, but a node has not passed a real fencing with the present configuration."""
+    PROVEN = auto()
 
 
 def fencing_stage(state: WorkflowState) -> FencingStage:
@@ -40,7 +43,24 @@ def fencing_stage(state: WorkflowState) -> FencingStage:
         return FencingStage.DISABLED
     if state.power is None or is_power_outdated(state):
         return FencingStage.UNCHECKED
-    return FencingStage.WORKING if state.power.matrix.passed else FencingStage.FAILING
+    if not state.power.matrix.passed:
+        return FencingStage.FAILING
+    return FencingStage.UNPROVEN if unproven_nodes(state) else FencingStage.PROVEN
+
+
+def last_fencings(state: WorkflowState) -> dict[str, LastTest]:
+    """Return the failover test that last reset each node, according to the last review."""
+    tests = {}
+    for outcome in () if state.review is None else state.review.outcomes:
+        if outcome.last_test is not None and outcome.failure.component is Component.NODE:
+            tests[outcome.failure.subject] = outcome.last_test
+    return {node: tests[node] for node in state.node_names if node in tests}
+
+
+def unproven_nodes(state: WorkflowState) -> tuple[str, ...]:
+    """Return the nodes that are not known to have passed a real fencing with the present configuration."""
+    proven = [node for node, test in last_fencings(state).items() if test.status is TrialStatus.PASSED]
+    return tuple(node for node in state.node_names if node not in proven)
 
 
 def monitored_cib(state: WorkflowState) -> Cib | None:

@@ -33,6 +33,7 @@ class NextActionKind(StrEnum):
     ADD_DEVICES = "add-devices"
     CHANGE_DEVICES = "change-devices"
     CHECK_DEVICES = "check-devices"
+    TEST_FENCING = "test-fencing"
     NEXT = "next"
 
     @property
@@ -158,7 +159,8 @@ _FENCING_ACTIONS = {
     FencingStage.DISABLED: NextAction("Enable fencing", NextActionKind.CHANGE_DEVICES),
     FencingStage.UNCHECKED: _CHECK_DEVICES,
     FencingStage.FAILING: replace(_CHECK_DEVICES, label="Check again"),
-    FencingStage.WORKING: _CONTINUE,
+    FencingStage.UNPROVEN: NextAction("Test the fencing", NextActionKind.TEST_FENCING),
+    FencingStage.PROVEN: _CONTINUE,
 }
 
 
@@ -204,7 +206,7 @@ async def run_action(workflow: Workflow, action: NextAction) -> None:
         case NextActionKind.SAVE_CONF if workflow.state.proposed_conf is not None:
             workflow.edit.save_conf(workflow.state.proposed_conf)
         case NextActionKind.CHECK_DEVICES:
-            await workflow.power.matrix()
+            await workflow.resilience.check_fencing()
         case kind if kind.is_change and not is_complete:
             raise ValueError(f"the action {action.kind} needs an approved plan")
     if is_complete and workflow.state.step is Step.NODES:

@@ -55,6 +55,12 @@ class Resilience(Operations):
     nodes: Nodes
     power: PowerQueries
 
+    async def check_fencing(self) -> None:
+        """Query the fence devices, and review the cluster for the last failover test of each node."""
+        async with self.store.busy("checking the fence devices"):
+            await self.review()
+            await self.power.matrix()
+
     async def review(self, *, queries_devices: bool = False) -> Review:
         """Query the nodes, and with `queries_devices` also the fence devices, and return the review. Changes nothing.
 

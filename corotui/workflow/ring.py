@@ -12,6 +12,7 @@ from corotui.cluster.events import StepChanged
 from corotui.cluster.finding import by_severity
 from corotui.directory import Directory
 from corotui.errors import CorotuiError, WorkError
+from corotui.failover.record import read_failover
 from corotui.pacemaker.cib_history import OperationResult
 from corotui.pacemaker.inspection import Inspection, inspect_pacemaker
 from corotui.pacemaker.resource_config import AgentAction
@@ -34,7 +35,7 @@ from corotui.workflow.missed_changes import missed_change_findings, with_outside
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.reboot_status import read_reboot_status, reboot_status
-from corotui.workflow.state import Progress, ProgressKind, WorkflowState
+from corotui.workflow.state import FAILOVER_VIEW, Progress, ProgressKind, Step, WorkflowState
 from corotui.workflow.unfinished import with_unfinished
 
 _LATE_EVENT_WINDOW = 3.0  # seconds after a monitoring gap in which events may still belong to the gap
@@ -236,6 +237,7 @@ class WatchedRing(Operations):
             running=True,
             in_this_process=False,
             operator=run.operator if holder is None else holder.operator,
+            shown_in=Step.ROLLOUT if read_failover(run.plan) is None else FAILOVER_VIEW,
         )
         entries: list[JournalEntry] = []
         while True:
@@ -249,6 +251,8 @@ class WatchedRing(Operations):
                     step=entry.step, state=entry.state, node=entry.node, detail=entry.detail, at=entry.at
                 )
                 shown = shown.after(event)
+            if shown.shown_in == FAILOVER_VIEW:
+                self.store.update(failover=read_failover(run.plan), outcome=None)
             if not is_running or not run.is_unfinished:
                 break
             if reboot is not None:

@@ -297,7 +297,7 @@ class Rollout(Operations):
         plan: Plan | None = None,
         *,
         steps: Sequence[str] | None = None,
-        shown_in: Step = Step.ROLLOUT,
+        shown_in: str = Step.ROLLOUT,
     ) -> Outcome:
         """Await an operation on the nodes, and show its progress and outcome.
 
@@ -309,7 +309,7 @@ class Rollout(Operations):
         nodes = (*self.state.node_names, *leaving)
         shown = steps_of(plan) if steps is None else tuple(steps)
         store.update(
-            progress=Progress(ProgressKind.ROLLOUT, title, shown, nodes, running=True, step=shown_in), outcome=None
+            progress=Progress(ProgressKind.ROLLOUT, title, shown, nodes, running=True, shown_in=shown_in), outcome=None
         )
         try:
             outcome = await work

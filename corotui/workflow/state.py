@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import TYPE_CHECKING, TypedDict
+from typing import TYPE_CHECKING, Final, TypedDict
 
 from corotui.cluster.events import Connection, ProgressState, StepChanged, Waiting
 from corotui.cluster.finding import COROSYNC_MISSING, Severity, by_severity
@@ -53,6 +53,10 @@ STEP_NAMES: Mapping[str, Step] = {
     "review": Step.ROLLOUT,
 }
 """Maps step names to steps. Former names are included, as commands, directories and keys.toml may still use them."""
+
+
+FAILOVER_VIEW: Final = "failover"
+"""The screen that shows the progress of a failover test. It is not a step."""
 
 
 class StepState(StrEnum):
@@ -159,8 +163,8 @@ class Progress:
     """What the work is waiting for."""
     warnings: tuple[str, ...] = ()
     """What has gone wrong in the cluster during the work."""
-    step: Step = Step.ROLLOUT
-    """The setup step that shows the table of a change."""
+    shown_in: str = Step.ROLLOUT
+    """The step that shows the progress of a change, or FAILOVER_VIEW."""
 
     def after(self, event: StepChanged) -> Progress:
         """Return a copy of the progress with the event applied. A new step is appended to the table."""
@@ -316,7 +320,7 @@ class WorkflowState:
     interrupted: str = ""
     """The title of an interrupted rollout that needs recovery; empty if there is none."""
     failover: FailoverRecord | None = None
-    """The failover test that this process is running, or has run last."""
+    """The failover test that is running in any process, or that was shown last."""
     reboot: RebootStatus | None = None
     """The rolling reboot that is running in any process or was interrupted; None if there is none."""
     lost_journal: str = ""
@@ -443,10 +447,16 @@ class WorkflowState:
         """The current progress table if it belongs to a rollout; otherwise None."""
         return self.progress if self.progress is not None and self.progress.kind is ProgressKind.ROLLOUT else None
 
-    def progress_of(self, step: Step) -> Progress | None:
-        """Return the progress table of a change if this step shows it; otherwise None."""
+    def progress_of(self, screen: str) -> Progress | None:
+        """Return the progress table of a change if this screen shows it; otherwise None."""
         progress = self.rollout_progress
-        return progress if progress is not None and progress.step is step else None
+        return progress if progress is not None and progress.shown_in == screen else None
+
+    @property
+    def running_test(self) -> FailoverRecord | None:
+        """The failover test if a process is working on it; otherwise None."""
+        progress = self.progress_of(FAILOVER_VIEW)
+        return self.failover if progress is not None and progress.running else None
 
     @property
     def running_reboot(self) -> RebootStatus | None:

@@ -120,7 +120,8 @@ _FENCING_STATUS = {
     FencingStage.DISABLED: (StepState.NEEDS_ATTENTION, "disabled"),
     FencingStage.UNCHECKED: (StepState.TODO, "not checked"),
     FencingStage.FAILING: (StepState.FAILED, "the check has failed"),
-    FencingStage.WORKING: (StepState.DONE, "the check has passed"),
+    FencingStage.UNPROVEN: (StepState.DONE, "checked, but not proven"),
+    FencingStage.PROVEN: (StepState.DONE, "checked and proven"),
 }
 
 

@@ -9,6 +9,7 @@ import pytest
 from corotui.cluster.model import Install
 from corotui.console.dialogs.fence_form import FenceDeviceForm
 from corotui.console.session import READONLY_REASON
+from corotui.review.model import TrialStatus
 from corotui.rollout.fencing.form import FenceForm
 from corotui.rollout.fencing.requests import AddDevicesRequest, InstallAgentRequest, RemoveDevicesRequest
 from corotui.workflow.next_action import NextActionKind, main_action
@@ -52,6 +53,7 @@ def without_node3() -> WorkflowState:
         (fencing_states.outdated(), NextActionKind.CHECK_DEVICES, False),
         (without_node3(), NextActionKind.CHECK_DEVICES, False),
         (fencing_states.interrupted(), NextActionKind.RECOVER, False),
+        (checked(status=TrialStatus.CHANGED), NextActionKind.TEST_FENCING, True),
         (checked(), NextActionKind.NEXT, True),
         (checked(cib=replace(CIB, version=(0, 7, 99))), NextActionKind.NEXT, True),
     ],

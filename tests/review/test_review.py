@@ -19,6 +19,7 @@ from corotui.pacemaker.status import Failure
 from corotui.review.evaluate import make_review
 from corotui.review.evidence import NodeFencing
 from corotui.review.failures import list_failures
+from corotui.review.model import FencingMethod
 from corotui.review.text import describe_failure
 from corotui.ring.model import LinkView
 from corotui.stack.model import Stack
@@ -281,3 +282,8 @@ def test_cluster_with_a_stopped_pmxcfs_is_already_degraded():
     evidence = cluster()
     stopped = replace(evidence.ring, pmxcfs_severity=Severity.ERROR)
     assert codes(review(replace(evidence, ring=stopped))) == {"already-degraded"}
+
+
+def test_node_is_fenced_if_the_only_resources_are_fence_devices() -> None:
+    outcome = review(cluster(cib=replace(POWER, agents={}))).outcomes[0]
+    assert [fencing.method for fencing in outcome.fencing] == [FencingMethod.DEVICE]

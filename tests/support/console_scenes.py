@@ -16,7 +16,7 @@ from corotui.ring.model import Ring
 from corotui.rollout.overrides import Override, Refusal
 from corotui.workflow.state import NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states as states
-from tests.support import fencing_states, overviews, reboot_states, reviews
+from tests.support import failover_states, fencing_states, overviews, reboot_states, reviews
 from tests.support import incident_samples as samples
 from tests.support.states import NAMES, NOW, facts
 
@@ -195,6 +195,8 @@ PANES: tuple[Scene, ...] = (
     Scene("ring-qdevice-silent", states.ring_with_device(votes=0), pane="ring"),
     Scene("review-normal", replace(states.ring(), review=reviews.review(reviews.cluster())), _REVIEW),
     Scene("review-weak", replace(states.ring(), review=reviews.review(reviews.weak_cluster())), _REVIEW),
+    Scene("failover-running", failover_states.running(), pane="failover"),
+    Scene("failover-error", failover_states.failed(), pane="failover"),
     Scene("incidents-empty", replace(states.ring(), incidents=samples.report()), ("i",)),
     Scene("incidents-loading", replace(states.ring(), busy="reading the nodes' logs", busy_since=NOW - 2), ("i",)),
     Scene("incidents-normal", with_incidents(), ("i",)),
@@ -241,6 +243,7 @@ DIALOGS: tuple[Scene, ...] = (
     Scene("dialog-fence-advice", fencing_states.without_devices(), ("a", *"SBD", "enter")),
     Scene("dialog-fence-form", fencing_states.without_devices(), ("a", "enter", "tab", "tab", "tab", *"secret")),
     Scene("dialog-recover-fencing", fencing_states.interrupted(), ("enter",)),
+    Scene("dialog-failover", fencing_states.checked(), ("T",)),
     Scene("dialog-quit", states.rolling(), ("q",)),
     Scene("dialog-difference", states.configured(), ("D",)),
     Scene(

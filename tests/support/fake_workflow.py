@@ -16,6 +16,7 @@ from corotui.console.panes.rollout import nodes_by_conf
 from corotui.directory import Directory
 from corotui.errors import CorotuiError, RefusedError
 from corotui.facts.model import IpNetwork
+from corotui.failover.model import FailoverPlan, FailoverRequest
 from corotui.fencing.matrix import PowerMatrix
 from corotui.pacemaker.fence_edit import FenceEdit
 from corotui.pacemaker.inspection import Inspection
@@ -51,7 +52,7 @@ from corotui.workflow.pull import DifferentFilesError, PullPlan
 from corotui.workflow.setup_errors import remedy_commands
 from corotui.workflow.state import MemberEdit, NodeStatus, PowerCheck, Step, WorkflowState
 from corotui.workflow.workflow import Workflow
-from tests.support import fencing_states
+from tests.support import failover_states, fencing_states
 from tests.support.console_states import CONF
 from tests.support.fence_metadata import BMC, PDU
 from tests.support.reboot_states import CYCLES
@@ -88,6 +89,7 @@ class FakeWorkflow(Workflow):
     actions = property(lambda self: FakeActions(self))
     reboots = property(lambda self: FakeReboots(self))
     fence_devices = power = property(lambda self: FakeFencing(self))
+    failover = property(lambda self: FakeFailover(self))
     fixes = property(lambda self: FakeFixes(self))
     pull = property(lambda self: FakePull(self))
     recovery = property(lambda self: FakeRecovery(self))
@@ -274,6 +276,9 @@ class FakeWorkflow(Workflow):
     async def review(self) -> None:
         await self._work("review")
 
+    async def check_fencing(self) -> None:
+        await self.power.matrix()
+
     async def verify_fix(self, fixed: Sequence[Finding]) -> None:
         await self._work("verify_fix")
         self.update(doctor=tuple(set(self.state.doctor or ()) - set(fixed)))
@@ -344,6 +349,18 @@ class FakeFencing:
 
     async def execute(self, approved: Approved[FencingPlan]) -> Outcome:
         await self.workflow._work("fencing", approved.plan.request)
+        return DONE
+
+
+@dataclass
+class FakeFailover:
+    workflow: FakeWorkflow
+
+    async def plan(self, request: FailoverRequest) -> FailoverPlan:
+        return FailoverPlan(request, failover_states.CASES)
+
+    async def execute(self, approved: Approved[FailoverPlan]) -> Outcome:
+        await self.workflow._work("failover", approved.plan.request)
         return DONE
 
 

@@ -9,9 +9,10 @@ from corotui.cluster.finding import Severity
 from corotui.fencing.matrix import PowerCell, PowerMatrix, PowerProblem, PowerReason, PowerState
 from corotui.pacemaker.cib import Cib, FenceDevice
 from corotui.pacemaker.resource import Resource
+from corotui.review.model import LastTest, TrialStatus
 from corotui.workflow.state import PowerCheck, Step, WorkflowState
 from corotui.workflow.step_status import step_statuses
-from tests.support import overviews
+from tests.support import overviews, reviews
 from tests.support.states import NAMES, NOW
 
 DEVICES = tuple(FenceDevice(f"fence-bmc-{node}", "fence_bmc", (node,)) for node in NAMES)
@@ -50,9 +51,14 @@ def unreachable() -> PowerMatrix:
     return replace(matrix(), cells=(cell, *others), problems=(problem,))
 
 
-def checked(result: PowerMatrix | None = None, cib: Cib = CIB) -> WorkflowState:
-    """Return the step after a query of the devices."""
-    return with_status(replace(unchecked(cib), power=PowerCheck(result or matrix(), NOW - 30, NAMES)))
+def checked(
+    result: PowerMatrix | None = None, cib: Cib = CIB, status: TrialStatus = TrialStatus.PASSED
+) -> WorkflowState:
+    """Return the step after a query of the devices. `status` is that of each node's last failover test."""
+    review = reviews.review(reviews.cluster())
+    test = LastTest(status, None if status is TrialStatus.NEVER else NOW - 600)
+    review = replace(review, outcomes=tuple(replace(outcome, last_test=test) for outcome in review.outcomes))
+    return with_status(replace(unchecked(cib), power=PowerCheck(result or matrix(), NOW - 30, NAMES), review=review))
 
 
 def outdated() -> WorkflowState:

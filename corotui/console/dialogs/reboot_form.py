@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, MutableMapping
-from pathlib import Path
+from collections.abc import Callable, MutableMapping
 from typing import Final
 
-from corotui.cluster.commands import operator_command_fault
 from corotui.cluster.model import Cluster
-from corotui.console.dialogs.forms import Form, typed_directory
+from corotui.console.dialogs.run_form import RunForm
 from corotui.console.widgets import YES_OR_NO, FormFields
-from corotui.errors import UsageError
 from corotui.rollout.reboot.model import RebootRequest
 from corotui.rollout.reboot.report import check_reboot_report_path
-from corotui.workflow.reboots import chosen_nodes
 
 ALL_NODES: Final = "all nodes"
 """The value that selects all nodes. No node can have this name."""
@@ -31,7 +27,7 @@ _TEXT = (
 )
 
 
-class RebootForm(Form):
+class RebootForm(RunForm):
     """Prompts for the nodes and the options of a reboot."""
 
     def __init__(
@@ -51,47 +47,16 @@ class RebootForm(Form):
         values = {"if needed": "no", "pause": "no", **draft, "nodes": nodes or ALL_NODES}
         choices = {"nodes": (ALL_NODES, *names), "if needed": YES_OR_NO, "pause": YES_OR_NO}
         fields = FormFields(_HINTS, values, multiline=("command", "check"), choices=choices)
-        super().__init__("Patch and reboot nodes", _TEXT, "show the plan", fields, lambda got: start(self._parse(got)))
-        self._cluster = cluster
-        self._draft = draft
+        super().__init__("Patch and reboot nodes", _TEXT, "show the plan", fields, lambda _: start(self._parse()))
+        self.cluster = cluster
+        self.draft = draft
 
-    def choose(self, key: str) -> None:
-        self._draft.update(self.form.values)
-        super().choose(key)
-
-    def _parse(self, values: Mapping[str, str]) -> RebootRequest:
+    def _parse(self) -> RebootRequest:
         return RebootRequest(
-            self._parse_nodes(values["nodes"]),
-            command=self._command("command"),
-            check=self._command("check"),
+            self.parse_nodes(ALL_NODES),
+            command=self.parse_command("command"),
+            check=self.parse_command("check"),
             if_needed=self.is_yes("if needed"),
             pause=self.is_yes("pause"),
-            report_path=self._report_path(values["report"]),
+            report_path=self.parse_report_path(check_reboot_report_path),
         )
-
-    def _parse_nodes(self, text: str) -> tuple[str, ...]:
-        if text == ALL_NODES:
-            return ()
-        words = text.replace(",", " ").split()
-        if not words:
-            raise self.refuse("nodes", f'Enter node names, or press Space for "{ALL_NODES}".')
-        try:
-            return chosen_nodes(self._cluster, words)
-        except UsageError as error:
-            raise self.refuse("nodes", str(error)) from None
-
-    def _command(self, field: str) -> str:
-        text = self.form.values[field]
-        if text and (fault := operator_command_fault(text)):
-            raise self.refuse(field, f"The {field} field {fault}.")
-        return text
-
-    def _report_path(self, text: str) -> str:
-        if not text:
-            return ""
-        try:
-            path = typed_directory(text, Path())
-            check_reboot_report_path(path)
-        except UsageError as error:
-            raise self.refuse("report", str(error)) from None
-        return str(path)

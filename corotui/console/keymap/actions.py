@@ -66,8 +66,8 @@ def _disruptive(name: str, key: str, *screens: str) -> BindableAction:
     return BindableAction(name, key, screens, is_disruptive=True)
 
 
-def _action(name: str, key: str, screen: str = "ring") -> BindableAction:
-    return BindableAction(name, key, (screen,), is_disruptive=True, is_named_only=True)
+def _action(name: str, key: str, *screens: str) -> BindableAction:
+    return BindableAction(name, key, screens or ("ring",), is_disruptive=True, is_named_only=True)
 
 
 def _editor(name: str, key: str) -> BindableAction:
@@ -149,6 +149,7 @@ _ALL = (
     _action("move", "m"),
     _action("clean-up", "C"),
     _action("reboot", "O"),
+    _action("failover-test", "T", "ring", "fencing"),
     _disruptive("restart", "R", "ring"),
     _disruptive("stop", "s", "ring"),
     _disruptive("start", "t", "ring"),

@@ -6,16 +6,25 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
+from corotui.console.failover import failover_key, open_failover
 from corotui.console.fence_devices import FenceDeviceChanges
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane
 from corotui.console.recovery import choose_recovery
-from corotui.console.render.fencing import DeviceItem, render_devices, render_power
+from corotui.console.render.fencing import DeviceItem, render_devices, render_power, render_proof
 from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.render.progress import render_progress
 from corotui.console.session import Session
+from corotui.failover.model import FailoverCase, FailoverRequest
 from corotui.pacemaker.cib import FenceDevice
-from corotui.workflow.fencing_stage import FencingStage, fence_devices, fencing_stage, is_power_outdated
+from corotui.workflow.fencing_stage import (
+    FencingStage,
+    fence_devices,
+    fencing_stage,
+    is_power_outdated,
+    last_fencings,
+    unproven_nodes,
+)
 from corotui.workflow.next_action import NextAction, NextActionKind
 from corotui.workflow.state import PowerCheck, Step, WorkflowState
 
@@ -55,11 +64,14 @@ def render_fencing(state: WorkflowState, context: RenderContext) -> list[Row]:
         text = "The devices have not been checked. Each node can read its peers' power state, which changes nothing."
         return sections(notes, devices, context.note(text))
     power = render_power(state.power, context, is_outdated=is_power_outdated(state))
-    return sections(notes, *((power, devices) if stage is FencingStage.FAILING else (devices, power)))
+    proof = [] if stage is FencingStage.UNCHECKED else render_proof(last_fencings(state), context)
+    if stage is FencingStage.FAILING:
+        return sections(notes, power, devices, proof)
+    return sections(notes, proof, devices, power)
 
 
 class FencingPane(StepPane):
-    """Enter does whatever fencing lacks next: it adds devices, or checks them."""
+    """Enter does whatever fencing lacks next: it adds devices, checks them, or tests them."""
 
     step = Step.FENCING
 
@@ -106,7 +118,14 @@ class FencingPane(StepPane):
             KeyBinding("e", "edit", self._edit, "change the selected device and its peers", reason or no_device),
             KeyBinding("x", "remove", self._remove, "remove the selected device, or all", reason or no_device),
             KeyBinding("r", "check", self._check, "read each node's power state from its peers", no_query),
+            failover_key(self.console, self._fence_test),
         )
+
+    @property
+    def _fence_test(self) -> FailoverRequest:
+        """The test that fences each node that is not proven yet."""
+        nodes = unproven_nodes(self.state)
+        return FailoverRequest((FailoverCase.FENCE,), () if nodes == self.state.node_names else nodes)
 
     def run_main_action(self, action: NextAction) -> None:
         match action.kind:
@@ -116,6 +135,8 @@ class FencingPane(StepPane):
                 self._add()
             case NextActionKind.CHANGE_DEVICES:
                 self._edit()
+            case NextActionKind.TEST_FENCING:
+                open_failover(self.console, self._fence_test)
             case NextActionKind.RECOVER:
                 choose_recovery(self.console)
             case _:
@@ -140,4 +161,4 @@ class FencingPane(StepPane):
             self._changes.remove(self._device)
 
     def _check(self) -> None:
-        self.start(self.workflow.power.matrix)
+        self.start(self.workflow.resilience.check_fencing)

@@ -10,6 +10,7 @@ from textual.app import ComposeResult
 from textual.containers import Horizontal
 
 from corotui.console.actions import action_keys
+from corotui.console.failover import failover_key
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.panes.details import render_subject
@@ -184,7 +185,11 @@ class OverviewPane(ClusterPane):
         labels = {"R": "restart nodes", "s": "stop node", "t": "start nodes"}
         corosync = [replace(key, label=labels.get(key.key, key.label)) for key in self.corosync_keys(state, node)]
         reboot = reboot_key(self.console, node)
+        test = failover_key(self.console)
         others = (self._fold_key(), *corosync, self.discover_key())
+        if state.running_test is not None:
+            return (test, *actions, reboot, *others)
+        others += (test,)
         return (reboot, *actions, *others) if state.interrupted else (*actions, reboot, *others)
 
     def _fold_key(self) -> KeyBinding:

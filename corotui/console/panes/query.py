@@ -74,6 +74,8 @@ class QueryPane(StepPane):
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         if state.running_reboot is not None and self.console.stoppable:
             return context.text("This screen is available after the reboot. The overview shows the cluster meanwhile.")
+        if state.running_test is not None and self.console.stoppable:
+            return context.text("This screen is available after the failover test.")
         return sections(_render_reboot_note(state, context), self._render_aged_result(state, context))
 
     def _render_aged_result(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
+from corotui.console.failover import failover_key
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.query import QueryPane
 from corotui.console.render.findings import render_cause, summarize_findings
@@ -41,6 +42,7 @@ class ReviewPane(QueryPane):
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         return (
             KeyBinding("r", "review again", self.refresh_result, disabled_reason=self.console.refusal(changes=False)),
+            failover_key(self.console),
             KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
         )
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from corotui.cluster.phrasing import format_clock, format_list
@@ -12,6 +12,8 @@ from corotui.fencing.findings import power_findings
 from corotui.fencing.table import matrix_lines
 from corotui.pacemaker.cib import FenceDevice
 from corotui.pacemaker.status import Pacemaker
+from corotui.review.model import LastTest, TrialStatus
+from corotui.review.text import describe_last_test
 from corotui.rollout.fencing.model import ManualAdvice
 from corotui.workflow.state import PowerCheck
 
@@ -55,6 +57,21 @@ def render_power(power: PowerCheck, context: RenderContext, *, is_outdated: bool
     text = f"Outdated: the cluster has changed since {format_clock(power.taken_at)}."
     dimmed = [Row(row.line.styled("context"), row.about) for row in rows]
     return [*context.text(text, style="needs", first=mark("old")), *dimmed]
+
+
+def render_proof(tests: Mapping[str, LastTest], context: RenderContext) -> list[Row]:
+    """Return whether a real fencing has proven each node's devices. Nodes with the same result share a sentence."""
+    groups: dict[tuple[str, str], list[str]] = {}
+    for node, test in tests.items():
+        phrase = describe_last_test(test)
+        glyph = "done" if test.status is TrialStatus.PASSED else "needs"
+        groups.setdefault(("failed" if phrase.is_bad else glyph, phrase.text), []).append(node)
+    rows = []
+    for (glyph, text), nodes in groups.items():
+        rows += context.text(f"Fencing of {format_list(nodes)}: {text}", first=mark(glyph))
+    if any(test.status is not TrialStatus.PASSED for test in tests.values()):
+        rows += context.note("Only a real fencing proves that a device hits its node.", first="  ")
+    return rows
 
 
 def render_advice(reason: str, advice: Sequence[ManualAdvice], context: RenderContext) -> list[Row]:

@@ -46,7 +46,7 @@ def render_header(
     overview = overview or make_overview(ring)
     members = _describe_members(ring)
     stale = _describe_age(ring, context.now)
-    if not stale and not overview.troubles and state.reboot is None:
+    if not stale and not overview.troubles and state.reboot is None and state.running_test is None:
         left = StyledLine(branded, "   ", mark("up"), "healthy")
         right = StyledLine(_describe_services(overview), f"{members} ")
         return spread(left, right if left.width + right.width < context.width else f"{members} ", context.width)
@@ -55,6 +55,8 @@ def render_header(
     if state.reboot is not None:
         troubles = without_planned(troubles, state.reboot)
         facts.append(describe_reboot(state.reboot))
+    if test := state.running_test:
+        facts.append("failover test" if test.current is None else f"testing {test.current.plan.title}")
     glyph, style = _look(state, troubles, is_stale=bool(stale))
     texts = _describe_troubles(troubles, ring, facts)
     lefts = [StyledLine(" ", name, f"   {GLYPHS[glyph][0]} {text}") for text in texts]
@@ -80,15 +82,18 @@ def is_planned_work(state: WorkflowState, troubles: Sequence[Trouble]) -> bool:
     if reboot is not None:
         errors = [trouble for trouble in without_planned(troubles, reboot) if trouble.severity is Severity.ERROR]
         return all(is_planned_outage(trouble, reboot) for trouble in errors) and not _has_failure(state.ring)
+    test = state.running_test
+    if test is not None and test.current is not None:
+        return not test.current.problems and not _has_failure(state.ring, test.current.plan.pacemaker_name)
     progress = state.rollout_progress
     return progress is not None and progress.running and not _has_failure(state.ring)
 
 
-def _has_failure(ring: Ring | None) -> bool:
-    """True if a resource or a node has failed, which no plan intends."""
+def _has_failure(ring: Ring | None, target: str = "") -> bool:
+    """True if a resource or a node has failed, except the target of a failover test."""
     if ring is None or ring.pacemaker is None:
         return False
-    has_unclean = any(node.unclean for node in ring.pacemaker.nodes)
+    has_unclean = any(node.unclean and node.name != target for node in ring.pacemaker.nodes)
     return has_unclean or any(item.failed or item.blocked for item in ring.pacemaker.needed_resources)
 
 
