@@ -171,7 +171,7 @@ async def _keys() -> dict[str, dict[str, str]]:
                     found[driver.step].setdefault(key.key, key.label)
     tables = {name: dict(found[step.value]) for name, step in STEP_NAMES.items()}
     for name, step in STEP_NAMES.items():
-        moved = {key: ACTIONS[action].key for key, action in OLD_KEYS[name].items()}
+        moved = {key: ACTIONS[action].key for key, action in OLD_KEYS.get(name, {}).items()}
         tables[name] |= {former: found[step.value][now] for former, now in moved.items()}
     tables["everywhere"] = everywhere
     return tables
