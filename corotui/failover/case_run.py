@@ -85,7 +85,7 @@ class CaseRun:
         return "" if self._prober is None else self._prober.find_obstacle(since)
 
     async def run(self) -> None:
-        """Run the checked case, and record its result. Raises the error of a node that cannot be brought back."""
+        """Run the checked case, and record its result. A node that does not return is a problem in that result."""
         test = self._test
         watch = self._watch
         assert watch is not None

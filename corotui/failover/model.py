@@ -259,6 +259,11 @@ class CaseProblem:
     """A sentence."""
     node: str = ""
 
+    @property
+    def sentence(self) -> str:
+        """The problem, prefixed with its node unless the sentence already has that name."""
+        return self.what if self.node in self.what else f"{self.node}: {self.what}"
+
 
 @dataclass(frozen=True, slots=True)
 class CaseTimes:

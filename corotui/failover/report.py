@@ -122,8 +122,7 @@ def _case_blocks(number: int, result: CaseResult) -> Iterator[ReportBlock]:
     fault = f"Result: {VERDICTS[result.verdict]}. Fault at {_with_zone(result.began)}: {describe_fault(result.plan)}."
     yield ReportParagraph(fault)
     for problem in result.problems:
-        place = f"{problem.node}: " if problem.node not in problem.what else ""
-        yield ReportParagraph(f"{place}{problem.what}", is_bad=True)
+        yield ReportParagraph(problem.sentence, is_bad=True)
     if result.verdict is CaseVerdict.INTERRUPTED:
         yield ReportParagraph("The case was not observed to its end, so it verifies nothing.", is_bad=True)
     yield ReportTable(("Item", "Predicted", "Observed"), [*_outcome_rows(result), *_time_rows(result)])

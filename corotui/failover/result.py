@@ -46,7 +46,7 @@ def _sentences(record: FailoverRecord) -> Iterator[str]:
     last = record.results[-1]
     if last.problems:
         yield f"The case {last.plan.title} failed."
-        yield from (_sentence(problem.what, problem.node) for problem in last.problems)
+        yield from (problem.sentence for problem in last.problems)
     elif not last.verdict.has_passed:
         yield f"The case {last.plan.title} was interrupted, so it proves nothing."
     if record.stop:
@@ -60,10 +60,6 @@ def _sentences(record: FailoverRecord) -> Iterator[str]:
         yield "A node may still be out of the cluster. The fault ends automatically."
     elif not last.verdict.has_passed:
         yield "The fault is removed, and the stack runs on all nodes."
-
-
-def _sentence(what: str, node: str) -> str:
-    return what if not node or node in what else f"{node}: {what}"
 
 
 def _describe_passed(passed: list[CaseResult], *, is_all: bool) -> str:
