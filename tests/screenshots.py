@@ -37,7 +37,7 @@ from corotui.console.main_screen import MainScreen
 from corotui.console.session import Session
 from corotui.console.style import StyleContext
 from corotui.console.terminal.app import ConsoleApp
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError
 from corotui.practice.lifecycle import load_running
 from corotui.practice.model import BMC_USER, PracticeCluster

@@ -16,7 +16,7 @@ from corotui.cli.definitions import COMMANDS
 from corotui.cli.output import Output, has_terminal
 from corotui.cluster.commands import command
 from corotui.cluster.model import Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.hosts import is_cluster_node
 from corotui.directory.known_clusters import clusters_named, describe_missing, known_clusters, remember_cluster
 from corotui.errors import UsageError

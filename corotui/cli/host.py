@@ -16,7 +16,7 @@ from corotui.cli.session import open_workflow, report_steps, running_workflow
 from corotui.cluster.commands import command
 from corotui.cluster.destination import parse_destination
 from corotui.cluster.model import Node, Ssh
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.hosts import (
     LOCALHOST,
     adopt_command,

@@ -19,7 +19,7 @@ from corotui.cluster.events import (
     Event,
     Note,
 )
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
 from corotui.rollout.model import Outcome, RolloutStatus
 from corotui.workflow.workflow import Workflow

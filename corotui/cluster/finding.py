@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from corotui.cluster.dataclass_json import encode
-from corotui.conf.diagnostic import Severity as Severity
+from corotui.conf.severity import Severity as Severity
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,11 +14,12 @@ from corotui.conf import options
 from corotui.conf.cmap import DaemonError
 from corotui.conf.constants import DEFAULT_RELEASE, MAX_NODES
 from corotui.conf.damage import find_damage, foreign_lines
-from corotui.conf.diagnostic import Diagnostic, Fix, Part, Place, Severity, Stage, add_below, remove_line, write_value
+from corotui.conf.diagnostic import Diagnostic, Fix, Part, Place, Stage, add_below, remove_line, write_value
 from corotui.conf.document import RING_ADDRESS, Document, conf_nodes, member_addresses, option_value, parse
 from corotui.conf.host import Host, intended_address, parse_address
 from corotui.conf.lint import cluster, logging, names_and_values, proxmox, quorum, structure
 from corotui.conf.lint.context import Environment, build_context
+from corotui.conf.severity import Severity
 from corotui.conf.size import find_excess
 from corotui.conf.syntax import (
     ConfLine,

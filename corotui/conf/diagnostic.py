@@ -3,32 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import asdict, dataclass
-from enum import StrEnum
 from typing import Literal
 
 from corotui.conf.document import Document
+from corotui.conf.severity import Severity
 from corotui.conf.syntax import ConfLine, TextEdit, to_display, to_latin1
-
-
-class Severity(StrEnum):
-    """The severity of a diagnostic or finding, most severe first."""
-
-    ERROR = "error"
-    """The cluster is not working, or will not work."""
-    WARNING = "warning"
-    """The cluster works, but problems are likely."""
-    INFO = "info"
-    """The diagnostic or finding is for information only."""
-    OK = "ok"
-    """The check passed. Diagnostics of a file never have this severity."""
-
-    @property
-    def rank(self) -> int:
-        """The sort key, from 0 for ERROR to 3 for OK."""
-        return _RANKS[self]
-
-
-_RANKS = {severity: rank for rank, severity in enumerate(Severity)}
 
 Stage = Literal["parser", "start", "wrong"]
 """The stage at which corosync rejects the file: "parser" or "start". "wrong" means that it accepts a bad setting."""

@@ -8,11 +8,11 @@ from ipaddress import ip_address, ip_network
 
 from corotui.conf.check import check
 from corotui.conf.constants import AUTHKEY_PATH, DEFAULT_RELEASE
-from corotui.conf.diagnostic import Severity
 from corotui.conf.document import parse
 from corotui.conf.effects import new_ring_port
 from corotui.conf.host import address_problem, parse_address
 from corotui.conf.platforms import platform_for
+from corotui.conf.severity import Severity
 from corotui.conf.version import Version
 from corotui.errors import UsageError
 

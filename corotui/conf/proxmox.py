@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from corotui.conf.diagnostic import Severity
 from corotui.conf.document import Document, option_value
 from corotui.conf.effects import Timers
+from corotui.conf.severity import Severity
 
 WATCHDOG_MS: Final = 60_000
 """A node with an armed watchdog is reset after this long without an update (pve-ha-manager 5.2, watchdog-mux.c)."""

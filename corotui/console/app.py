@@ -13,7 +13,7 @@ from corotui.console.main_screen import MainScreen
 from corotui.console.session import Session
 from corotui.console.style import terminal_style
 from corotui.console.terminal.app import ConsoleApp, print_line
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.workflow.state import Step
 from corotui.workflow.workflow import Workflow
 

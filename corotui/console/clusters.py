@@ -34,7 +34,7 @@ from corotui.console.style import terminal_style
 from corotui.console.terminal.app import ConsoleApp, ConsolePart
 from corotui.console.terminal.pages import OpenCluster
 from corotui.console.widgets import CommandInput, FormFields, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import known_clusters, remember_cluster, user_state_folder
 from corotui.errors import CorotuiError
 

@@ -29,7 +29,7 @@ from corotui.conf.version import Version
 from corotui.console.render.layout import GLYPHS
 from corotui.console.style import PALETTES
 from corotui.console.terminal.app import ConsolePart
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, replace_file
 from corotui.errors import CorotuiError
 from corotui.prerequisites.corosync import conf_environment

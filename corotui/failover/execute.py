@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass
 
 from corotui.cluster.events import EventSink
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
 from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.failover.case_run import CaseRun

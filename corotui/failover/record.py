@@ -8,7 +8,7 @@ from typing import Any
 
 from corotui.cluster.commands import command
 from corotui.cluster.dataclass_json import decode, encode
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.failover.model import CasePlan, CaseResult, FailoverCase, SkippedCase
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, LEFTOVERS, Journal

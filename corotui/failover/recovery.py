@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 from corotui.cluster.phrasing import format_list
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.failover.execute import FailoverContext, run_to_end
 from corotui.failover.logged import add_log_evidence
 from corotui.failover.model import CaseStep

@@ -2,30 +2,3 @@
 
 This package performs no I/O.
 """
-
-from __future__ import annotations
-
-from collections.abc import Mapping, Sequence
-
-from corotui.cluster.finding import Finding, by_severity
-from corotui.cluster.model import Install, InstallMethod
-from corotui.conf.constants import BASE_PORT
-from corotui.facts.model import NodeFacts
-from corotui.prerequisites import corosync, firewalls, node, packages
-from corotui.prerequisites.corosync import is_installed
-from corotui.prerequisites.packages import install_packages, install_service
-
-__all__ = ["findings", "install_packages", "install_service", "is_installed"]
-
-
-def findings(
-    facts: Mapping[str, NodeFacts], install: Install, ports: Sequence[int] = (BASE_PORT,)
-) -> tuple[Finding, ...]:
-    """Return a finding for each unmet prerequisite, most severe first. All remedy commands are idempotent.
-
-    `ports` are the cluster's UDP ports.
-    """
-    found = [*node.findings(facts, ports), *corosync.findings(facts, install), *firewalls.findings(facts, ports)]
-    if install.method is InstallMethod.SOURCE and not all(map(is_installed, facts.values())):
-        found += packages.findings(facts, install)
-    return by_severity(found)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional
 from corotui.errors import NOTHING_CHANGED
 from corotui.rollout.approval import raise_if_changed

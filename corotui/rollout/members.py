@@ -16,8 +16,8 @@ from typing import Any
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.model import Node, Ssh
-from corotui.directory import Directory
 from corotui.directory.database import StateDatabase
+from corotui.directory.directory import Directory
 
 REMOVED_SUFFIX = ".corotui-left"
 """Appended, with the rollout ID, to the names of corosync.conf and the authkey on a removed node."""

@@ -16,7 +16,7 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import ConfNode, conf_nodes, config_version, parse
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.ring.membership import SURPLUS_MEMBER, VOTES_DIFFER
 from corotui.rollout.history.generations import GenerationStore

@@ -16,7 +16,7 @@ from corotui.cluster.commands import quote
 from corotui.cluster.events import EventSink, ProgressState, StepChanged
 from corotui.cluster.text import lines_of, one_line
 from corotui.conf.constants import CONF_DIR, STATE_DIR
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import make_folder, read_optional, replace_file
 from corotui.errors import CommandError, CorotuiError, FileError, UntrustedFileError, WorkError
 from corotui.facts.model import NodeFacts

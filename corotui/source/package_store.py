@@ -10,7 +10,7 @@ from pathlib import Path
 
 from corotui.cluster.commands import quote
 from corotui.cluster.phrasing import last_part
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import make_folder, read_file, replace_file
 from corotui.errors import FileError, WorkError
 from corotui.source.package_managers import FOLDER

@@ -10,7 +10,7 @@ from pathlib import Path
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.events import EventSink, Note, ProgressState, StepChanged, ignore_event
 from corotui.cluster.model import Cluster
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.facts.model import NodeFacts
 from corotui.source import build_user

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.rollout.actions.execute import execute_action
 from corotui.rollout.actions.model import (
     ActionPlan,

@@ -6,7 +6,7 @@ from collections.abc import Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.facts.model import NodeFacts
 from corotui.source.build_plan import BuildPlan, BuildResult

@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster, Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, write_atomic
 from corotui.directory.hosts import LOCALHOST
 from corotui.directory.known_clusters import remember_cluster

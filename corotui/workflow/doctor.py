@@ -13,7 +13,7 @@ from corotui import __version__
 from corotui.cluster.events import Note, ProgressState
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_list
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.doctor.diagnose import with_probe
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.examine import Examination, examine

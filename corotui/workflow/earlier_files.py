@@ -9,7 +9,7 @@ import hashlib
 import json
 from pathlib import Path
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import make_folder, read_file, read_optional, write_atomic
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from corotui.cluster.model import Install, Node, Ssh
 from corotui.conf.document import parse
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.facts.model import IpNetwork
 from corotui.ring.ready import make_ready

@@ -12,7 +12,7 @@ from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, RollOut
 from corotui.cluster.phrasing import excerpt, format_clock
 from corotui.cluster.text import outgoing_text
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, write_atomic
 from corotui.errors import CorotuiError
 from corotui.incidents.model import LoggedChange, LoggedChangeKind

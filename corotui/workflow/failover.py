@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.failover.coverage import with_last_tests
 from corotui.failover.execute import FailoverContext, execute_failover

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.rollout.approval import Approved
 from corotui.rollout.fencing.addition import plan_addition, read_family

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from corotui import prerequisites
 from corotui.cluster.finding import NAMES_ALIKE, SIMILAR_NAMES_EXPLANATION, Finding, Severity, by_severity
 from corotui.cluster.lookalikes import lookalike_messages
 from corotui.cluster.model import Install
@@ -17,6 +16,7 @@ from corotui.facts.model import NodeFacts
 from corotui.network import findings as network
 from corotui.network.proposals import propose_links
 from corotui.network.shared_interfaces import shared_interface_findings
+from corotui.prerequisites import checks as prerequisites
 from corotui.prerequisites.bonds import bond_findings
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.rollout.model import Plan

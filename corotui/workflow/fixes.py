@@ -10,7 +10,7 @@ from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, Roll
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
 from corotui.conf.summary import summarize
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import (
     NOTHING_CHANGED,
     CorotuiError,

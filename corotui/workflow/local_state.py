@@ -9,7 +9,7 @@ from typing import Unpack
 
 from corotui.cluster.cluster_toml import parse_cluster
 from corotui.cluster.model import Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.unsaved import UnsavedDirectory
 from corotui.errors import CorotuiError, UsageError
 from corotui.workflow.state import JournalStatus, NodeStatus, StateChanges, WorkflowState

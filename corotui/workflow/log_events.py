@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from corotui.cluster.events import Purpose
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, is_known_error
 from corotui.incidents.cluster_events import LoggedEvents, logged_events
 from corotui.incidents.live import collect_logs, seconds_ahead

@@ -26,7 +26,7 @@ from corotui.conf.edit import (
     remove_listed_node,
     rename_listed_node,
 )
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import UsageError
 from corotui.facts.model import IpNetwork, NodeFacts
 from corotui.network.model import LinkProposal

@@ -11,7 +11,7 @@ from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_age
 from corotui.cluster.text import parse_int
 from corotui.conf.document import nodes_in_map
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring.model import Ring
 from corotui.rollout.members import MemberRegistry
 from corotui.rollout.outside_changes import Nodelist, find_outside_changes, read_baseline

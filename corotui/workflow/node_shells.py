@@ -11,7 +11,7 @@ from functools import partial
 
 from corotui.cluster.events import Connection, Event, EventSink, NodeState
 from corotui.cluster.model import Cluster, Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.rollout.members import MemberRegistry
 from corotui.ssh.connections import Connections, OpeningShell, ReconnectingShell

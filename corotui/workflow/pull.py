@@ -10,7 +10,7 @@ from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import ConfNode
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import write_atomic
 from corotui.errors import CorotuiError, RefusedError, WorkError, raise_all
 from corotui.facts.gather import gather_facts

@@ -12,7 +12,7 @@ from corotui.cluster.events import Note, ProgressState
 from corotui.cluster.model import Cluster, Node
 from corotui.conf.document import cluster_name, parse
 from corotui.conf.effects import QuorumConfig
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.errors import CorotuiError, RefusedError, UsageError, WorkError, known_errors
 from corotui.ring.model import Ring

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from corotui.cluster.model import Cluster, Node, host_fault
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.ring.qnetd import QnetdReport, query_qnetd
 from corotui.rollout.qdevice.execute import recorded_login

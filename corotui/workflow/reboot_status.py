@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from corotui.cluster.events import ProgressState, StepChanged
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.rollout.history.journal import Journal, JournalEntry, RunRecord, RunState, is_in_progress
 from corotui.workflow.state import NodeRebootStatus, ProgressCell, RebootStatus
 

@@ -9,7 +9,7 @@ from functools import partial
 
 from corotui.cluster.events import Event, StepChanged
 from corotui.cluster.model import Cluster
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, UsageError
 from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.rollout.approval import Approved

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from functools import partial
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.failover.recovery import interrupted_test
 from corotui.rollout.actions.recovery import interrupted_action

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from corotui.cluster.finding import Finding
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.unsaved import UnsavedDirectory
 from corotui.errors import RefusedError
 from corotui.facts.model import NodeFacts

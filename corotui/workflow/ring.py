@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from corotui.cluster.events import StepChanged
 from corotui.cluster.finding import by_severity
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, WorkError
 from corotui.failover.record import read_failover
 from corotui.pacemaker.cib_history import OperationResult

@@ -11,7 +11,7 @@ from functools import partial
 from corotui.cluster.events import Note
 from corotui.cluster.finding import Finding
 from corotui.cluster.phrasing import format_count
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
 from corotui.errors import CorotuiError, PlanChangedError, RefusedError, known_errors
 from corotui.rollout.approval import Approved, approve, raise_if_changed, raise_new_refusals

@@ -10,8 +10,8 @@ from ipaddress import ip_network
 from pathlib import Path
 
 from corotui.cluster.events import EventSink, ignore_event
-from corotui.directory import Directory
 from corotui.directory.database import StateDatabase
+from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError, make_folder, read_file, write_atomic
 from corotui.facts.model import IpNetwork, NodeFacts, from_json, to_json
 from corotui.workflow.state import STEP_NAMES, Step

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.lock import boot_id
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import Ring

@@ -41,7 +41,7 @@ import asyncssh
 
 import corotui
 from corotui import practice as practice_clusters
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.practice import PracticeCluster, PracticeNode, Shape
 from tests.support.nodes.cli_runner import directory, on_all
 from tests.support.nodes.ring_setup import conf_text, form_ring

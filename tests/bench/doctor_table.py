@@ -33,8 +33,8 @@ from pathlib import Path
 
 from corotui import practice as practice_clusters
 from corotui.cluster.finding import TRANSIENT_CODES, Finding, Severity
-from corotui.directory import Directory
-from corotui.doctor import examine
+from corotui.directory.directory import Directory
+from corotui.doctor.examine import examine
 from corotui.doctor.report import Bundle, write_document
 from corotui.errors import CorotuiError
 from corotui.practice import PracticeCluster, Shape, instances

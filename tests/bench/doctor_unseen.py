@@ -42,7 +42,7 @@ from pathlib import Path
 from typing import Any
 
 from corotui import practice as practice_clusters
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.practice import PracticeCluster, Shape
 from tests.support.nodes.cli_runner import corotui

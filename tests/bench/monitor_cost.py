@@ -22,7 +22,7 @@ from dataclasses import dataclass
 
 from corotui import practice as practice_clusters
 from corotui.cluster.events import Purpose
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.practice import PracticeCluster, Shape
 from corotui.practice.lifecycle import load_running
 from corotui.ring.expected import ExpectedRing

@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any
 
 from corotui.conf.document import conf_nodes, parse
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 
 COROTUI = (sys.executable, "-m", "corotui")
 DEAD_NETWORK = "10.99.99"

@@ -25,7 +25,7 @@ from pathlib import Path
 from corotui.cluster.events import Connection, EventSink, ignore_event
 from corotui.cluster.model import Cluster, Node
 from corotui.console import app
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
 from tests.support import console_states
 from tests.support.fake_workflow import FakeWorkflow

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.model import Node, Ssh
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from tests.support.command_line import run
 from tests.support.described_documents import _described_documents
 from tests.support.rollout.fixtures import conf, directory, formed, machines

@@ -15,7 +15,7 @@ from corotui.cli.commands.clusters import parse_node
 from corotui.cli.main import main
 from corotui.cluster.model import Cluster, Node, Ssh, name_fault
 from corotui.conf.constants import CONF_PATH, MAX_NODES
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError, UsageError, WorkError
 from corotui.facts.model import NodeFacts
 from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState

@@ -17,8 +17,8 @@ from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import Finding, Remedy, RollOut, Severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_datetime
-from corotui.directory import Directory
-from corotui.doctor import Examination
+from corotui.directory.directory import Directory
+from corotui.doctor.examine import Examination
 from corotui.doctor.report import read_document
 from corotui.errors import UsageError
 from corotui.ring.history.legacy import legacy_event

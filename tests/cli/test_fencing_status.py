@@ -9,7 +9,7 @@ import pytest
 
 from corotui.cli import exit_codes
 from corotui.cluster.model import Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.pacemaker.cib_xml import parse_cib
 from tests.support.cibs import cib, device

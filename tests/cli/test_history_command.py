@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import UsageError
 from corotui.logs.past_times import parse_past
 from corotui.ring.expected import ExpectedRing

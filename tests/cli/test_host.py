@@ -10,9 +10,9 @@ import pytest
 
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Node, Ssh
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
-from corotui.doctor import Examination
+from corotui.doctor.examine import Examination
 from corotui.errors import NodeUnreachableError
 from corotui.facts.model import NodeFacts
 from tests.support.command_line import CommandLine

@@ -13,7 +13,7 @@ from corotui import __version__
 from corotui.cli.commands.reference import manual_pages
 from corotui.cli.definitions import COMMANDS
 from corotui.cli.main import main
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
 from corotui.errors import (
     NOTHING_CHANGED,

@@ -14,7 +14,7 @@ from corotui.cli.main import main
 from corotui.cluster.destination import NodeEntry
 from corotui.cluster.model import Node
 from corotui.conf.document import conf_nodes, parse
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import NOTHING_CHANGED, RefusedError
 from corotui.facts.model import Address, Interface, NodeFacts
 from corotui.rollout.execute.transaction import end_with_ring

@@ -16,7 +16,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from prometheus_client.registry import Collector
 
 from corotui.cli.commands.metrics import _metrics_server, ring_metrics
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring.event_kinds import EventKind
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views

@@ -9,7 +9,7 @@ import pytest
 from corotui.cluster.ansible import group_hosts
 from corotui.cluster.model import Node, Ssh
 from corotui.cluster.node_list import inventory_list
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import UsageError
 from tests.support.command_line import CommandLine
 

@@ -16,7 +16,7 @@ from corotui.cli import exit_codes
 from corotui.cli.commands.nodes import facts_lines
 from corotui.cli.main import main
 from corotui.cluster.model import Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.facts.model import Corosync, Firewall, NodeFacts
 from corotui.network.probing.observations import Observations, ProbePath
 from corotui.workflow.saved_session import SavedSession

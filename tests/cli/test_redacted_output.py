@@ -12,7 +12,7 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.model import Node
 from corotui.console.panes.ring import render_logs
 from corotui.console.render.layout import RenderContext, plain_text
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.pacemaker.cib_secrets import remember_secrets
 from corotui.ring.event_kinds import EventFields, EventKind
 from corotui.ring.history.store import HistoryEntry, RingHistory, Watched

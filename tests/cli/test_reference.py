@@ -24,7 +24,7 @@ from corotui.cluster.model import Node
 from corotui.cluster.toml_input import MAX_TOML_SIZE
 from corotui.conf.host import HOST_KEYS
 from corotui.console.help_topics import help_topic
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.messages.glossary import load_glossary
 from corotui.practice.faults import FAULTS
 from corotui.rollout.members import REMOVED_SUFFIX

@@ -11,7 +11,7 @@ import pytest
 from corotui.cli import gate, prompts
 from corotui.cli.output import Output
 from corotui.cluster.finding import Finding, Remedy, Risk, RollOut, Severity
-from corotui.doctor import Examination
+from corotui.doctor.examine import Examination
 from corotui.rollout.approval import OUTAGE_WORD, required_flags
 from corotui.rollout.impact import (
     Impact,

@@ -19,7 +19,7 @@ from corotui.cli.output import Output
 from corotui.cli.session import exit_code, print_outcome, stop_on_signals
 from corotui.cluster.events import Note
 from corotui.cluster.model import Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring

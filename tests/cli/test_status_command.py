@@ -12,7 +12,7 @@ from corotui.cli import exit_codes
 from corotui.cli.commands.ring import CheckState, check_line, check_state, print_ring
 from corotui.cli.output import Output
 from corotui.cluster.model import Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import ErrorReason, NodeView, Ring

@@ -10,7 +10,7 @@ import pytest
 from corotui.cli import exit_codes
 from corotui.cli.main import main
 from corotui.cli.output import Output
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring.history.legacy import legacy_event
 from corotui.ring.model import LoggedLine, RingEvent
 from corotui.workflow.ring import WatchedRing

@@ -17,7 +17,7 @@ from corotui.conf.document import conf_nodes, parse
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.verdict import predict_verdict
 from corotui.conf.version import Version
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from tests.support.conf_examples import TWO, VALID, conf
 
 PAIR = ("a=10.0.0.1", "b=10.0.0.2")

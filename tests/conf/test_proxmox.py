@@ -7,12 +7,12 @@ import pytest
 from corotui.conf import edit
 from corotui.conf.check import apply_fixes, check
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.conf.diagnostic import Severity
 from corotui.conf.document import conf_nodes, option_value, parse
 from corotui.conf.effects import effective_timers
 from corotui.conf.lint.context import Environment
 from corotui.conf.proxmox import WatchdogRisk, looks_like_proxmox, watchdog_risk
 from corotui.conf.proxmox_grammar import proxmox_errors
+from corotui.conf.severity import Severity
 from tests.support.conf_examples import SECOND_INTERFACE, conf, proxmox_conf, subsystem_logging
 from tests.support.nodes.pmxcfs_parser import RejectedError, verify_join
 from tests.support.package_conf import PACKAGE_CONF

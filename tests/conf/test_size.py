@@ -14,7 +14,7 @@ from corotui.cluster.limits import bounded_conf
 from corotui.conf.check import check
 from corotui.conf.document import parse
 from corotui.conf.size import MAX_CONF_SECTIONS, find_excess
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import FileError
 from tests.support.conf_examples import VALID, conf
 

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from corotui.conf.check import check
-from corotui.conf.diagnostic import Severity
 from corotui.conf.document import parse
 from corotui.conf.host import Host
+from corotui.conf.severity import Severity
 from corotui.conf.verdict import Verdict, predict_verdict
 from corotui.conf.version import parse_version
 from tests.support import next_release

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.ssh.prompts import Prompter
 from corotui.workflow.clusters import ClusterOverview

@@ -10,7 +10,7 @@ import pytest
 from corotui.cluster.model import Node
 from corotui.console.dialogs.base import Sheet
 from corotui.console.widgets import MessageBar
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.facts.model import NodeFacts
 from corotui.ssh.prompts import Prompter, Secret

@@ -10,7 +10,7 @@ from corotui.cluster.finding import Severity
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.ring import Run, render_history
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.history.legacy import legacy_event

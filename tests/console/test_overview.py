@@ -13,7 +13,7 @@ from corotui.console.keys import default_key
 from corotui.console.render.grid import GridItem, render_cell
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.pacemaker.inspection import Inspection
 from corotui.ring.overview.grid import GridCell

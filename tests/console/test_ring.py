@@ -14,7 +14,7 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.console.render.ring import render_matrix, render_ring
 from corotui.console.style import DARK, StyleContext
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history.legacy import legacy_event
 from corotui.ring.history.store import CELLS, HistoryEntry, RingHistory, Watched, load_moment, make_sample

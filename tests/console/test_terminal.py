@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from tests.support.code_structure import CHECKOUT
 from tests.support.terminal import TIMEOUT, Terminal, terminal
 

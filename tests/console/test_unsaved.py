@@ -20,7 +20,7 @@ from corotui.console.render.ring import shows_fault
 from corotui.console.session import Session
 from corotui.console.style import StyleContext
 from corotui.console.terminal.app import ConsoleApp
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.unsaved import UnsavedWorkflow

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.events import Event, EventSink, Note, ignore_event
-from corotui.directory import Directory
 from corotui.directory import database as state_database
 from corotui.directory.database import StateDatabase, connect
+from corotui.directory.directory import Directory
 from corotui.errors import FileError, WorkError
 
 FIRST = "CREATE TABLE step (name TEXT); CREATE INDEX step_name ON step (name);"

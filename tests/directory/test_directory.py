@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from corotui.cluster.model import Install, InstallMethod, Node, Ssh
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import replace_file
 from corotui.errors import CorotuiError, FileError, RefusedError, UsageError, WorkError
 

@@ -15,7 +15,7 @@ import pytest
 from corotui.cli.main import main
 from corotui.console.background import BackgroundTasks
 from corotui.console.terminal.clipboard import Clipboard
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import make_folder, open_file, write_private
 from corotui.errors import CorotuiError, RefusedError, UntrustedFileError
 from corotui.source.installation import BaselineStore

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import describe_missing, known_clusters, remember_cluster
 from corotui.errors import FileError
 

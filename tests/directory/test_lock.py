@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.events import Event, Note
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.errors import LockedError
 
 HOLD = """
 import sys
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 with Directory.open(sys.argv[1]).lock():
     print("held", flush=True)
     sys.stdin.read()

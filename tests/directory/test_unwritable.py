@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.events import ProgressState
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.ring.history.store import RingHistory, read_history
 from corotui.rollout.history.journal import Journal, RunState, interrupted_rollout
@@ -22,7 +22,7 @@ from tests.support.unwritable import contents, set_writable
 
 KILLED = """
 import os, sys
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.rollout.history.journal import Journal
 
 journal = Journal(Directory.open(sys.argv[1]))
@@ -33,7 +33,7 @@ os._exit(0)
 MADE_UNWRITABLE = """
 import json, sys
 from corotui.cluster.events import ProgressState
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.rollout.history.journal import Journal, interrupted_rollout
 from tests.support.unwritable import set_writable

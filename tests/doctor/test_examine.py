@@ -18,8 +18,8 @@ from corotui.cluster.finding import (
 )
 from corotui.cluster.redaction import REDACTED
 from corotui.cluster.text import outgoing_json
-from corotui.doctor import Examination, examine
 from corotui.doctor.causes import general_checks
+from corotui.doctor.examine import Examination, examine
 from corotui.errors import NodeUnreachableError
 from corotui.messages import find_message
 from corotui.ring.quorum import forecast_stop

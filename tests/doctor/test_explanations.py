@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.examine import examine
 from corotui.doctor.explanations import COMPARED, with_changes

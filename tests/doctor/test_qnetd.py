@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import Ssh
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.doctor.examine import Examination, examine
 from corotui.doctor.report import Bundle, read_document, write_document
 from corotui.facts.model import Firewall

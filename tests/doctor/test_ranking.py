@@ -10,10 +10,9 @@ import pytest
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.model import Cluster, Node
-from corotui.doctor import build_context, diagnose
 from corotui.doctor.causes import general_checks
-from corotui.doctor.context import DiagnosisContext
-from corotui.doctor.diagnose import with_probe
+from corotui.doctor.context import DiagnosisContext, build_context
+from corotui.doctor.diagnose import diagnose, with_probe
 from corotui.doctor.evidence import NodeEvidence
 from corotui.errors import NodeUnreachableError
 from corotui.ring.model import LinkView, NodeView

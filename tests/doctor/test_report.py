@@ -19,8 +19,9 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.redaction import REDACTED
 from corotui.doctor import archives as archive_reader
-from corotui.doctor import examine, past_events
+from corotui.doctor import past_events
 from corotui.doctor.archives import ArchivedNode
+from corotui.doctor.examine import examine
 from corotui.doctor.past_events import diagnose_archive, diagnose_past
 from corotui.doctor.report import Bundle, PastChange, read_document, render_page, write_document
 from corotui.errors import FileError, NodeUnreachableError

@@ -13,11 +13,12 @@ import pytest
 
 from corotui.cluster.finding import UNEXPLAINED, Finding, Severity
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.doctor import Examination, examine, gather
+from corotui.doctor import gather
 from corotui.doctor.causes.quorum import with_quorum_loss
 from corotui.doctor.context import build_context
 from corotui.doctor.diagnose import diagnose
 from corotui.doctor.evidence import NodeEvidence
+from corotui.doctor.examine import Examination, examine
 from corotui.doctor.gather import is_forming
 from corotui.errors import NodeUnreachableError
 from corotui.facts.model import Corosync

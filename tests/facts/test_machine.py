@@ -16,7 +16,7 @@ from corotui.cluster.model import Install
 from corotui.facts import gather, machine
 from corotui.facts.daemons import DaemonProcess, Service, pacemaker_follows, processes, service
 from corotui.facts.model import Cloud, NodeFacts, PortUse, from_json, to_json
-from corotui.prerequisites import findings
+from corotui.prerequisites.checks import findings
 from corotui.ssh.remote_script import split_sections
 from tests.support.facts_builder import ips
 

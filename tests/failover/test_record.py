@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cli.definitions.actions import CASES
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.failover.model import (
     CaseChoice,
     CasePlan,

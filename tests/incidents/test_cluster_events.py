@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.finding import Severity
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.incidents.cluster_events import logged_events
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind
 from corotui.ring.history.store import RingHistory

@@ -17,10 +17,10 @@ import pytest
 
 from corotui import practice as practice_clusters
 from corotui.cluster.finding import TOOL_HUNG, TRANSIENT_CODES, Remedy, Severity
-from corotui.directory import Directory
-from corotui.doctor import examine
+from corotui.directory.directory import Directory
 from corotui.doctor.causes.daemon import SLOW_NODE
 from corotui.doctor.causes.quorum import RECENTLY_LOST
+from corotui.doctor.examine import examine
 from corotui.practice import PracticeCluster, instances, network, nspawn
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.query import query_ring

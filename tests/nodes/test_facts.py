@@ -6,12 +6,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from corotui import prerequisites
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Install
 from corotui.network.findings import findings as network_findings
 from corotui.network.proposals import propose_links
 from corotui.practice import PracticeCluster
+from corotui.prerequisites import checks as prerequisites
+from corotui.prerequisites.corosync import is_installed
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.practice_factory import PracticeFactory
 from tests.support.nodes.ring_setup import form_ring, inside
@@ -122,7 +123,7 @@ async def test_corosync_is_installed_on_bare_nodes_and_stays_stopped(practice_fa
     bare = practice_factory(nodes=2)
     async with shells_to(bare) as shells:
         facts = await facts_of(shells)
-        assert not any(map(prerequisites.is_installed, facts.values()))
+        assert not any(map(is_installed, facts.values()))
         found = prerequisites.findings(facts, Install())
         missing = [finding for finding in found if finding.code == "corosync-missing"]
         assert [finding.node for finding in missing] == ["node1", "node2"]
@@ -130,7 +131,7 @@ async def test_corosync_is_installed_on_bare_nodes_and_stays_stopped(practice_fa
         await run_remedies_twice(shells, missing)
         facts = await facts_of(shells)
     for node_facts in facts.values():
-        assert prerequisites.is_installed(node_facts)
+        assert is_installed(node_facts)
         assert node_facts.corosync.running == 0
         assert node_facts.corosync.sample
         assert node_facts.corosync.service.active == "inactive"

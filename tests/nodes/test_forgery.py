@@ -13,12 +13,12 @@ from typing import Any
 import pytest
 
 from corotui.cluster.model import Cluster
-from corotui.directory import Directory
-from corotui.doctor import examine
+from corotui.directory.directory import Directory
 from corotui.doctor.causes.quorum import RECENTLY_LOST
+from corotui.doctor.examine import examine
 from corotui.doctor.gather import gather
 from corotui.practice import PracticeCluster
-from corotui.prerequisites import findings
+from corotui.prerequisites.checks import findings
 from corotui.rollout.node.snapshot import take_snapshot
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from corotui import practice as practice_clusters
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.practice import PracticeCluster
 from corotui.rollout.history.journal import interrupted_rollout
 from corotui.ssh.lock import LEASE

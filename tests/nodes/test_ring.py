@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from corotui import practice as practice_clusters
-from corotui.directory import Directory
-from corotui.doctor import examine
+from corotui.directory.directory import Directory
+from corotui.doctor.examine import examine
 from corotui.practice import PracticeCluster
 from corotui.ring.event_kinds import EventKind
 from corotui.ring.expected import ExpectedRing

@@ -16,7 +16,7 @@ import pytest
 from corotui import practice as practice_clusters
 from corotui.cluster.events import CommandEnded, CommandStarted, Event, NodeState, Purpose
 from corotui.cluster.model import Cluster, Node, Ssh
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import AuthenticationError, CommandError, CommandTimeoutError, NodeUnreachableError
 from corotui.practice import PracticeCluster, Shape
 from corotui.ssh.connections import Connections

@@ -12,7 +12,9 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.facts.daemons import Service
 from corotui.facts.model import Clock, Corosync, Disk, NodeFacts, Os, PortUse
-from corotui.prerequisites import findings, is_installed, packages
+from corotui.prerequisites import packages
+from corotui.prerequisites.checks import findings
+from corotui.prerequisites.corosync import is_installed
 from corotui.prerequisites.node import findings as node_findings
 from tests.support.facts_builder import facts, interface
 

@@ -13,8 +13,14 @@ from corotui.cluster.commands import ServiceManager
 from corotui.cluster.model import Install, InstallMethod
 from corotui.facts.daemons import Service
 from corotui.facts.model import Clock, Corosync, NodeFacts, Os
-from corotui.prerequisites import findings, install_packages, install_service
-from corotui.prerequisites.packages import install_command_to_type, reinstall_corosync, restore_library
+from corotui.prerequisites.checks import findings
+from corotui.prerequisites.packages import (
+    install_command_to_type,
+    install_packages,
+    install_service,
+    reinstall_corosync,
+    restore_library,
+)
 from corotui.source.package_managers import Dnf
 from tests.support.facts_builder import DEBIAN, facts, interface
 

@@ -16,7 +16,7 @@ import pytest
 
 from corotui.cli.main import main
 from corotui.console.editor import read_draft
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.ring.history.store import RingHistory, ring_of
 from corotui.rollout.history.generations import GenerationStore

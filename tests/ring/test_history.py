@@ -17,7 +17,7 @@ import pytest
 
 from corotui.cluster.events import Event, EventSink, Note, ignore_event
 from corotui.cluster.finding import Severity
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring.event_kinds import EventKind, EventSource
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history import record, store

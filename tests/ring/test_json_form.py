@@ -13,7 +13,7 @@ from typing import Any, get_args, get_origin, get_type_hints
 import pytest
 
 from corotui.cli.commands.reference import command_schema
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history import store
 from corotui.ring.history.store import HistoryEntry, RingHistory, Watched, make_sample, views_of

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.cluster.events import ProgressState
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import UsageError
 from corotui.rollout.history.generations import (
     Generation,

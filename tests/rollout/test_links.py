@@ -12,7 +12,7 @@ from corotui.conf.constants import AUTHKEY_PATH, DEFAULT_RELEASE
 from corotui.conf.document import config_version, parse
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.summary import summarize
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.ring.model import LinkView, NodeView, Ring
 from corotui.rollout.execute.rollback import ALL_RESTORED, UNCHANGED

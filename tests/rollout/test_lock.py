@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.events import Event, Note, StepChanged
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.errors import NOTHING_CHANGED, LockedError, RefusedError, WorkError
 from corotui.rollout.history.journal import interrupted_rollout

@@ -11,7 +11,7 @@ import pytest
 
 from corotui.cluster.events import Event, StepChanged
 from corotui.cluster.model import Node, Ssh
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError, WorkError
 from corotui.facts.daemons import Service
 from corotui.facts.gather import PROXMOX

@@ -10,7 +10,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from corotui.cluster.model import Cluster, Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.facts.model import Os
 from corotui.rollout.execute.new_nodes import with_sbd_node_name

@@ -12,7 +12,7 @@ import pytest
 
 from corotui.cluster.events import ProgressState
 from corotui.conf.document import config_version, parse
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.generations import GenerationStore

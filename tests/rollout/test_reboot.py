@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import RefusedError, UsageError, WorkError
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import DeviceView

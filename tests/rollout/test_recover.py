@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import FileError, NodeUnreachableError, RefusedError, WorkError
 from corotui.rollout.execute.forget import plan_forget
 from corotui.rollout.execute.recovery import plan_recovery

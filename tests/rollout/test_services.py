@@ -13,7 +13,7 @@ from corotui.cluster.commands import ServiceCommand
 from corotui.cluster.events import Purpose
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.summary import summarize
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError, RefusedError, UsageError, WorkError
 from corotui.facts.gather import PROXMOX
 from corotui.ring import query as ring_query

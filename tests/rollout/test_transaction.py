@@ -14,7 +14,7 @@ import pytest
 
 from corotui.cli.session import exit_code
 from corotui.cluster.events import Event, ProgressState, StepChanged, to_json
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CommandError, CorotuiError, LockedError, NodeUnreachableError, RefusedError
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring

@@ -8,7 +8,7 @@ import pytest
 
 from corotui.cli.session import exit_code
 from corotui.cluster.events import Event, ProgressState, Purpose, StepChanged
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from corotui.cluster.events import Event, ProgressState, StepChanged
 from corotui.cluster.model import Archive, Cluster, Install, InstallMethod, Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError, RefusedError, UsageError, WorkError
 from corotui.source.build_plan import platform_of, required_packages
 from corotui.source.installation import (

@@ -13,7 +13,7 @@ from corotui.cluster.events import Connection, Event
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import Install, Node
 from corotui.console.panes.rollout import nodes_by_conf
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, RefusedError
 from corotui.facts.model import IpNetwork
 from corotui.failover.model import FailoverPlan, FailoverRequest

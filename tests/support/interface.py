@@ -24,7 +24,7 @@ from corotui.cli.parser import subcommands
 from corotui.conf.check import CODES
 from corotui.console.keymap.actions import ACTIONS
 from corotui.console.keymap.entries import OLD_KEYS
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.messages.glossary import load_finding_codes
 from corotui.ring.hooks import message, read_hooks
 from corotui.ring.model import DeviceView, RingEvent

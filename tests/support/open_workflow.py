@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Override
 from corotui.rollout.qdevice.plan import DeviceRequest

@@ -11,7 +11,7 @@ from typing import Any
 
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import Cluster, Node
-from corotui.doctor import examine
+from corotui.doctor.examine import examine
 from corotui.doctor.remedies import WAIT_FOR_QUORUM
 from corotui.errors import CommandTimeoutError, CorotuiError
 from corotui.ssh.fanout import Shells

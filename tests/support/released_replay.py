@@ -19,7 +19,6 @@ from types import NoneType, UnionType
 from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 from unittest.mock import AsyncMock, patch
 
-from corotui import prerequisites
 from corotui.cli.main import main
 from corotui.conf.document import Document, parse
 from corotui.errors import NodeUnreachableError
@@ -29,6 +28,7 @@ from corotui.network.probe_report import report_probe
 from corotui.network.probing.observations import Observations, PairObservation
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.scheduler import SchedulerOutput
+from corotui.prerequisites import checks as prerequisites
 from corotui.ring.history.legacy import with_error_reason
 from corotui.ring.membership import merge_views
 from corotui.ring.model import NodeView

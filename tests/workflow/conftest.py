@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.workflow.workflow import Workflow
 from tests.support.command_line import run
 from tests.support.open_workflow import opened, rolled_out

@@ -15,7 +15,7 @@ import pytest
 
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
 from corotui.cluster.model import Node, Ssh
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import user_known_hosts
 from corotui.errors import AuthenticationError, CorotuiError, NodeUnreachableError, WorkError
 from corotui.facts.model import NodeFacts

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, Severity
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.doctor.remedies import reload_remedy
 from corotui.errors import NodeUnreachableError, PlanChangedError, RefusedError, WorkError
 from corotui.pacemaker.cib_xml import CibCopy

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 import pytest
 
 from corotui.cluster.events import ProgressState
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.rollout.history.journal import RESOURCES, Journal, JournalEntry, RunState, interrupted_rollout
 from corotui.rollout.reboot.model import RebootStep
 from corotui.workflow.state import WorkflowState

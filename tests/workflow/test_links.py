@@ -11,7 +11,7 @@ import pytest
 
 from corotui.cluster.model import Cluster, Node
 from corotui.conf.document import conf_nodes, parse
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import RefusedError, UsageError
 from corotui.facts.model import Cloud, Corosync, NodeFacts
 from corotui.network.proposals import propose_links

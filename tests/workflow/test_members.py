@@ -8,7 +8,7 @@ from corotui.cluster.destination import NodeEntry
 from corotui.cluster.model import Node
 from corotui.conf.document import conf_nodes, parse
 from corotui.conf.edit import remove_listed_node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import PlanChangedError, UsageError
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.members import MemberRegistry, MemberState

@@ -11,7 +11,7 @@ import pytest
 from corotui.cluster.model import Cluster, Node
 from corotui.cluster.node_list import parse_node_list
 from corotui.conf.document import conf_nodes, parse
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import UsageError
 from corotui.facts.model import NodeFacts
 from corotui.workflow.new_nodes import host_names

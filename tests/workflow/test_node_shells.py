@@ -7,7 +7,7 @@ import pytest
 
 from corotui.cluster.events import Connection
 from corotui.cluster.model import Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError
 from corotui.facts.model import NodeFacts
 from corotui.network.probing.observations import Observations

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.model import Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.facts.model import Corosync, File, NodeFacts
 from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes, read_baseline

@@ -8,7 +8,7 @@ import pytest
 
 from corotui.cluster.events import Event, Note, ProgressState
 from corotui.cluster.model import Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
 from corotui.facts.model import NodeFacts
 from corotui.rollout.execute.run import JournaledRun

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.model import Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring.event_kinds import EventSource
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history.legacy import legacy_event

@@ -19,8 +19,8 @@ from corotui.cluster.model import Install, InstallMethod
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.version import Version
-from corotui.directory import Directory
-from corotui.doctor import Examination
+from corotui.directory.directory import Directory
+from corotui.doctor.examine import Examination
 from corotui.errors import LockedError, NodeUnreachableError, PlanChangedError, RefusedError, UsageError, WorkError
 from corotui.facts.model import Address, Corosync, Interface, NodeFacts
 from corotui.rollout.approval import approve

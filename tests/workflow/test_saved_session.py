@@ -11,8 +11,8 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.events import Event, Note
-from corotui.directory import Directory
 from corotui.directory.database import STATE_TABLES, connect
+from corotui.directory.directory import Directory
 from corotui.errors import FileError, LockedError
 from corotui.facts.model import Corosync
 from corotui.rollout.history.journal import Journal

@@ -9,7 +9,7 @@ import pytest
 
 from corotui.cli.commands.ring import CheckState, check_state, ring_exit_code
 from corotui.cluster.events import ProgressState
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.pacemaker.status_xml import parse_status
 from corotui.ring.model import NodeView, Ring

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from corotui.cluster.events import Event, StepChanged
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, known_errors
 from corotui.rollout.history.journal import COMMIT
 from corotui.workflow.workflow import Workflow

@@ -11,8 +11,8 @@ import pytest
 from corotui.cluster.events import Connection, Event, Note
 from corotui.cluster.model import Install, InstallMethod, Node
 from corotui.console.activity_log import ActivityLog
-from corotui.directory import Directory
-from corotui.doctor import examine
+from corotui.directory.directory import Directory
+from corotui.doctor.examine import examine
 from corotui.errors import FileError, NodeUnreachableError, RefusedError, UsageError, WorkError
 from corotui.facts.model import NodeFacts
 from corotui.ring.expected import ExpectedRing

@@ -19,7 +19,7 @@ from corotui.cluster.events import ignore_event
 from corotui.cluster.model import Node
 from corotui.cluster.node_list import without_link_addresses
 from corotui.cluster.phrasing import format_count
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
 from corotui.errors import NodeUnreachableError
 from corotui.workflow import clusters

@@ -18,7 +18,7 @@ from corotui.conf.check import apply_fixes, check, new_diagnostics, older_releas
 from corotui.conf.consensus import with_matching_consensus
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.convert import convert, find_refusals
-from corotui.conf.diagnostic import Diagnostic, Severity
+from corotui.conf.diagnostic import Diagnostic
 from corotui.conf.document import Document, conf_nodes, member_addresses, parse
 from corotui.conf.edit import format_document, set_key, unset_key
 from corotui.conf.effects import ConfEffects, compute_effects
@@ -27,11 +27,12 @@ from corotui.conf.host import HOST_KEYS, Host, host_from_json
 from corotui.conf.lint.context import Environment
 from corotui.conf.options import find_by_map_key, similar_names
 from corotui.conf.semantic_diff import ConfDiff, diff_documents
+from corotui.conf.severity import Severity
 from corotui.conf.size import MAX_CONF_SIZE, check_conf_size
 from corotui.conf.syntax import to_display
 from corotui.conf.verdict import Verdict, predict_verdict
 from corotui.conf.version import Version, parse_version
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import os_error_text, read_limited, write_atomic
 from corotui.errors import CorotuiError, FileError, RefusedError, UsageError
 

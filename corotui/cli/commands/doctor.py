@@ -18,8 +18,8 @@ from corotui.cli.session import exit_code
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, RollOut, Severity
 from corotui.cluster.phrasing import format_count, format_datetime
 from corotui.directory.files import write_private
-from corotui.doctor import CAUSE_COUNT
 from corotui.doctor.causes.services import DISABLED
+from corotui.doctor.diagnose import CAUSE_COUNT
 from corotui.doctor.from_files import diagnose_files
 from corotui.doctor.remedies import with_related_fixes
 from corotui.doctor.report import render_page, write_document

@@ -17,7 +17,7 @@ from corotui.cli.parser import is_cluster
 from corotui.cluster.destination import DESTINATION_ADVICE, NodeEntry
 from corotui.cluster.node_list import NodeList
 from corotui.cluster.phrasing import format_datetime
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import NOTHING_CHANGED, CorotuiError, UsageError, leaves
 from corotui.rollout.members import MemberRegistry
 from corotui.rollout.model import KeyRotationRequest, Outcome, RolloutStatus

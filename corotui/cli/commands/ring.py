@@ -29,7 +29,7 @@ from corotui.console.render.grid import render_grid
 from corotui.console.render.layout import RenderContext, plain_text, sections
 from corotui.console.render.overview import render_nodes
 from corotui.console.render.ring import render_ring, shows_fault
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.hosts import is_destination
 from corotui.directory.known_clusters import known_clusters
 from corotui.errors import UsageError, WorkError

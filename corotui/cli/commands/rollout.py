@@ -16,7 +16,7 @@ from corotui.cli.session import open_workflow, take_directory
 from corotui.cluster.phrasing import format_datetime
 from corotui.conf.document import parse
 from corotui.conf.semantic_diff import diff_documents
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import UsageError
 from corotui.rollout.approval import refusals_of
 from corotui.rollout.history.generations import GenerationStore, describe_changes

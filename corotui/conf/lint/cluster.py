@@ -9,11 +9,12 @@ from operator import attrgetter
 
 from corotui.conf.cmap import parse_integer
 from corotui.conf.constants import AUTHKEY_PATH, MAX_LINKS, MAX_NODES
-from corotui.conf.diagnostic import Diagnostic, Fix, Part, Severity, add_below, remove_line, write_key, write_value
+from corotui.conf.diagnostic import Diagnostic, Fix, Part, add_below, remove_line, write_key, write_value
 from corotui.conf.effects import CRYPTO_RELOADS_SINCE, LONGER_TOKEN_SINCE, effective_crypto
 from corotui.conf.host import Address, address_problem, intended_address, parse_address
 from corotui.conf.lint.context import LintContext, PlacedAddress
 from corotui.conf.platforms import CloudPlatform, platform_for
+from corotui.conf.severity import Severity
 from corotui.conf.syntax import to_display
 
 _MANY_NODES = 32  # clusters with more nodes are rare

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from corotui.conf.diagnostic import Diagnostic, Severity
+from corotui.conf.diagnostic import Diagnostic
 from corotui.conf.lint.context import LintContext
 from corotui.conf.proxmox import watchdog_risk
 from corotui.conf.proxmox_grammar import proxmox_errors
+from corotui.conf.severity import Severity
 
 _MAX_LATENCY_MS = 5  # Proxmox VE is designed for the latency of a LAN
 

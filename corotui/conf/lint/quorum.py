@@ -9,10 +9,11 @@ from collections.abc import Iterator
 
 from corotui.conf import options
 from corotui.conf.cmap import parse_integer
-from corotui.conf.diagnostic import Diagnostic, Fix, Severity, add_below, remove_line, write_value
+from corotui.conf.diagnostic import Diagnostic, Fix, add_below, remove_line, write_value
 from corotui.conf.effects import QuorumConfig, compute_quorum, is_valid_tie_breaker
 from corotui.conf.lint.context import LintContext
 from corotui.conf.options import Option
+from corotui.conf.severity import Severity
 from corotui.conf.syntax import ConfLine, TextEdit, to_display
 
 DEVICE_SECTIONS = ("quorum.device.net", "quorum.device.heuristics")

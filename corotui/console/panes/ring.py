@@ -41,7 +41,7 @@ from corotui.console.render.ring import (
 )
 from corotui.console.render.table import Column, render_table
 from corotui.console.session import Session
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.messages import explain_line
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.history.store import (

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from corotui import prerequisites
 from corotui.cluster.finding import NAMES_ALIKE, OUTPUT_TOO_LARGE, TOOL_HUNG, Finding, Remedy, Severity
 from corotui.cluster.limits import beyond_limits, hung_tools
 from corotui.cluster.phrasing import format_list
@@ -20,6 +19,7 @@ from corotui.doctor.remedies import start
 from corotui.doctor.traffic import describe_redundancy, has_lost, other_nodes
 from corotui.facts.model import NodeFacts
 from corotui.network.findings import findings as network_findings
+from corotui.prerequisites import checks as prerequisites
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.ring.membership import SPLIT_BRAIN
 

@@ -15,7 +15,7 @@ from typing import Final
 from corotui.cluster.events import Purpose
 from corotui.cluster.limits import bounded_lines
 from corotui.cluster.redaction import redact
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.logs.recognize import grep_command
 from corotui.ring.event_kinds import EventSource

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from corotui.cluster.events import Event, EventSink, Note
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import write_error
 from corotui.directory.lock import lock_file
 from corotui.errors import CorotuiError

@@ -20,8 +20,8 @@ from typing import Any, Final, Self
 
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.finding import Severity
-from corotui.directory import Directory
 from corotui.directory.database import Packed, StateDatabase, connect, connect_read_only, unpack
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.ring.event_kinds import FROM_LOGS, EventFields, EventKind, EventSource
 from corotui.ring.events import ChangeTracker

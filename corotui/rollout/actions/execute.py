@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 from corotui.cluster.events import EventSink, ignore_event
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.rollout.actions.model import ActionPlan
 from corotui.rollout.actions.record import record_to_json
 from corotui.rollout.actions.run import ActionRun

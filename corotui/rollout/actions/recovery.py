@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from corotui.cluster.events import EventSink
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.pacemaker.moves import move_constraints
 from corotui.pacemaker.scenario import Scenario
 from corotui.rollout.actions.execute import run_to_end

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from corotui.cluster.events import EventSink, ignore_event
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.pacemaker.moves import MOVE_LIFETIME, MOVE_PREFIX
 from corotui.rollout.actions.record import read_record

@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.cluster.events import EventSink, ProgressState, ignore_event
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, RefusedError
 from corotui.ring import query as ring_query
 from corotui.rollout.approval import Approved, raise_if_changed, verify

@@ -11,7 +11,7 @@ from math import ceil
 from corotui.cluster.events import EventSink, ProgressState, ignore_event
 from corotui.cluster.finding import TRANSIENT_CODES, Severity
 from corotui.cluster.phrasing import format_count, format_list
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, known_errors
 from corotui.messages.start_reasons import causal_lines
 from corotui.ring.expected import ExpectedRing

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 from corotui.cluster.events import EventSink, ProgressState, StepChanged
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, WorkError
 from corotui.fencing.metadata import fetch_metadata
 from corotui.rollout.approval import Approved, verify

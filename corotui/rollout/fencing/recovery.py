@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from corotui.cluster.events import EventSink
 from corotui.cluster.phrasing import format_list
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fence_edit import FenceEdit, read_device
 from corotui.rollout.approval import Approved, raise_if_changed, verify

@@ -14,7 +14,7 @@ from corotui.cluster.phrasing import excerpt, format_count
 from corotui.conf.document import conf_nodes, parse
 from corotui.conf.edit import remove_option
 from corotui.conf.semantic_diff import ConfDiff, diff_documents
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import make_folder, read_file, write_atomic
 from corotui.errors import CorotuiError, UsageError
 from corotui.rollout.history.journal import Journal

@@ -14,8 +14,8 @@ from typing import Any, Final
 
 from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_datetime
-from corotui.directory import Directory
 from corotui.directory.database import StateDatabase, newest_corrupt_database
+from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
 from corotui.errors import known_errors
 from corotui.rollout.model import Outcome, RolloutStatus

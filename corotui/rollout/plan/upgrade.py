@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from corotui.cluster.model import Cluster, InstallMethod
 from corotui.conf.version import Version, version_or_none
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.facts.model import NodeFacts
 from corotui.rollout.impact import Rollback

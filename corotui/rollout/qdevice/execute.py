@@ -13,7 +13,7 @@ from corotui.cluster.events import ProgressState, Purpose
 from corotui.cluster.limits import bounded_lines
 from corotui.cluster.model import Node, Ssh
 from corotui.conf.constants import QNETD_PORT
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder, boot_id
 from corotui.errors import RefusedError, WorkError, known_errors
 from corotui.facts import daemons

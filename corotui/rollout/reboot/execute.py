@@ -12,7 +12,7 @@ from pathlib import Path
 
 from corotui.cluster.events import EventSink, Note
 from corotui.cluster.phrasing import format_datetime, format_list
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
 from corotui.errors import CorotuiError, RefusedError
 from corotui.rollout.approval import Approved, all_overrides, verify

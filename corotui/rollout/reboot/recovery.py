@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, replace
 
 from corotui.cluster.phrasing import format_datetime, format_list
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.pacemaker.scenario import Scenario
 from corotui.ring.expected import ExpectedRing

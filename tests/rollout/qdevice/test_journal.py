@@ -10,7 +10,7 @@ import pytest
 from corotui.cli.commands.qdevice import unfinished_sentence
 from corotui.cluster.events import ProgressState
 from corotui.cluster.model import Ssh
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.rollout.history.journal import Journal, RunState, RunSubject, interrupted_rollout
 from corotui.rollout.qdevice.execute import DeviceChange, close_interrupted, interrupted_change
 

@@ -16,7 +16,7 @@ from typing import Any
 
 from corotui.cluster.events import EventSink
 from corotui.cluster.model import Cluster
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, LockedError, leaves
 from corotui.facts.gather import gather_all
 from corotui.facts.model import NodeFacts

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.practice import PracticeCluster
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal, interrupted_rollout

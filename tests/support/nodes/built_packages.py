@@ -6,7 +6,7 @@ import hashlib
 import platform
 from pathlib import Path
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.practice import PracticeCluster, execute
 from corotui.source.build_plan import Platform
 from corotui.source.package_store import Package, package_store_of

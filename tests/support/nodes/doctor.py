@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from corotui.cluster.finding import Finding
-from corotui.directory import Directory
-from corotui.doctor import examine
+from corotui.directory.directory import Directory
+from corotui.doctor.examine import examine
 from corotui.practice import PracticeCluster
 from corotui.rollout.approval import approve
 from corotui.rollout.model import RolloutStatus

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.practice import PracticeCluster
 from corotui.rollout.history.journal import interrupted_rollout
 from tests.support.nodes.cli_runner import corotui, on_all, step

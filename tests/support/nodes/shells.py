@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 
 from corotui.cluster.finding import Finding
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.facts.gather import gather_all
 from corotui.facts.model import NodeFacts
 from corotui.practice import PracticeCluster

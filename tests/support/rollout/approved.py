@@ -6,7 +6,7 @@ from collections.abc import Collection
 from typing import Any
 
 from corotui.cluster.events import EventSink
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.rollout.approval import Approved, P, approve
 from corotui.rollout.execute import forget as closing
 from corotui.rollout.execute import recovery, transaction

@@ -10,7 +10,7 @@ import os
 import sys
 from pathlib import Path
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
 from corotui.ssh.fanout import Shells

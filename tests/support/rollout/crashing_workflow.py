@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 
 from corotui.cluster.events import Event, StepChanged
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
 from corotui.ssh.prompts import NonInteractive

@@ -12,7 +12,7 @@ import pytest
 
 from corotui.cluster.events import Event, EventSink, StepChanged
 from corotui.cluster.model import Node
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
 from corotui.rollout.history.journal import Journal, RunRecord, interrupted_rollout

@@ -12,7 +12,7 @@ from corotui.cluster.model import Cluster, Node
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.summary import summarize
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.facts.daemons import Service
 from corotui.facts.model import Address, Corosync, Interface, NodeFacts
 from corotui.rollout.model import Plan

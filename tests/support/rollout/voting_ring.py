@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
 from tests.support.rollout.machines import Machine, ring_of
