@@ -50,6 +50,11 @@ class PacemakerService:
         return self.state is ServiceState.DOWN and self.main.needs_promotion
 
     @property
+    def lacks_successor(self) -> bool:
+        """True if the service works, but no other node could take over."""
+        return self.is_working and any(item.lacks_successor and item.is_probed for item in self.resources)
+
+    @property
     def main(self) -> Resource:
         """The resource that tells where the service runs: the promotable one, or else the one with its name."""
         return max(self.resources, key=lambda resource: (resource.needs_promotion, resource.name == self.name))

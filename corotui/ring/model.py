@@ -326,11 +326,16 @@ class Ring:
         return any(node.reachable for node in self.nodes)
 
     @property
+    def is_quorum_known(self) -> bool:
+        """False if nodes that cannot be queried may have quorum."""
+        return self.quorate or not self.unheard
+
+    @property
     def quorum_text(self) -> str:
         """The cluster's quorum state as text for display."""
         if self.quorate:
             return "quorate"
-        return "quorum unknown" if self.unheard else "no quorum"
+        return "no quorum" if self.is_quorum_known else "quorum unknown"
 
     @property
     def member_count(self) -> str:

@@ -96,6 +96,13 @@ def running_rules(views: Sequence[NodeView], node_count: int) -> QuorumRules:
     )
 
 
+def critical_members(ring: Ring) -> list[str]:
+    """Return the members whose failure alone would make the cluster lose quorum."""
+    views = [view for view in ring.nodes if view.name in ring.members and view.is_responding]
+    rules = running_rules(views, max(ring.expected_count, len(ring.members)))
+    return [name for name in ring.members if not predict_quorum(rules, set(ring.members) - {name}).is_quorate]
+
+
 def _device_votes(view: NodeView) -> int:
     if view.device is None:
         return 0

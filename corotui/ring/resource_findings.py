@@ -175,11 +175,7 @@ def _retry_remedy(state: Pacemaker, resource: Resource, failures: list[Failure])
 
 def _without_successor(state: Pacemaker) -> Iterator[Finding]:
     """Yield a finding for the working services that no other node could take over."""
-    services = [
-        service
-        for service in state.services
-        if service.is_working and any(item.lacks_successor and item.is_probed for item in service.resources)
-    ]
+    services = [service for service in state.services if service.lacks_successor]
     if not services:
         return
     why = "If its node fails or is stopped, such a service stays down. Run `corotui doctor` to see the reason."

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from corotui.cli.commands.metrics import ring_metrics
+from corotui.cli.exporter.series import ring_metrics
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.report import Bundle, read_document, write_document
 from corotui.pacemaker.cib import FenceDevice

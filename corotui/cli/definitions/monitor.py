@@ -148,11 +148,15 @@ def history(parser: Parser) -> None:
 Metrics that ha_cluster_exporter also provides have the same names. They have an additional `node` label, because one
 corotui process reports on all nodes.
 
+It also exports the services and the findings of `corotui review`. The review runs in the background, once an hour and
+after the cluster has changed. A scrape never queries a node.
+
 By default the server listens only on localhost. It has no authentication, and the metrics contain node names.
 
 --record and --hooks work as in `corotui watch`, so one process can export, record and notify.""",
     examples={
         "corotui serve-metrics db": "Serve metrics at http://127.0.0.1:9405/metrics",
+        "corotui serve-metrics --alert-rules > corotui.yml": "Save the alert rules for Prometheus",
         "corotui serve-metrics --dashboard > corosync.json": "Save a Grafana dashboard",
     },
 )
@@ -166,4 +170,15 @@ def serve_metrics(parser: Parser) -> None:
         help="address and port to listen on (default: 127.0.0.1:9405)",
     )
     _add_watch_options(parser, interval=5.0)
-    add_flag(parser, "--dashboard", help="print a Grafana dashboard as JSON and exit")
+    review = parser.add_mutually_exclusive_group()
+    review.add_argument(
+        "--review-interval",
+        type=_seconds,
+        default=3600.0,
+        metavar="SECONDS",
+        help="time between two reviews of an unchanged cluster (default: 3600)",
+    )
+    add_flag(review, "--no-review", help="do not run or export the review")
+    files = parser.add_mutually_exclusive_group()
+    add_flag(files, "--dashboard", help="print a Grafana dashboard as JSON and exit")
+    add_flag(files, "--alert-rules", help="print Prometheus alert rules as YAML and exit")

@@ -17,7 +17,7 @@ from corotui.ring.overview.nodes import NodeCondition, OverviewNode
 
 if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.pacemaker.scheduler import PlannedAction, SchedulerOutput
-    from corotui.ring.proxmox_ha import HaGuest
+    from corotui.ring.proxmox_ha import HaGuest, HaStatus
 
 
 class InstanceState(StrEnum):
@@ -125,7 +125,7 @@ def grid_rows(ring: Ring, nodes: Sequence[OverviewNode]) -> tuple[GridRow, ...]:
         rows += map(grid.service_row, ring.pacemaker.services)
         rows += map(grid.device_row, ring.pacemaker.fence_devices)
     if ring.ha is not None:
-        rows += [_guest_row(guest, nodes, is_current=ring.ha.is_current) for guest in ring.ha.guests]
+        rows += guest_rows(ring.ha, nodes)
     return tuple(sorted(rows, key=_urgency))
 
 
@@ -133,6 +133,11 @@ def _urgency(row: GridRow) -> tuple[bool, bool, int, bool]:
     is_device = row.kind is RowKind.FENCE_DEVICE
     is_urgent = bool(row.failures) if is_device else row.needs_attention  # a stopped device can still fence
     return not is_urgent, is_device, _STATE_ORDER.index(row.state), row.kind is not RowKind.PROMOTABLE
+
+
+def guest_rows(ha: HaStatus, nodes: Sequence[OverviewNode]) -> list[GridRow]:
+    """Return a row for each guest of Proxmox HA."""
+    return [_guest_row(guest, nodes, is_current=ha.is_current) for guest in ha.guests]
 
 
 def _guest_row(guest: HaGuest, nodes: Sequence[OverviewNode], *, is_current: bool) -> GridRow:
@@ -218,7 +223,7 @@ class _Grid:
     def _successors(self, service: PacemakerService) -> tuple[str, ...] | None:
         if not service.is_working:
             return None
-        if any(item.lacks_successor and item.is_probed for item in service.resources):
+        if service.lacks_successor:
             return ()
         name = service.main.name
         ranked = sorted(self._standbys.get(name, ()), key=lambda node: -(self._cib.promotion_score(name, node) or 0))
