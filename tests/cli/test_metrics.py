@@ -1,30 +1,30 @@
-"""`corotui serve-metrics`: the Prometheus exposition text and the Grafana dashboard."""
+"""`corotui serve-metrics`: the Prometheus exposition text."""
 
 from __future__ import annotations
 
-import json
 import re
-import subprocess
 from dataclasses import replace
-from pathlib import Path
 from socket import socket
 from urllib.request import urlopen
 
 import pytest
-from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.parser import text_string_to_metric_families
-from prometheus_client.registry import Collector
 
-from corotui.cli.commands.metrics import _metrics_server, ring_metrics
+from corotui.cli.commands.metrics import _metrics_server
+from corotui.cli.exporter.series import MAX_AGE, BackgroundResults, ring_metrics
+from corotui.cluster.finding import Finding, Severity
 from corotui.directory.directory import Directory
+from corotui.pacemaker.status import PacemakerStatus, QueryProblem
+from corotui.review.model import Review
 from corotui.ring.event_kinds import EventKind
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
-from corotui.ring.model import DeviceView, Ring
+from corotui.ring.model import DeviceView, ErrorReason, Ring
+from tests.support import scrapes
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, use
-from tests.support.programs import unpacked
 from tests.support.ring_outputs import node_view
+from tests.support.scrapes import text
 
 NAMES = ("node1", "node2", "node3")
 DEVICE = DeviceView("qnetd", "ffsplit", registered=True, alive=True, votes_here=True, votes=1)
@@ -36,18 +36,6 @@ RING = merge_views(
     ],
     ExpectedRing(NAMES),
 )
-
-
-def text(ring: Ring, cluster: str = "db") -> str:
-    """Return the response to a scrape."""
-
-    class RingCollector(Collector):
-        def collect(self) -> list[object]:
-            return list(ring_metrics(cluster, ring, now=104.0))
-
-    registry = CollectorRegistry(auto_describe=False)
-    registry.register(RingCollector())
-    return generate_latest(registry).decode()
 
 
 def values(exposition: str) -> dict[str, float]:
@@ -83,6 +71,7 @@ def test_metrics_include_cluster_wide_and_per_link_values() -> None:
 
 def test_unreachable_node_has_no_stale_metrics() -> None:
     assert {key for key in values(text(RING)) if 'node="node3"' in key} == {
+        'member{node="node3"}',
         'node_reachable{node="node3"}',
         'node_answer_age_seconds{node="node3"}',
     }
@@ -107,19 +96,83 @@ def test_hostile_node_name_cannot_escape_label() -> None:
     assert all(family.name.startswith("ha_cluster_") for family in text_string_to_metric_families(exposition))
 
 
-@pytest.mark.slow
-def test_promtool_accepts_metrics(tmp_path: Path) -> None:
-    promtool = unpacked("promtool", "prometheus", tmp_path)
-    done = subprocess.run([promtool, "check", "metrics"], input=text(RING), capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stdout + done.stderr) == (0, "")
+@pytest.mark.parametrize(
+    ("ring", "source", "expected"),
+    [
+        (scrapes.recorded("primary"), "pacemaker", 1),
+        (scrapes.recorded("primary", cib_problem=QueryProblem.TOO_LARGE), "pacemaker", 0),
+        (scrapes.recorded("primary", taken_at=scrapes.NOW - MAX_AGE - 1), "pacemaker", 0),
+        (scrapes.with_status(PacemakerStatus.STARTING), "pacemaker", 0),
+        (scrapes.with_status(PacemakerStatus.UNUSED), "pacemaker", 1),
+        (scrapes.cluster(has_pacemaker=True), "pacemaker", 0),
+        (scrapes.cluster(), "pacemaker", None),
+        (scrapes.cluster(), "corosync", 1),
+        (scrapes.cluster(taken_at=scrapes.NOW - MAX_AGE - 1), "corosync", 0),
+        (scrapes.cluster(members=(), quorate=False, error_reason=ErrorReason.NO_ACCESS), "corosync", 0),
+        (scrapes.cluster(running=False, members=(), quorate=False), "corosync", 1),
+        (scrapes.proxmox("started"), "proxmox-ha", 1),
+        (scrapes.proxmox("started", is_current=False), "proxmox-ha", 0),
+    ],
+)
+def test_source_is_readable_only_with_a_current_answer(ring: Ring, source: str, expected: int | None) -> None:
+    assert values(text(ring)).get(f'ha_cluster_monitor_readable{{source="{source}"}}') == expected
 
 
-def test_dashboard_queries_only_exported_metrics(run: CommandLine) -> None:
-    dashboard = json.loads(run("serve-metrics", "--dashboard").out)
-    queried = set(re.findall(r"ha_cluster_corosync_\w+", json.dumps(dashboard["panels"])))
-    exported = {line.partition("{")[0] for line in text(RING).splitlines() if not line.startswith("#")}
-    assert len(queried) >= 9
-    assert queried <= exported
+def test_unknown_quorum_has_no_series() -> None:
+    names = {key.partition("{")[0] for key in values(text(scrapes.cluster(reachable=False)))}
+    assert names.isdisjoint({"has_quorum", "critical_nodes", "member", "link_paths_down"})
+
+
+@pytest.mark.parametrize(
+    ("ring", "expected"),
+    [
+        (scrapes.recorded("running"), 0),
+        (scrapes.without_successor(), 1),
+        (scrapes.recorded("running", cib_problem=QueryProblem.TOO_LARGE), None),
+        (scrapes.recorded("stopped"), None),
+    ],
+)
+def test_successor_has_no_series_if_unknown(ring: Ring, expected: int | None) -> None:
+    assert values(text(ring)).get('ha_cluster_pacemaker_service_lacks_successor{service="db"}') == expected
+
+
+def test_service_nodes_show_the_primary() -> None:
+    samples = values(text(scrapes.recorded("primary")))
+    assert samples['ha_cluster_pacemaker_service_nodes{node="node1",role="promoted",service="db"}'] == 1
+    assert samples['ha_cluster_pacemaker_service_nodes{node="node2",role="started",service="db"}'] == 1
+
+
+@pytest.mark.parametrize(
+    ("review", "success", "resilient"),
+    [
+        (Review(), 1, 1),
+        (scrapes.REVIEW, 1, 0),
+        (Review(unreachable=("node3",)), 0, None),
+        (replace(scrapes.REVIEW, unreachable=("node3",)), 0, 0),
+        (None, 0, None),
+    ],
+)
+def test_incomplete_review_is_never_resilient(review: Review | None, success: int, resilient: int | None) -> None:
+    samples = values(text(RING, background=BackgroundResults(review=review, reviewed_at=50.0)))
+    assert (samples["ha_cluster_review_success"], samples.get("ha_cluster_review_resilient")) == (success, resilient)
+
+
+def test_review_findings_are_counted_unless_acknowledged() -> None:
+    review = replace(scrapes.REVIEW, acknowledged=(Finding(Severity.WARNING, "single-link", ""),))
+    samples = values(text(RING, background=BackgroundResults(review=review, reviewed_at=50.0)))
+    assert {key: value for key, value in samples.items() if "review_findings" in key} == {
+        'ha_cluster_review_findings{code="node-unfenceable",node="node3",severity="error"}': 1
+    }
+
+
+def test_review_has_no_series_before_its_first_run() -> None:
+    assert not [key for key in values(text(RING, background=BackgroundResults())) if "review" in key]
+
+
+def test_hostile_service_name_cannot_escape_label() -> None:
+    ring = scrapes.proxmox("started", name='vm"} 1\nhealthy 1\x1b[2J')
+    assert "\x1b" not in text(ring)
+    assert all(family.name.startswith("ha_cluster_") for family in text_string_to_metric_families(text(ring)))
 
 
 def test_http_scrape_returns_current_state() -> None:
@@ -147,3 +200,12 @@ def test_port_in_use_is_reported(directory: Directory, run: CommandLine) -> None
         taken.bind(("127.0.0.1", 0))
         run(*words, taken.getsockname()[1], code=1)
     assert "--listen" in run.err
+
+
+@pytest.mark.parametrize("flag", ["--review-interval=0.1", "--no-review"])
+def test_failed_review_is_reported_and_does_not_end_the_exporter(
+    flag: str, directory: Directory, run: CommandLine
+) -> None:
+    use(connect=FakeConnections(down=NAMES))
+    run("serve-metrics", directory.path, "--listen", "0", "--interval", "0.1", "--for", "1", flag)
+    assert ("review" in run.err) == (flag != "--no-review")

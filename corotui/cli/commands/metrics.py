@@ -20,7 +20,7 @@ from corotui.cli.commands.ring import watched_ring
 from corotui.cli.exporter.background import BackgroundQueries
 from corotui.cli.exporter.series import ring_metrics
 from corotui.cli.output import Output
-from corotui.cli.session import open_workflow
+from corotui.cli.session import open_workflow, print_note
 from corotui.errors import WorkError
 from corotui.ring.event_kinds import EventKind
 from corotui.ring.model import Ring
@@ -32,6 +32,7 @@ async def serve_metrics(args: argparse.Namespace, out: Output) -> int:
         path = Path(exporter.__file__).with_name("dashboard.json" if args.dashboard else "alerts.yml")
         out.block(path.read_text(encoding="utf-8").removesuffix("\n"))
         return exit_codes.DONE
+    review_interval = None if args.no_review else args.review_interval
     last: Ring | None = None
     counts: Counter[tuple[EventKind, str]] = Counter()
 
@@ -43,7 +44,7 @@ async def serve_metrics(args: argparse.Namespace, out: Output) -> int:
 
     async with (
         open_workflow(args, out, show_waiting=True, evaluate=False) as workflow,
-        aclosing(BackgroundQueries(workflow, None if args.no_review else args.review_interval)) as queries,
+        aclosing(BackgroundQueries(workflow, review_interval, partial(print_note, out))) as queries,
     ):
         with (
             _metrics_server(partial(collect, workflow.state.cluster.name, queries), *args.listen) as url,

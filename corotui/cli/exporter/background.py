@@ -8,7 +8,7 @@ from dataclasses import replace
 from math import inf
 
 from corotui.cli.exporter.series import BackgroundResults
-from corotui.cluster.events import Note
+from corotui.cluster.events import EventSink, Note
 from corotui.errors import CorotuiError, is_known_error, known_errors
 from corotui.ring.event_kinds import FROM_LOGS
 from corotui.ring.model import Ring, RingEvent
@@ -69,8 +69,9 @@ def _review_inputs(ring: Ring) -> object:
 class BackgroundQueries:
     """Runs the queries when they are due. A `review_interval` of None disables the review."""
 
-    def __init__(self, workflow: Workflow, review_interval: float | None) -> None:
+    def __init__(self, workflow: Workflow, review_interval: float | None, report: EventSink) -> None:
         self._workflow = workflow
+        self._report = report
         self._schedule = None if review_interval is None else ReviewSchedule(review_interval)
         self._tasks: list[asyncio.Task[None]] = []
         self._logs_due = -inf
@@ -110,26 +111,24 @@ class BackgroundQueries:
         try:
             review = await self._workflow.resilience.review()
         except (CorotuiError, ExceptionGroup) as error:
-            self._report("The review failed.", error)
+            self._warn("The review failed.", error)
         self.results = replace(self.results, review=review, reviewed_at=time.time())
         schedule.end(time.monotonic())
 
     async def _read_logs(self, nodes: list[str], now: float) -> None:
         """Find the fencings that happened while the exporter was stopped or could not reach a node."""
-        is_readable = False
         try:
             found = await self._workflow.ring.log_events.read(time.time() - _LOOK_BACK, nodes)
         except (CorotuiError, ExceptionGroup) as error:
-            self._report("Cannot read the nodes' logs, so fencings may be missed.", error)
-        else:
-            is_readable = not set(nodes) <= set(found.unread)
-            for event in found.events:
-                self.add_event(event)
-        self.results = replace(self.results, can_read_logs=is_readable)
-        if not is_readable:
+            self._warn("Cannot read the nodes' logs, so fencings may be missed.", error)
             self._logs_due = min(self._logs_due, now + SHORTEST_PAUSE)
+            self.results = replace(self.results, can_read_logs=False)
+            return
+        for event in found.events:
+            self.add_event(event)
+        self.results = replace(self.results, can_read_logs=True)
 
-    def _report(self, what: str, error: Exception) -> None:
+    def _warn(self, what: str, error: Exception) -> None:
         if not is_known_error(error):
             raise error
-        self._workflow.store.report(Note(text=f"{what} {known_errors(error)[0].what}", is_warning=True))
+        self._report(Note(text=f"{what} {known_errors(error)[0].what}", is_warning=True))
