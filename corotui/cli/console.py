@@ -6,7 +6,7 @@ import argparse
 import asyncio
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
 from functools import partial
 from pathlib import Path
@@ -17,7 +17,7 @@ from corotui.cli.output import Output, has_terminal
 from corotui.cluster.commands import command
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
-from corotui.directory.hosts import is_cluster_node
+from corotui.directory.hosts import is_cluster_node, is_destination
 from corotui.directory.known_clusters import clusters_named, describe_missing, known_clusters, remember_cluster
 from corotui.errors import UsageError
 
@@ -75,6 +75,15 @@ def _find_cluster(args: argparse.Namespace) -> Node | None:
     if seed is None:
         raise unknown_word(word)
     return seed
+
+
+def reject_extra_words(word: str | None, extra: Sequence[str]) -> None:
+    """Raise UsageError if the arguments after the first show that the command is mistyped or misplaced."""
+    if word and not os.path.lexists(word) and not is_destination(word):
+        raise unknown_word(word)
+    if word and extra[0] in COMMANDS:
+        step = f"Did you mean `{command('corotui', extra[0], word)}`?"
+        raise UsageError("The command must come first.", changed="", next_step=step)
 
 
 def unknown_word(word: str, ssh_failure: str = "") -> UsageError:

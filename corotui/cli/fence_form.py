@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from corotui.cli.output import Output
+from corotui.cli.terminal_input import prompt_secret, prompt_text
 from corotui.cluster.phrasing import excerpt
 from corotui.errors import UsageError
 from corotui.rollout.fencing.form import MAX_VALUE, FenceForm, FormField, exposed_secret, form_error
@@ -115,7 +116,7 @@ class FormPrompter:
 
     async def _prompt_secret(self, key: FieldKey, *, is_needed: bool) -> None:
         while True:
-            secret = await self._out.prompt_secret(f"Secret, not shown [{key}]: ")
+            secret = await prompt_secret(self._out, f"Secret, not shown [{key}]: ")
             if secret is None:
                 raise _ended()
             if not secret and not is_needed:
@@ -146,7 +147,7 @@ class FormPrompter:
         return problem is None
 
     async def _answer(self, question: str) -> str:
-        answer = await self._out.prompt(question)
+        answer = await prompt_text(self._out, question)
         if answer is None:
             raise _ended()
         return answer.strip()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import os
 import sys
@@ -16,14 +15,9 @@ from pathlib import Path
 from corotui import __version__
 from corotui.cli import exit_codes
 from corotui.cli.definitions import COMMANDS, console_parser, help_parser
-from corotui.cli.definitions.arguments import add_login_options
-from corotui.cli.definitions.command import Command
 from corotui.cli.output import Output, OutputError
-from corotui.cli.parser import Parser, is_cluster
-from corotui.cluster.commands import command as command_line
 from corotui.cluster.text import outgoing_text
 from corotui.directory.files import write_private
-from corotui.directory.hosts import describe_saving, is_destination, may_be_host_name
 from corotui.errors import CorotuiError, UsageError, WorkError, leaves
 
 
@@ -103,15 +97,10 @@ def _run(arguments: Sequence[str], out: Output) -> int:
         help_parser().print_help()
         return exit_codes.DONE
     args, unknown = console_parser().parse_known_args(arguments)
-    from corotui.cli.console import open_console, unknown_word  # imported late, because --help does not need it
+    from corotui.cli.console import open_console, reject_extra_words
 
     if unknown:
-        word = args.directory
-        if word and not os.path.lexists(word) and not is_destination(word):
-            raise unknown_word(word)  # a mistyped command with its arguments
-        if word and unknown[0] in COMMANDS:
-            step = f"Did you mean `{command_line('corotui', unknown[0], word)}`?"
-            raise UsageError("The command must come first.", changed="", next_step=step)
+        reject_extra_words(args.directory, unknown)
         console_parser().parse_args(arguments)
     return open_console(args, out)
 
@@ -121,27 +110,12 @@ def _run_command(arguments: Sequence[str], out: Output) -> int:
     try:
         args = command.parser().parse_words(arguments[1:])
     except UsageError:
-        _reject_host(command, arguments[1:])
+        from corotui.cli.misplaced_host import reject_host
+
+        reject_host(command, arguments[1:])
         raise
     out.json, out.quiet = "json" in args, "quiet" in args
-    return asyncio.run(command.run(args, out))
-
-
-def _reject_host(command: Command, words: Sequence[str]) -> None:
-    """Raise UsageError if a command line is invalid only because it has a host and login options in place of DIR."""
-    login_parser = Parser(prog=f"corotui {command.name}", add_help=False, allow_abbrev=False)
-    add_login_options(login_parser)
-    try:
-        login, others = login_parser.parse_known_args(words)
-        args = command.parser().parse_words(others)
-    except UsageError:
-        return
-    given = vars(args)
-    places = [given.get("directory"), *given.get("nodes", ())[:1], *given.get("positionals", ())[:1]]
-    host = next((place for place in places if place not in (None, ".")), "")
-    if command.name != "new" and not is_cluster(".") and (is_destination(host) or may_be_host_name(host)):
-        step = describe_saving(host, sudo=login.sudo, key=login.key)
-        raise UsageError(f"`corotui {command.name}` needs a cluster directory, not a host.", next_step=step)
+    return command.run(args, out)
 
 
 @contextmanager

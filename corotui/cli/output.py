@@ -2,13 +2,12 @@
 
 A command passes its result both as a JSON document and as text, and this module writes the format that was requested.
 
-No other module in cli/ prints or prompts. Text arrives here unmodified from nodes, mirrors and files, so this module
+No other module in cli/ prints. Text arrives here unmodified from nodes, mirrors and files, so this module
 redacts secrets and escapes control characters (`corotui.cluster.text`).
 """
 
 from __future__ import annotations
 
-import asyncio
 import json
 import os
 import re
@@ -16,17 +15,16 @@ import select
 import shutil
 import sys
 import termios
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext, suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from typing import TextIO
 
 from corotui.cluster import events
-from corotui.cluster.events import Event
+from corotui.cluster.events import Event, Note
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RemedyAction, RollOut
 from corotui.cluster.text import outgoing_json, outgoing_line, outgoing_text, visible_bytes
 from corotui.console.render.layout import GLYPHS, RenderContext, StyledLine, to_ascii
 from corotui.errors import CorotuiError
-from corotui.ssh.prompts import Secret, overwrite
 
 VERSION = 1
 """The "schema" value of every JSON document. It increases when a JSON key is removed."""
@@ -132,34 +130,23 @@ class Output:
         if not self.quiet:
             self._write_message(outgoing_text(text))
 
-    async def prompt(self, question: str) -> str | None:
-        """Prompt on the terminal and return the answer, or None at the end of input."""
-        answer = await self._prompt(question, is_hidden=False)
-        return None if answer is None else answer.text()
-
-    async def prompt_secret(self, prompt: str) -> Secret | None:
-        """Prompt on the terminal with echo disabled."""
-        return await self._prompt(prompt, is_hidden=True)
-
-    async def _prompt(self, question: str, *, is_hidden: bool) -> Secret | None:
-        """Prompt without blocking the event loop. Messages that arrive in the meantime appear above the prompt."""
-        if self.prompts_cancelled:
-            return None
+    @contextmanager
+    def prompting(self, question: str) -> Iterator[None]:
+        """Show a question on stderr. Messages that arrive within this context appear above the question."""
         self.show_status("")
         self._question = outgoing_line(question)
-        answer = None
-        with hidden_typing() if is_hidden else nullcontext():
-            try:
-                sys.stderr.write(self._question)
-                sys.stderr.flush()
-                answer = await read_line(lambda: self.prompts_cancelled)
-            finally:
-                self._question = ""
-                if answer is None or is_hidden:  # the terminal did not echo a newline
-                    with suppress(OSError):
-                        sys.stderr.write("\n")
-                        sys.stderr.flush()
-        return answer
+        try:
+            sys.stderr.write(self._question)
+            sys.stderr.flush()
+            yield
+        finally:
+            self._question = ""
+
+    def end_prompt_line(self) -> None:
+        """Start a new line after a prompt whose answer the terminal did not echo."""
+        with suppress(OSError):
+            sys.stderr.write("\n")
+            sys.stderr.flush()
 
     def prompt_blocking(self, question: str) -> str:
         """Prompt on stderr without an event loop. Return the answer, or "" at the end of input."""
@@ -197,9 +184,9 @@ class Output:
         if self._question and stream.isatty():
             lines = f"\r{' ' * _line_width()}\r{lines}{self._question}"
             with suppress(termios.error):  # the terminal is gone
-                is_answered = bool(select.select([_STDIN], [], [], 0)[0])
+                is_answered = bool(select.select([STDIN], [], [], 0)[0])
                 if not is_answered:  # the new lines hide the partial answer, so discard it
-                    termios.tcflush(_STDIN, termios.TCIFLUSH)
+                    termios.tcflush(STDIN, termios.TCIFLUSH)
         stream.write(lines)
 
     def error(self, error: CorotuiError) -> None:
@@ -258,51 +245,7 @@ def has_terminal() -> bool:
     return sys.stdin.isatty() and sys.stderr.isatty()
 
 
-_STDIN = 0  # file descriptor of stdin; prompts are shown only if it is a terminal
-_MAX_LINE_BYTES = 4096  # Linux truncates terminal input lines at this length (N_TTY_BUF_SIZE)
-_POLL_SECONDS = 0.05  # polling is needed because asyncio cannot watch /dev/tty on macOS
-
-
-async def read_line(is_cancelled: Callable[[], bool]) -> Secret | None:
-    """Read a line from the terminal, without its newline. Return None at the end of input or if cancelled."""
-    buffer = bytearray(_MAX_LINE_BYTES)
-    try:
-        end = 0
-        with memoryview(buffer) as view:
-            while end < _MAX_LINE_BYTES:
-                while not select.select([_STDIN], [], [], 0)[0]:
-                    if is_cancelled():
-                        return None
-                    await asyncio.sleep(_POLL_SECONDS)
-                try:
-                    count = os.readv(_STDIN, [view[end:]])
-                except OSError:  # the terminal is gone
-                    return None
-                if not count:
-                    break
-                end += count
-                if buffer[end - 1] == ord("\n"):
-                    return Secret(buffer[: end - 1])
-            return Secret(buffer[:end]) if end else None
-    finally:
-        overwrite(buffer)
-
-
-@contextmanager
-def hidden_typing() -> Iterator[None]:
-    """Disable terminal echo within this context.
-
-    getpass is not used, because it leaves copies of the password in stream buffers, a string and an encoded string.
-    """
-    before = termios.tcgetattr(_STDIN)
-    silent = termios.tcgetattr(_STDIN)
-    silent[3] &= ~termios.ECHO
-    try:
-        termios.tcsetattr(_STDIN, termios.TCSAFLUSH, silent)
-        yield
-    finally:
-        with suppress(termios.error):  # the terminal is gone
-            termios.tcsetattr(_STDIN, termios.TCSAFLUSH, before)
+STDIN = 0  # file descriptor of stdin; prompts are shown only if it is a terminal
 
 
 def can_encode(text: str, encoding: str | None) -> bool:
@@ -374,3 +317,13 @@ def colour_marks(text: str, stream: TextIO) -> str:
     if not stream.isatty() or os.environ.get("NO_COLOR") or os.environ.get("TERM", "dumb") == "dumb":
         return text
     return re.sub(_MARK, lambda mark: f"\x1b[{_COLOURS[mark[1]]}m{mark[1]}\x1b[0m", text)
+
+
+def print_note(out: Output, event: Event) -> None:
+    """Print the message of a Note event. Other events are ignored."""
+    if isinstance(event, Note):
+        text = f"{event.node}: {event.text}" if event.node else event.text
+        if event.is_warning:
+            out.important(f"{out.mark('error')} {text}")
+        else:
+            out.info(text)

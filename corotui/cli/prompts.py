@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Sequence
 
 from corotui.cli.output import Output, has_terminal
+from corotui.cli.terminal_input import prompt_secret, prompt_text
 from corotui.cluster.phrasing import format_list
 from corotui.errors import RefusedError
 from corotui.rollout.approval import OUTAGE_WORD, accepts_outage
@@ -24,7 +25,7 @@ async def confirm(out: Output, question: str, *, yes: bool, refusal: str) -> Non
     if not has_terminal():
         raise RefusedError(refusal, next_step="corotui cannot prompt without a terminal. Use --yes to proceed.")
     out.flush()  # the plan may still be buffered if stdout is a pipe, for example to `tee`
-    if not _is_yes(await out.prompt(f"{question} [y/N] ")):
+    if not _is_yes(await prompt_text(out, f"{question} [y/N] ")):
         raise RefusedError(refusal)
 
 
@@ -33,7 +34,7 @@ async def confirm_outage(out: Output, outages: Sequence[str]) -> None:
     out.flush()
     for sentence in outages:
         out.important(f"{out.mark('error')} {sentence}")
-    if not accepts_outage(await out.prompt(f'Type "{OUTAGE_WORD}" to run this plan: ') or ""):
+    if not accepts_outage(await prompt_text(out, f'Type "{OUTAGE_WORD}" to run this plan: ') or ""):
         next_step = f'To accept the outage, run the command again and type "{OUTAGE_WORD}".'
         raise RefusedError("The plan was not approved.", next_step=next_step)
 
@@ -64,7 +65,7 @@ class TerminalPrompter:
         async with self._lock:
             self._out.important(f"{node}: the host key of {host} port {port} is unknown.")
             self._out.important(f"  {key_type} {fingerprint}")
-            answer = await self._out.prompt(f"Trust this host key for {node}? [yes/N] ")
+            answer = await prompt_text(self._out, f"Trust this host key for {node}? [yes/N] ")
         return answer is not None and answer.strip().lower() == "yes"
 
     async def password(self, node: str, prompt: str) -> Secret | None:
@@ -82,10 +83,10 @@ class TerminalPrompter:
             # yes/no prompt about the other nodes.
             if others:
                 self._out.important(f"{node}: sudo requires a password for {user}. You can then reuse it on {names}.")
-            password = await self._out.prompt_secret(f"{node}: sudo password for {user}: ")
+            password = await prompt_secret(self._out, f"{node}: sudo password for {user}: ")
             if password is None:
                 return None
-            answer = await self._out.prompt(f"Use the same password on {names}? [Y/n] ") if others else None
+            answer = await prompt_text(self._out, f"Use the same password on {names}? [Y/n] ") if others else None
         is_shared = answer is not None and answer.strip().lower() in ("", "y", "yes")
         return SudoAnswer(password, (node, *others) if is_shared else (node,))
 
@@ -94,7 +95,7 @@ class TerminalPrompter:
             return False
         async with self._lock:
             self._out.important(explanation)
-            return _is_yes(await self._out.prompt(f"{question} [y/N] "))
+            return _is_yes(await prompt_text(self._out, f"{question} [y/N] "))
 
     def _can_prompt(self) -> bool:
         return has_terminal() and not self._out.prompts_cancelled
@@ -103,4 +104,4 @@ class TerminalPrompter:
         if not self._can_prompt():
             return None
         async with self._lock:
-            return await self._out.prompt_secret(prompt)
+            return await prompt_secret(self._out, prompt)

@@ -11,14 +11,10 @@ from functools import partial
 from pathlib import Path
 
 from corotui.cli import exit_codes
-from corotui.cli.output import Output
+from corotui.cli.output import Output, print_note
 from corotui.cli.parser import is_cluster
 from corotui.cli.prompts import TerminalPrompter
 from corotui.cli.steps import StepReporter
-from corotui.cluster.events import (
-    Event,
-    Note,
-)
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
 from corotui.rollout.model import Outcome, RolloutStatus
@@ -58,16 +54,6 @@ async def running_workflow(
             yield
         finally:
             await workflow.close()
-
-
-def print_note(out: Output, event: Event) -> None:
-    """Print the message of a Note event. Other events are ignored."""
-    if isinstance(event, Note):
-        text = f"{event.node}: {event.text}" if event.node else event.text
-        if event.is_warning:
-            out.important(f"{out.mark('error')} {text}")
-        else:
-            out.info(text)
 
 
 @contextmanager

@@ -8,7 +8,7 @@ import re
 import threading
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
-from importlib.resources import files
+from pathlib import Path
 from urllib.parse import quote
 
 from corotui.cluster.password_syntax import Span
@@ -127,7 +127,7 @@ def _head(password: str, public: str) -> str:
 @cache
 def _ordinary_text() -> str:
     """Return the words of the cluster's logs and of corotui's output, mainly the message dictionary, in lower case."""
-    tables = [file for file in files("corotui.messages").iterdir() if file.name.endswith(".toml")]
+    tables = (Path(__file__).parents[1] / "messages").glob("*.toml")
     texts = [table.read_text("utf-8") for table in tables]
     return "\n".join([_COMMON_WORDS, *texts]).lower()
 

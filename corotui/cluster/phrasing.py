@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from typing import Final
 
 from corotui.cluster.redaction import SECRET_CONTEXT, redact
 
@@ -96,3 +97,10 @@ def excerpt(text: str, limit: int) -> str:
 def last_part(text: str, limit: int) -> str:
     """Return the last `limit` characters of the redacted text, without blank space at either end."""
     return redact(text.strip()[-limit - SECRET_CONTEXT :])[-limit:].lstrip()
+
+
+TIME_FORMS: Final = (
+    "03:12 (most recent occurrence), 2h (2 hours ago; also s, m, d, w), yesterday, 2026-12-19, '2026-12-19 03:12' "
+    "or a timestamp from a log"
+)
+"""The formats that `corotui.logs.past_times` accepts, for help texts and errors."""

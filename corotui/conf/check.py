@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import difflib
 import re
-import tomllib
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from pathlib import Path
-from typing import Any, Final
 
 from corotui.conf import options
 from corotui.conf.cmap import DaemonError
+from corotui.conf.codes import CODE_INFO, REASONS
 from corotui.conf.constants import DEFAULT_RELEASE, MAX_NODES
 from corotui.conf.damage import find_damage, foreign_lines
 from corotui.conf.diagnostic import Diagnostic, Fix, Part, Place, Stage, add_below, remove_line, write_value
@@ -29,12 +27,6 @@ from corotui.conf.syntax import (
 )
 from corotui.conf.verdict import ERROR_PREFIX, predict_errors
 from corotui.conf.version import Version
-
-_CODE_INFO: Mapping[str, Mapping[str, Any]] = tomllib.loads(Path(__file__).with_name("codes.toml").read_text("utf-8"))
-CODES: Final = {code: info["description"] for code, info in _CODE_INFO.items()}
-"""The description of each diagnostic code."""
-REASONS: Final = {code: info.get("why", "") for code, info in _CODE_INFO.items()}
-"""The consequence and advice for each diagnostic code, or "" if they depend on the file."""
 
 _STAGES = {"parser": 0, "start": 1, "wrong": 2}  # sort order of diagnostics on the same line
 NO_ENVIRONMENT = Environment()
@@ -84,7 +76,7 @@ def check(
         rest = check(repaired, release=release) if cause.fix else ()
         errors = [item for item in rest if item.severity is Severity.ERROR][:_MAX_DIAGNOSTICS]
         return (cause, *(_at_original_line(document, repaired, item) for item in errors))
-    valid_in_older = [item for item in refused if "older" in _CODE_INFO[item.code]]
+    valid_in_older = [item for item in refused if "older" in CODE_INFO[item.code]]
     if valid_in_older and release.grammar >= 3 and (older := older_release(document)):
         return (
             _older_release_diagnostic(document, older, min(valid_in_older, key=lambda item: item.line)),
@@ -145,7 +137,7 @@ def apply_fixes(
     fixed: list[Diagnostic] = []
     while len(fixed) < _MAX_DIAGNOSTICS:
         for item in check(document, release=release, environment=environment):
-            if item.fix and item.severity is not Severity.INFO and "choice" not in _CODE_INFO[item.code]:
+            if item.fix and item.severity is not Severity.INFO and "choice" not in CODE_INFO[item.code]:
                 document = parse(item.fix.apply(document.data))
                 fixed.append(item)
                 break
@@ -175,13 +167,13 @@ def _find(
         found = [item for item in found if item.line not in foreign]
         for number, code in foreign.items():
             stage: Stage = next((item.stage for item in refused if item.line == number), "wrong")
-            found.append(Place(document, number).error(code, _CODE_INFO[code]["message"], REASONS[code], stage=stage))
+            found.append(Place(document, number).error(code, CODE_INFO[code]["message"], REASONS[code], stage=stage))
     is_parsed = not foreign and all(item.stage != "parser" for item in found)
     # An option that seems missing may be on a line that failed to parse. A missing nodelist also explains other missing
     # options.
     root = "nodelist-missing" if is_parsed else ""
     if not is_parsed or root in {item.code for item in found}:
-        found = [item for item in found if item.code == root or _CODE_INFO[item.code].get("about") != "absence"]
+        found = [item for item in found if item.code == root or CODE_INFO[item.code].get("about") != "absence"]
     return found
 
 
@@ -214,7 +206,7 @@ def diagnose_damage(document: Document, release: Version, stage: Stage) -> Diagn
     damage = find_damage(document, release, is_refused=stage != "wrong")
     if damage is None:
         return None
-    infos = [_CODE_INFO[code] for code in damage.codes]
+    infos = [CODE_INFO[code] for code in damage.codes]
     pairs = zip(document.text.split("\n"), damage.text.split("\n"), strict=False)
     line = next((number for number, (before, after) in enumerate(pairs, 1) if before != after), 1)
     title = ", ".join(info["fix"] for info in infos if "fix" in info)
@@ -296,7 +288,7 @@ def refusals(document: Document, release: Version, host: Host | None = None) -> 
 def to_diagnostic(document: Document, error: DaemonError, stage: Stage, release: Version) -> Diagnostic:
     """Convert a daemon error to a diagnostic. If `message` is reworded for users, `why` quotes the daemon's text."""
     code = error.code
-    info = _CODE_INFO[error.code]
+    info = CODE_INFO[error.code]
     daemon_text = error.text.removeprefix(ERROR_PREFIX).removeprefix("configuration error: ").rstrip("!.")
     line = document.lines[error.line - 1] if 1 <= error.line <= len(document.lines) else document.root.head
     template = info.get("message", "")
@@ -334,7 +326,7 @@ def _truncate(text: str) -> str:
 def _fix(document: Document, line: ConfLine, code: str, release: Version) -> Fix | None:
     """Return the fix for a line that corosync rejects, or None if no fix is known to be correct."""
     match code:
-        case _ if "fix" in _CODE_INFO[code]:
+        case _ if "fix" in CODE_INFO[code]:
             return remove_line(line)
         case "brace-missing":
             return _close_section(document, line)
@@ -350,7 +342,7 @@ def _fix(document: Document, line: ConfLine, code: str, release: Version) -> Fix
         case "node-address" | "bindnet-address" | "mcast-address":
             intended = intended_address(to_display(line.value))
             return write_value(line, intended) if intended not in ("", line.value) else None
-        case _ if "{value}" in _CODE_INFO[code].get("message", "") and line.value:
+        case _ if "{value}" in CODE_INFO[code].get("message", "") and line.value:
             return _value_fix(line, release, is_number=code == "number")
     return None
 

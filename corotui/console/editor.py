@@ -33,7 +33,7 @@ from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, replace_file
 from corotui.errors import CorotuiError
 from corotui.prerequisites.corosync import conf_environment
-from corotui.source.releases import release_for
+from corotui.source.oldest_release import release_for
 from corotui.workflow.state import NodeStatus, WorkflowState
 
 _SECTION = re.compile(r"^\s*([A-Za-z0-9_.-]+)\s*\{")

@@ -27,7 +27,7 @@ from corotui.ring.expected import expected_ring
 from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring
 from corotui.rollout.plan.inputs import has_complete_cmap
-from corotui.source.releases import release_for
+from corotui.source.oldest_release import release_for
 
 
 def affected_nodes(finding: Finding) -> set[str]:

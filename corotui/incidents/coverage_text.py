@@ -7,26 +7,9 @@ from collections.abc import Iterator
 
 from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.incidents.model import IncidentReport, OptionalRecord, UnreadRecord
+from corotui.logs.gap_text import GAPS_OF_FILE, gap_text
 from corotui.logs.model import GapKind, LogGap, NodeLogs
 
-_GAPS = {
-    GapKind.UNREACHABLE: "could not be read: {detail}",
-    GapKind.NO_PRIVILEGES: "was read without root privileges, so lines may be missing",
-    GapKind.NO_LOG: "has no readable log",
-    GapKind.VOLATILE_JOURNAL: "keeps its journal only in memory, so a reboot erases it",
-    GapKind.TRUNCATED: "{detail} was read only in part, because of a limit",
-    GapKind.UNREADABLE: "{detail}",
-    GapKind.YEAR_ASSUMED: "the year is assumed: {detail}",
-    GapKind.ZONE_ASSUMED: "the time zone is assumed: {detail}",
-    GapKind.CUT_LINES: (
-        "lines in {detail} were cut off, as by a pager, so events are missing. "
-        "Export the log again with `journalctl --no-pager --full`"
-    ),
-    GapKind.NOT_UNDERSTOOD: (
-        "corotui did not understand {detail}, so events may be missing. "
-        "Use the original log, or export it with `journalctl -o short-iso-precise`"
-    ),
-}
 _RECORDS = {
     OptionalRecord.FENCE_HISTORY: "the fencing history",
     OptionalRecord.CONFIGURATION: "the changes of Pacemaker's configuration",
@@ -34,8 +17,6 @@ _RECORDS = {
     OptionalRecord.FILES: "the changed files",
     OptionalRecord.LOGINS: "the logins",
 }
-_OF_FILE = (GapKind.CUT_LINES, GapKind.NOT_UNDERSTOOD)
-"""Gaps that all nodes in a file share. They are reported once, as a warning."""
 
 
 def coverage_text(report: IncidentReport) -> list[str]:
@@ -58,14 +39,8 @@ def _node_coverage(logs: NodeLogs, folder: str) -> Iterator[str]:
     elif not logs.gaps:
         yield f"{logs.node}: no log"
     for gap in logs.gaps:
-        if gap.kind not in _OF_FILE:
+        if gap.kind not in GAPS_OF_FILE:
             yield f"{logs.node}: {gap_text(gap)}"
-
-
-def gap_text(gap: LogGap) -> str:
-    """Describe one gap."""
-    text = _GAPS[gap.kind].format(detail=gap.detail)
-    return f"Warning: {text}." if gap.kind in _OF_FILE else text
 
 
 def unread_text(unread: UnreadRecord) -> str:
@@ -85,5 +60,5 @@ def has_unread_lines(report: IncidentReport) -> bool:
 
 
 def _file_gaps(report: IncidentReport) -> list[LogGap]:
-    gaps = [gap for logs in report.nodes for gap in logs.gaps if gap.kind in _OF_FILE]
+    gaps = [gap for logs in report.nodes for gap in logs.gaps if gap.kind in GAPS_OF_FILE]
     return list(dict.fromkeys(gaps))

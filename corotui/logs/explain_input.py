@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
 from corotui.errors import FileError
-from corotui.logs.files import walk_path
 from corotui.logs.formats import parse_line
 from corotui.logs.layouts import FileRole, is_wanted, role_of
 from corotui.logs.limits import InputLimitError
@@ -15,7 +14,7 @@ from corotui.logs.model import GapKind, LogGap
 from corotui.logs.parser import PROGRAMS
 from corotui.logs.reader import LogReader
 from corotui.logs.text_input import decode_line, read_chunks, split_lines
-from corotui.logs.unpack import DAMAGE, FileWalk, OpenFile, UnreadableFile, describe_damage
+from corotui.logs.unpack import DAMAGE, FileWalk, OpenFile, UnreadableFile, describe_damage, walk_path
 
 _SAMPLE = 1 << 16
 _MAX_REVERSED = 32 << 20

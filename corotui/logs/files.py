@@ -5,8 +5,6 @@ from __future__ import annotations
 import json
 import posixpath
 import re
-import sys
-import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -38,9 +36,9 @@ from corotui.logs.unpack import (
     UnreadableFile,
     WalkItem,
     describe_damage,
+    walk_path,
 )
 
-STDIN_NAME = "stdin"
 _MAX_GAPS = 50
 _MAX_REPORT_BLOCKS = 256  # as `doctor --from`, which reads reports of up to 256 MiB
 _STACK_PROGRAMS = ("corosync", "pacemaker", "crmd", "pengine", "stonith", "sbd", "pmxcfs", "pve-ha", "watchdog-mux")
@@ -84,13 +82,6 @@ def read_logs(paths: Sequence[str], zone: tzinfo | None = None) -> LogSet:
         reasons = "".join(f"{gap.detail}. " for gap in reader.gaps[:3])
         raise FileError(", ".join(paths[:5]), f"no readable log was found. {reasons}{_EXPORT_HINT}")
     return reader.log_set(zone)
-
-
-def walk_path(walk: FileWalk, path: str) -> Iterator[WalkItem]:
-    """Walk through a path from the command line. The path "-" is standard input."""
-    if path == "-":
-        return walk.stream(sys.stdin.buffer, ArchivePlace(STDIN_NAME, PurePosixPath(), time.time(), is_named=True))
-    return walk.path(path)
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,16 +5,11 @@ from __future__ import annotations
 import re
 from datetime import date, datetime, timedelta, tzinfo
 from datetime import time as time_of_day
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
+from corotui.cluster.phrasing import TIME_FORMS
 from corotui.errors import UsageError
 from corotui.logs.timestamps import DAY, parse_stamp, parse_zone
-
-TIME_FORMS: Final = (
-    "03:12 (most recent occurrence), 2h (2 hours ago; also s, m, d, w), yesterday, 2026-12-19, '2026-12-19 03:12' "
-    "or a timestamp from a log"
-)
-"""The formats that `parse_past` accepts, for use in help text."""
 
 _MAX_TEXT = 100
 _UNIT_NAMES = {

@@ -15,6 +15,8 @@ from itertools import accumulate, compress
 _DIGITS = b"0123456789abcdef"
 _BY_FREQUENCY = b" 0123456789:.-[]/=estronidacmlupfhgbyvkwxT+_"
 """The most frequent bytes of a system log, in descending order."""
+_SMALL_INPUT = 1 << 16
+"""Up to this many bytes, searching for each phrase takes less time than compiling the pattern."""
 
 
 def shape_of(text: bytes) -> bytes:
@@ -27,7 +29,11 @@ class PhraseSearch:
 
     def __init__(self, phrases: Iterable[str]) -> None:
         self._phrases = {phrase.encode() for phrase in phrases}
-        self._in_line = _compile(self._phrases)
+        self._selected_bytes = 0
+
+    @cached_property
+    def _in_line(self) -> re.Pattern[bytes]:
+        return _compile(self._phrases)
 
     @cached_property
     def _in_shape(self) -> re.Pattern[bytes]:
@@ -35,7 +41,12 @@ class PhraseSearch:
 
     def select(self, lines: Collection[bytes]) -> set[bytes]:
         """Return those of the lines that contain a phrase."""
-        return set(filter(self._in_line.search, lines))
+        self._selected_bytes += sum(map(len, lines))
+        if self._selected_bytes > _SMALL_INPUT:
+            return set(filter(self._in_line.search, lines))
+        text = b"\n".join(lines)
+        present = [phrase for phrase in self._phrases if phrase in text]
+        return {line for line in lines if any(phrase in line for phrase in present)}
 
     def line_starts(self, data: bytes) -> Iterator[int]:
         """Yield the position of each line that contains a phrase. `data` must end with a line feed."""

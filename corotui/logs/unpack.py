@@ -7,6 +7,7 @@ import gzip
 import lzma
 import os
 import re
+import sys
 import tarfile
 import time
 import zipfile
@@ -317,3 +318,13 @@ class _ForwardOnly:
 
     def seekable(self) -> bool:
         return True
+
+
+STDIN_NAME = "stdin"
+
+
+def walk_path(walk: FileWalk, path: str) -> Iterator[WalkItem]:
+    """Walk through a path from the command line. The path "-" is standard input."""
+    if path == "-":
+        return walk.stream(sys.stdin.buffer, ArchivePlace(STDIN_NAME, PurePosixPath(), time.time(), is_named=True))
+    return walk.path(path)

@@ -11,15 +11,12 @@ import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
-from importlib import resources
 from pathlib import Path
 from typing import Any
 
-from corotui.cluster.model import Cluster, Install, InstallMethod
-from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.conf.version import Version, version_or_none
+from corotui.cluster.model import Cluster, Install
+from corotui.conf.version import version_or_none
 from corotui.errors import RefusedError, UsageError
-from corotui.facts.model import NodeFacts
 
 COMPONENTS = ("libqb", "kronosnet", "corosync", "corosync-qdevice")
 _NEEDS = {1: ("corosync",), 2: ("libqb", "corosync"), 3: ("libqb", "kronosnet", "corosync")}
@@ -161,7 +158,7 @@ def required_components(version: str) -> tuple[str, ...]:
 @cache
 def read_manifest() -> Manifest:
     """Return the manifest that is shipped with corotui."""
-    data = tomllib.loads(resources.files("corotui.source").joinpath("releases.toml").read_text("utf-8"))
+    data = tomllib.loads(Path(__file__).with_name("releases.toml").read_text("utf-8"))
     components = data["component"]
     releases = [_release(entry, components[entry["component"]]) for entry in data["release"]]
     releases.sort(
@@ -319,29 +316,3 @@ def selectable_versions(install: Install) -> tuple[str, ...]:
 
 def _own(install: Install) -> tuple[Release, ...]:
     return tuple(own_release(archive.url, archive.sha256) for archive in install.archives)
-
-
-def release_for(facts: Mapping[str, NodeFacts], install: Install) -> Version:
-    """Return the oldest corosync release that is installed, or will be installed, on any node.
-
-    The editor, the checks, the planners and the doctor use this release, because all nodes share one corosync.conf. An
-    older release rejects newer options, so a file that is valid for the oldest release is valid for all. A node without
-    corosync is assumed to get the release that is built from source or, when installing from packages, the same release
-    as the other nodes. Returns DEFAULT_RELEASE if nothing is known.
-    """
-    releases = [node.corosync.release for node in facts.values() if node.corosync.release is not None]
-    if not facts or any(not node.corosync.version for node in facts.values()):
-        planned = _release_to_build(install)
-        if planned is not None:
-            releases.append(planned)
-    return min(releases, default=DEFAULT_RELEASE)
-
-
-def _release_to_build(install: Install) -> Version | None:
-    """Return the corosync version to be built, or None if nothing is built or the version is unknown."""
-    if install.method is not InstallMethod.SOURCE:
-        return None
-    try:
-        return version_or_none(releases_to_build(install)[-1].version)
-    except (RefusedError, UsageError):
-        return version_or_none(install.version)  # the build reports the invalid settings later

@@ -23,9 +23,10 @@ from corotui.doctor.incident_findings import RECENT, missing_logs, unread_logs, 
 from corotui.doctor.past_events import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
 from corotui.doctor.report import Bundle, PastChange
 from corotui.errors import CorotuiError, WorkError, is_known_error, known_errors
-from corotui.incidents.coverage_text import gap_text, unread_text, unreadable_nodes
+from corotui.incidents.coverage_text import unread_text, unreadable_nodes
 from corotui.incidents.live import SlowNodePolicy, find_incidents
 from corotui.incidents.model import Incident, IncidentReport, LoggedChange
+from corotui.logs.gap_text import gap_text
 from corotui.ring import query as ring_query
 from corotui.ring.expected import names_from_conf
 from corotui.ring.history.store import latest_events

@@ -19,7 +19,7 @@ from corotui.facts.model import IpAddress, IpNetwork, NodeFacts
 from corotui.network.model import Endpoint, LinkProposal
 from corotui.network.probing.observations import configured_paths, node_of
 from corotui.network.proposals import evaluate_network, propose_links, why_not_redundant, widened
-from corotui.source.releases import release_for
+from corotui.source.oldest_release import release_for
 from corotui.workflow.state import WorkflowState
 
 

@@ -24,7 +24,7 @@ from corotui.network.probing.observations import (
     proposed_paths,
 )
 from corotui.network.probing.observe import STEPS, TIMEOUT, observe
-from corotui.source.releases import release_for
+from corotui.source.oldest_release import release_for
 from corotui.ssh.fanout import Shells, on_each
 from corotui.workflow.link_selection import conf_with_links, proposed_conf
 from corotui.workflow.local_state import LocalState

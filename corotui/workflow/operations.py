@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from corotui.conf.version import Version
 from corotui.ring.expected import ExpectedRing, expected_ring
-from corotui.source.releases import release_for
+from corotui.source.oldest_release import release_for
 from corotui.workflow.state import WorkflowState
 from corotui.workflow.state_store import StateStore
 

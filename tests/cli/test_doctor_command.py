@@ -11,6 +11,7 @@ import pytest
 
 from corotui.cli import exit_codes
 from corotui.cli.commands import doctor
+from corotui.cli.diagnosis import diagnosis_exit_code, print_diagnosis
 from corotui.cli.main import main
 from corotui.cli.output import Output
 from corotui.cluster.events import ProgressState
@@ -39,7 +40,7 @@ STOPPED = Finding(
 
 
 def printed(capsys: pytest.CaptureFixture[str], *findings: Finding) -> str:
-    doctor._print_findings(findings, 1.2, Output(json=False))
+    print_diagnosis(findings, 1.2, Output(json=False))
     return capsys.readouterr().out
 
 
@@ -96,7 +97,7 @@ def test_node_option_without_fix_is_usage_error(capsys: pytest.CaptureFixture[st
     ],
 )
 def test_exit_code_reflects_worst_finding(findings: tuple[Finding, ...], code: int) -> None:
-    assert doctor._exit_code(findings) == code
+    assert diagnosis_exit_code(findings) == code
 
 
 @dataclass

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from corotui.conf.check import CODES
+from corotui.conf.codes import CODES
 from tests.support.command_line import CommandLine
 from tests.support.log_forms import CUTS, ENTRY_FORMS, TEXT_FORMS
 

@@ -218,7 +218,7 @@ def test_user_is_prompted_to_override_a_refusal_unless_yes_is_given(
 
     for module in ("output", "prompts", "gate"):
         monkeypatch.setattr(f"corotui.cli.{module}.has_terminal", lambda: True)
-    monkeypatch.setattr("corotui.cli.output.read_line", decline)
+    monkeypatch.setattr("corotui.cli.terminal_input.read_line", decline)
     stderr = run("key", "rotate", "-C", directory.path, "--quiet", *(["--yes"] if yes else []), code=4).err
     assert "--allow-quorum-loss" in stderr
     assert ("[y/N]" in stderr) is not yes

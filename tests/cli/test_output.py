@@ -9,6 +9,7 @@ import pytest
 
 from corotui.cli.main import main
 from corotui.cli.output import Output, action_text, colour_marks, finding_lines
+from corotui.cli.terminal_input import prompt_text
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Evidence, Finding, Remedy, RemedyAction, RollOut, Severity
 from corotui.ssh.prompts import Secret
 from tests.support.command_line import CommandLine
@@ -120,11 +121,11 @@ async def test_message_during_prompt_appears_above_prompt(monkeypatch: pytest.Mo
             assert screen.getvalue().endswith(f"\r{line}\nTrust this host key? ")
         return Secret.from_text("yes")
 
-    monkeypatch.setattr("corotui.cli.output.read_line", read_line)
+    monkeypatch.setattr("corotui.cli.terminal_input.read_line", read_line)
     for name in ("stdout", "stderr"):
         monkeypatch.setattr(sys, name, screen)
     out.show_status("  querying ...")
-    assert await out.prompt("Trust this host key? ") == "yes"
+    assert await prompt_text(out, "Trust this host key? ") == "yes"
     out.show_status("  connecting ...")
     assert screen.getvalue().rstrip().endswith("  connecting ...")
 

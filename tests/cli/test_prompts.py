@@ -21,7 +21,7 @@ from tests.support.terminal import terminal
 def prompter(monkeypatch: pytest.MonkeyPatch) -> TerminalPrompter:
     """A prompter on a terminal."""
     monkeypatch.setattr(prompts, "has_terminal", lambda: True)
-    monkeypatch.setattr("corotui.cli.output.hidden_typing", nullcontext)
+    monkeypatch.setattr("corotui.cli.terminal_input.hidden_typing", nullcontext)
     return TerminalPrompter(Output(json=False))
 
 
@@ -33,7 +33,7 @@ def answer(monkeypatch: pytest.MonkeyPatch, *lines: str | None) -> None:
         line = next(rest)
         return None if line is None else Secret.from_text(line)
 
-    monkeypatch.setattr("corotui.cli.output.read_line", typed)
+    monkeypatch.setattr("corotui.cli.terminal_input.read_line", typed)
 
 
 @pytest.mark.parametrize(
@@ -93,7 +93,7 @@ async def test_confirm_flushes_plan_before_prompt(monkeypatch: pytest.MonkeyPatc
         assert pipe.getvalue() == b"the plan\n"
         return Secret.from_text("y")
 
-    monkeypatch.setattr("corotui.cli.output.read_line", typed)
+    monkeypatch.setattr("corotui.cli.terminal_input.read_line", typed)
     monkeypatch.setattr("sys.stdout", io.TextIOWrapper(pipe))
     out.data("the plan")
     await confirm(out, "Do this?", yes=False, refusal="Not applied.")
@@ -176,6 +176,7 @@ def test_stop_request_cancels_queued_prompts() -> None:
 MESSAGE_DURING_PROMPT_PROGRAM = """
 import asyncio, signal, sys
 from corotui.cli.output import Output
+from corotui.cli.terminal_input import prompt_text
 
 async def main():
     out = Output(json=False)
@@ -186,7 +187,7 @@ async def main():
         sys.stderr.flush()
 
     asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, print_message)
-    print("It is", repr(await out.prompt("Sure? ")))
+    print("It is", repr(await prompt_text(out, "Sure? ")))
 
 asyncio.run(main())
 """

@@ -11,7 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.conf import edit
-from corotui.conf.check import CODES, apply_fixes, check
+from corotui.conf.check import apply_fixes, check
+from corotui.conf.codes import CODES
 from corotui.conf.convert import convert
 from corotui.conf.diagnostic import Diagnostic
 from corotui.conf.document import conf_nodes, member_addresses, parse

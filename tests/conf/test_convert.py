@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from corotui.conf.check import REASONS, check
+from corotui.conf.check import check
+from corotui.conf.codes import REASONS
 from corotui.conf.convert import convert
 from corotui.conf.document import Document, conf_nodes, option_value, parse
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf

@@ -21,7 +21,7 @@ from corotui.cli.commands.metrics import ring_metrics
 from corotui.cli.commands.reference import command_schema
 from corotui.cli.definitions import COMMANDS, console_parser
 from corotui.cli.parser import subcommands
-from corotui.conf.check import CODES
+from corotui.conf.codes import CODES
 from corotui.console.keymap.actions import ACTIONS
 from corotui.console.keymap.entries import OLD_KEYS
 from corotui.directory.directory import Directory

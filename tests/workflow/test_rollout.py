@@ -29,7 +29,7 @@ from corotui.rollout.model import KeyChoice, Outcome, PlanOptions, RolloutStatus
 from corotui.rollout.overrides import Overrides
 from corotui.rollout.qdevice.execute import DeviceChange
 from corotui.rollout.qdevice.plan import DeviceRequest
-from corotui.source.releases import release_for
+from corotui.source.oldest_release import release_for
 from corotui.ssh.fanout import Shells
 from corotui.workflow.findings import conf_findings
 from corotui.workflow.next_action import NextActionKind, main_action, run_action

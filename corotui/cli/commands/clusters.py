@@ -9,9 +9,9 @@ from pathlib import Path
 
 from corotui.cli import exit_codes
 from corotui.cli.node_arguments import listed_nodes, node_lines, with_login
-from corotui.cli.output import Output
+from corotui.cli.output import Output, print_note
 from corotui.cli.prompts import TerminalPrompter
-from corotui.cli.session import open_workflow, print_note
+from corotui.cli.session import open_workflow
 from corotui.cli.steps import StepReporter
 from corotui.cluster.commands import command
 from corotui.cluster.destination import is_named_by_address, parse_destination

@@ -5,47 +5,47 @@ from __future__ import annotations
 import argparse
 import difflib
 import json
-import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
 from corotui.cli import exit_codes
-from corotui.cli.commands.explain import explain_all, explain_name
+from corotui.cli.conf_files import (
+    chosen_release,
+    conf_path,
+    print_changes,
+    read_conf,
+    read_input,
+    require_files,
+    unknown_option,
+)
+from corotui.cli.option_help import explain_all, explain_name
 from corotui.cli.output import Output
-from corotui.conf.check import apply_fixes, check, new_diagnostics, older_release, secondary_diagnostics
-from corotui.conf.consensus import with_matching_consensus
-from corotui.conf.constants import DEFAULT_RELEASE
+from corotui.conf.check import apply_fixes, check, secondary_diagnostics
 from corotui.conf.convert import convert, find_refusals
 from corotui.conf.diagnostic import Diagnostic
-from corotui.conf.document import Document, conf_nodes, member_addresses, parse
-from corotui.conf.edit import format_document, set_key, unset_key
+from corotui.conf.document import Document, conf_nodes, member_addresses
+from corotui.conf.edit import format_document
 from corotui.conf.effects import ConfEffects, compute_effects
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.host import HOST_KEYS, Host, host_from_json
 from corotui.conf.lint.context import Environment
-from corotui.conf.options import find_by_map_key, similar_names
-from corotui.conf.semantic_diff import ConfDiff, diff_documents
+from corotui.conf.options import find_by_map_key
+from corotui.conf.semantic_diff import diff_documents
 from corotui.conf.severity import Severity
-from corotui.conf.size import MAX_CONF_SIZE, check_conf_size
 from corotui.conf.syntax import to_display
 from corotui.conf.verdict import Verdict, predict_verdict
-from corotui.conf.version import Version, parse_version
-from corotui.directory.directory import Directory
-from corotui.directory.files import os_error_text, read_limited, write_atomic
-from corotui.errors import CorotuiError, FileError, RefusedError, UsageError
+from corotui.directory.files import write_atomic
+from corotui.errors import CorotuiError, FileError, UsageError
 
 _MAX_FACTS_SIZE = 4 << 20  # bytes
 
 
-async def conf(args: argparse.Namespace, out: Output) -> int:
+def conf(args: argparse.Namespace, out: Output) -> int:
     """Run a subcommand of `corotui conf` and return the exit code."""
     subcommands = {
         "check": _check,
         "get": _get,
-        "set": _set,
-        "unset": _set,
         "explain": _explain,
         "new": _new,
         "diff": _diff,
@@ -55,15 +55,10 @@ async def conf(args: argparse.Namespace, out: Output) -> int:
     return subcommands[args.what](args, out)
 
 
-def _release(args: argparse.Namespace) -> Version:
-    """Return the corosync release given by --corosync, or the default. Raises UsageError for an invalid version."""
-    return DEFAULT_RELEASE if args.corosync is None else parse_version(args.corosync)
-
-
 def _check(args: argparse.Namespace, out: Output) -> int:
-    release = _release(args)
+    release = chosen_release(args)
     if args.fix:
-        _require_files(args.files)
+        require_files(args.files)
     facts = _load_host_facts(args.facts, out) if args.facts else None
     code = 0
     for path in args.files:
@@ -106,7 +101,7 @@ def _check(args: argparse.Namespace, out: Output) -> int:
 
 def _load_host_facts(path: str, out: Output) -> Host:
     try:
-        value = json.loads(_read_input(path, _MAX_FACTS_SIZE))
+        value = json.loads(read_input(path, _MAX_FACTS_SIZE))
     except json.JSONDecodeError as error:
         raise FileError(path, f"invalid JSON: {error.msg} at column {error.colno}", line=error.lineno) from error
     except (ValueError, RecursionError) as error:
@@ -171,7 +166,7 @@ def _print_effects(effects: ConfEffects, out: Output) -> None:
 
 def _get(args: argparse.Namespace, out: Output) -> int:
     """Print the value that corosync.conf sets for a cmap key, or the values of all cmap keys with that prefix."""
-    entries = read_conf(_conf_path(args.file)).cmap(_release(args)).entries
+    entries = read_conf(conf_path(args.file)).cmap(chosen_release(args)).entries
     values = {key: to_display(str(entry.value)) for key, entry in sorted(entries.items())}
     if args.key != "totem.key":  # the key is a secret, so print it only on explicit request
         values.pop("totem.key", None)
@@ -179,7 +174,7 @@ def _get(args: argparse.Namespace, out: Output) -> int:
     chosen = {key: value for key, value in values.items() if f"{key}.".startswith(f"{args.key}.".lstrip("."))}
     if not chosen:
         option = find_by_map_key(args.key)
-        default = option.default_in(_release(args)) if option else ""
+        default = option.default_in(chosen_release(args)) if option else ""
         step = f"The default is {default}." if default else ""
         raise CorotuiError(f"{args.file} does not set {args.key or 'any option'}", changed="", next_step=step)
     out.document({"values": chosen})
@@ -187,79 +182,20 @@ def _get(args: argparse.Namespace, out: Output) -> int:
     return exit_codes.DONE
 
 
-def _set(args: argparse.Namespace, out: Output) -> int:
-    """Set or remove an option in corosync.conf. A change that would introduce a new error is not written."""
-    _require_files([args.file])
-    directory = Directory.open(args.file) if Path(args.file).is_dir() else None
-    release = _release(args)
-    with nullcontext() if directory is None else directory.lock("conf"):
-        old = read_conf(_conf_path(args.file))
-        if args.what == "unset":
-            new = unset_key(old, args.key, release).document
-            if new == old and find_by_map_key(args.key) is None:
-                raise _unknown_option(args.key)
-        elif find_by_map_key(args.key) is None:
-            raise _unknown_option(args.key)
-        else:
-            new = set_key(old, args.key, args.value, release).document
-        # Most checks do not run on a file for an older corosync, unless that release is specified.
-        older = older_release(old) if args.corosync is None else None
-        releases = [release] if older is None else [release, older]
-        if args.what == "set":
-            new = with_matching_consensus(old, new, releases[-1])
-        introduced = new_diagnostics(old, new, releases)
-        for diagnostic in introduced:
-            if diagnostic.severity is Severity.ERROR:
-                raise RefusedError(diagnostic.message, next_step=diagnostic.why)
-        if new != old:
-            if directory is None:
-                write_atomic(Path(args.file), new.data)
-            else:
-                directory.write_conf(new.data)
-    diff = diff_documents(old, new, release=release)
-    out.document({**diff.to_json(), "refused": {}})
-    _print_changes(diff, out)
-    for diagnostic in introduced:
-        if diagnostic.severity is Severity.WARNING:
-            out.important(f"{out.mark(diagnostic.severity)} {diagnostic.message} {diagnostic.why}".rstrip())
-    if diff.changes and directory is not None:
-        out.info(f"Run `corotui apply {args.file}` to apply the change to the nodes.")
-    return exit_codes.DONE
-
-
-def _require_files(paths: Sequence[str]) -> None:
-    if "-" in paths:
-        raise UsageError("Standard input cannot be modified", next_step="Save the input to a file first.")
-
-
-def _conf_path(path: str) -> str:
-    """Return the path of corosync.conf. The argument is either the file itself or a cluster directory."""
-    return str(Path(path) / "corosync.conf") if Path(path).is_dir() else path
-
-
-def _unknown_option(name: str) -> UsageError:
-    similar = " or ".join(similar_names(name))
-    step = f"Did you mean {similar}? " if similar else ""
-    return UsageError(
-        f"{name} is not an option in any corosync release",
-        next_step=f"{step}Run `corotui conf explain --all` to list all options.",
-    )
-
-
 def _explain(args: argparse.Namespace, out: Output) -> int:
-    release = _release(args)
+    release = chosen_release(args)
     if args.all:
         explain_all(release, out)
     elif not args.key:
         raise UsageError("No option was specified.", next_step="Specify an option such as token, or use --all.")
     elif not explain_name(args.key, release, out):
-        raise _unknown_option(args.key)
+        raise unknown_option(args.key)
     return 0
 
 
 def _new(args: argparse.Namespace, out: Output) -> int:
     nodes = tuple(_parse_nodes(args.nodes))
-    spec = ClusterSpec(args.cluster, nodes, _release(args), not args.no_crypto, tuple(args.network), args.cloud)
+    spec = ClusterSpec(args.cluster, nodes, chosen_release(args), not args.no_crypto, tuple(args.network), args.cloud)
     return _print_conf(generate_conf(spec), out, {})
 
 
@@ -274,24 +210,15 @@ def _parse_nodes(texts: Iterable[str]) -> Iterator[NodeSpec]:
 
 def _diff(args: argparse.Namespace, out: Output) -> int:
     old, new = (read_conf(path) for path in args.files)
-    diff = diff_documents(old, new, release=_release(args))
-    release = _release(args) if args.corosync else None
+    diff = diff_documents(old, new, release=chosen_release(args))
+    release = chosen_release(args) if args.corosync else None
     refused = {path: find_refusals(file, release) for path, file in zip(args.files, (old, new), strict=True)}
     code = exit_codes.FAILED if any(refused.values()) else exit_codes.DONE
     out.document({**diff.to_json(), "refused": refused})
     _print_refusals(refused, out)
     if diff.changes or code == exit_codes.DONE:
-        _print_changes(diff, out)
+        print_changes(diff, out)
     return code
-
-
-def _print_changes(diff: ConfDiff, out: Output) -> None:
-    for change in diff.changes:
-        values = "" if change.old is change.new is None else f": {change.old or '-'} -> {change.new or '-'}"
-        why = [f"         {change.why}"] if change.why else []
-        out.lines([f"{change.apply_method:8} {change.what}{values}", *why])
-    needs = f"Applying these changes requires {diff.apply_method_text}."
-    out.data(needs if diff.changes else "There are no changes that affect corosync.")
 
 
 def _print_refusals(refused: Mapping[str, Sequence[Diagnostic]], out: Output) -> None:
@@ -309,7 +236,7 @@ def _diagnostic_line(diagnostic: Diagnostic, file: str, out: Output) -> str:
 def _convert(args: argparse.Namespace, out: Output) -> int:
     document = read_conf(args.files[0])
     nodes = list(_parse_nodes(args.nodes))
-    conversion = convert(document, release=_release(args), names=parse_names(args.name, document), nodes=nodes)
+    conversion = convert(document, release=chosen_release(args), names=parse_names(args.name, document), nodes=nodes)
     for entry in conversion.report:
         place = f"line {entry.line}: " if entry.line else ""
         out.info(f"{entry.what:8} {place}{entry.text} - {entry.why}")
@@ -331,23 +258,6 @@ def _print_conf(data: bytes, out: Output, extra: dict[str, object]) -> int:
     out.document({**extra, "conf": data.decode("utf-8", "replace")})
     out.file(data)
     return 0
-
-
-def read_conf(path: str) -> Document:
-    """Parse a corosync.conf; "-" is standard input. Raises FileError if it cannot be read or is too large."""
-    data = _read_input(path, MAX_CONF_SIZE)
-    check_conf_size(data, path)
-    return parse(data)
-
-
-def _read_input(path: str, limit: int) -> bytes:
-    try:
-        if path == "-":
-            return read_limited(sys.stdin.buffer, limit, path)
-        with Path(path).open("rb") as file:
-            return read_limited(file, limit, path)
-    except OSError as error:
-        raise FileError(path, f"cannot be read: {os_error_text(error)}") from error
 
 
 def parse_names(texts: Iterable[str], document: Document) -> dict[str, str]:

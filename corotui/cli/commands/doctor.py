@@ -10,17 +10,15 @@ from dataclasses import replace
 from pathlib import Path
 
 from corotui.cli import exit_codes
+from corotui.cli.diagnosis import check_options, diagnosis_exit_code, print_diagnosis
 from corotui.cli.gate import Change, Gate, options_from, overrides_from
 from corotui.cli.host import offer_to_save, open_cluster
 from corotui.cli.output import Output
 from corotui.cli.plan_output import outage_lines, print_plan
 from corotui.cli.session import exit_code
-from corotui.cluster.finding import NODE_UNREACHABLE, Finding, RollOut, Severity
+from corotui.cluster.finding import Finding, RollOut
 from corotui.cluster.phrasing import format_count, format_datetime
 from corotui.directory.files import write_private
-from corotui.doctor.causes.services import DISABLED
-from corotui.doctor.diagnose import CAUSE_COUNT
-from corotui.doctor.from_files import diagnose_files
 from corotui.doctor.remedies import with_related_fixes
 from corotui.doctor.report import render_page, write_document
 from corotui.errors import CorotuiError, RefusedError, UsageError, is_known_error, known_errors
@@ -34,16 +32,7 @@ from corotui.workflow.workflow import Workflow
 
 async def doctor(args: argparse.Namespace, out: Output) -> int:
     """Diagnose the cluster, apply a fix if --fix is given, and print the findings."""
-    if args.node is not None and args.fix is None:
-        raise UsageError("--node requires --fix. A diagnosis always examines all nodes.", changed="")
-    options = {"--from": args.files, "--at": args.at, "--fix": args.fix, "--prove": args.prove}
-    options["--run-agents"] = args.run_agents
-    options["--fence-devices"] = args.fence_devices
-    given = [option for option, value in options.items() if value]
-    if given[1:] and given[0] in ("--from", "--at"):
-        raise UsageError(f"{given[1]} cannot be combined with {given[0]}.", changed="")
-    if args.files:
-        return await _diagnose_files(args.files, out)
+    check_options(args)
     at = None if args.at is None else parse_past(args.at, time.time())
     failed = interrupted = False
     async with open_cluster(args, out, evaluate=bool(args.prove or args.fix)) as workflow:
@@ -71,41 +60,10 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         if not findings:
             out.data(f"The recorded history and the nodes' logs show no problem at {format_datetime(at)}.")
         return exit_codes.DONE
-    _print_findings(findings, time.monotonic() - began, out)
+    print_diagnosis(findings, time.monotonic() - began, out)
     if interrupted:
         return exit_codes.INTERRUPTED
-    return _exit_code(findings) or (exit_codes.FAILED if failed else exit_codes.DONE)
-
-
-async def _diagnose_files(paths: Sequence[str], out: Output) -> int:
-    """Diagnose from a corotui report, a CIB or support archives, and return the exit code."""
-    began = time.monotonic()
-    diagnosis = await diagnose_files(paths)
-    out.data(diagnosis.title)
-    _print_findings(diagnosis.findings, time.monotonic() - began, out, source=diagnosis.source, limits=diagnosis.limits)
-    for sentence in diagnosis.limits:
-        out.info(sentence)
-    return _exit_code(diagnosis.findings)
-
-
-def _print_findings(
-    findings: Sequence[Finding], seconds: float, out: Output, *, source: str = "", limits: Sequence[str] = ()
-) -> None:
-    """Print the findings, errors first. `source` describes the files that were examined, or is "" for live nodes."""
-    errors = [finding for finding in findings if finding.severity is Severity.ERROR]
-    less_urgent = [finding for finding in findings if finding.severity is not Severity.ERROR]
-    counts = {"looked_at": CAUSE_COUNT, "seconds": round(seconds, 1)}
-    is_complete = not any(finding.code == "pacemaker-unknown" for finding in findings)
-    out.document({"healthy": is_complete and not errors, **counts, "findings": findings, "limits": list(limits)})
-    summary = f"Checked {source or format_count(CAUSE_COUNT, 'possible cause')} in {seconds:.1f} s."
-    if all(finding.code == DISABLED and finding.severity is Severity.INFO for finding in findings):
-        out.data(f"{out.mark('ok')} No problems found. {summary}")
-        out.findings(findings, title="")
-        return
-    out.findings(errors, certainty=True)
-    out.findings(less_urgent, certainty=True, title="Less urgent:" if errors else None)
-    fixable = not source and any(remedy.is_automatic for finding in findings for remedy in finding.remedies)
-    out.info(f"{summary} Use `--fix CODE` to review and apply a fix." if fixable else summary)
+    return diagnosis_exit_code(findings) or (exit_codes.FAILED if failed else exit_codes.DONE)
 
 
 def _select_findings(findings: Sequence[Finding], code: str, node: str | None) -> tuple[Finding, ...]:
@@ -195,13 +153,6 @@ async def _attempt(work: Awaitable[None], out: Output) -> bool:
             out.important(str(error))
         return False
     return True
-
-
-def _exit_code(findings: Sequence[Finding]) -> int:
-    if any(finding.code == NODE_UNREACHABLE for finding in findings):
-        return exit_codes.UNREACHABLE
-    failed = any(finding.severity is Severity.ERROR for finding in findings)
-    return exit_codes.FAILED if failed else exit_codes.DONE
 
 
 async def report(args: argparse.Namespace, out: Output) -> int:

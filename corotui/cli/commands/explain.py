@@ -11,16 +11,15 @@ from itertools import chain
 
 from corotui import messages
 from corotui.cli import exit_codes
+from corotui.cli.option_help import explain_name
 from corotui.cli.output import Output
 from corotui.cluster.phrasing import format_count
 from corotui.conf import options
-from corotui.conf.check import CODES, REASONS
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.conf.version import Version
 from corotui.doctor.pasted_status import explain_status
 from corotui.errors import CorotuiError
-from corotui.incidents.coverage_text import gap_text
 from corotui.logs.explain_input import ExplainInput
+from corotui.logs.gap_text import gap_text
 from corotui.logs.sequence import as_outage
 from corotui.logs.summary import LoggedMessage, LogSummary, explain_log_line, summarize_blocks
 from corotui.messages import ExplainedMessage
@@ -35,7 +34,7 @@ _FILE_NAME = re.compile(r"\.{0,2}/\S*|\S+\.(?:log|txt|gz|bz2|xz|zip|tar|tgz|csv|
 _INCIDENT_HINT = "This log contains an incident. For its cause, run `corotui why --from FILE...` on all nodes' logs."
 
 
-async def explain(args: argparse.Namespace, out: Output) -> int:
+def explain(args: argparse.Namespace, out: Output) -> int:
     """Explain the log message, code, option or term in the arguments, in files or on stdin. Return the exit code."""
     text = " ".join(args.text)
     source = ExplainInput()
@@ -163,29 +162,3 @@ def _lines(explanation: ExplainedMessage, out: Output, *, count: int = 1, varian
     head = f"{out.mark(message.severity)} {message.source_and_releases}: {explanation.title}{times}"
     others = (f"also: {sentence}" for sentence in variants)
     return [head, *(f"    {line}" for line in (*others, *message.describe()))]
-
-
-def explain_name(name: str, release: Version, out: Output) -> bool:
-    """Explain an option, all options of a section, or a diagnostic code. Return False if `name` is unknown.
-
-    An option can also be given as its cmap key, as printed by corosync-cmapctl: "totem.token (u32)".
-    """
-    key = name.partition(" (")[0].removeprefix("runtime.config.")
-    by_key = options.find_by_map_key(key)
-    if selected := (by_key,) if by_key else options.find_by_name(name.rstrip(" {")):
-        out.document({"options": selected})
-        out.lines(*(options.explain(option, release) for option in selected))
-    elif name in CODES:
-        doc = f"{CODES[name]}. {REASONS[name]}".removesuffix(". ")
-        out.document({"code": name, "doc": doc})
-        out.data(doc)
-    else:
-        return False
-    return True
-
-
-def explain_all(release: Version, out: Output) -> None:
-    """Explain every option and every diagnostic code."""
-    out.document({"options": options.ALL, "codes": CODES})
-    out.lines(*(options.explain(option, release) for option in options.ALL))
-    out.lines(["", "Diagnostic codes:", *(f"  {code:24} {doc}" for code, doc in CODES.items())])

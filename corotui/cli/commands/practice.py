@@ -16,9 +16,9 @@ from textwrap import wrap
 from corotui.cli import exit_codes
 from corotui.cli.console import exec_corotui
 from corotui.cli.definitions import COMMANDS
-from corotui.cli.output import Output
+from corotui.cli.output import Output, print_note
 from corotui.cli.prompts import prompt_yes_no
-from corotui.cli.session import open_workflow, print_note
+from corotui.cli.session import open_workflow
 from corotui.cluster.commands import quote
 from corotui.cluster.phrasing import format_age, format_count
 from corotui.errors import RefusedError, UsageError

@@ -20,7 +20,7 @@ from corotui.cli.parser import Parser
 from corotui.cli.schemas import load_schemas
 
 
-async def completion(args: argparse.Namespace, out: Output) -> int:
+def completion(args: argparse.Namespace, out: Output) -> int:
     """Print the completion script for a shell."""
     script = shell_script(args.shell)
     out.document({"shell": args.shell, "script": script})
@@ -28,7 +28,7 @@ async def completion(args: argparse.Namespace, out: Output) -> int:
     return exit_codes.DONE
 
 
-async def schema(args: argparse.Namespace, out: Output) -> int:
+def schema(args: argparse.Namespace, out: Output) -> int:
     """Print the JSON Schema of a command. The output is the same with and without --json."""
     Output(json=False).file(f"{json.dumps(command_schema(args.command), indent=2)}\n".encode())
     return exit_codes.DONE
@@ -51,7 +51,7 @@ def command_schema(command: str) -> dict[str, Any]:  # Any: JSON
     }
 
 
-async def man(args: argparse.Namespace, out: Output) -> int:
+def man(args: argparse.Namespace, out: Output) -> int:
     """Show a manual page with man(1), or print its source."""
     page = manual_page(args.command)
     out.document({"page": f"corotui-{args.command}" if args.command else "corotui", "source": page})
@@ -61,7 +61,7 @@ async def man(args: argparse.Namespace, out: Output) -> int:
     with tempfile.NamedTemporaryFile("w", suffix=".1", encoding="utf-8") as file:
         file.write(page)
         file.flush()
-        return subprocess.run(["man", file.name], check=False).returncode  # noqa: ASYNC221 - no other task is running
+        return subprocess.run(["man", file.name], check=False).returncode
 
 
 def manual_pages() -> dict[str, str]:

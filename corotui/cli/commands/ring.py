@@ -19,8 +19,8 @@ from pathlib import Path
 
 from corotui.cli import exit_codes
 from corotui.cli.host import open_cluster, reject_login_options
-from corotui.cli.output import Output
-from corotui.cli.session import open_workflow, print_note
+from corotui.cli.output import Output, print_note
+from corotui.cli.session import open_workflow
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_count, format_datetime
 from corotui.cluster.redaction import redact, redact_json

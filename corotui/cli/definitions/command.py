@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from importlib import import_module
+from inspect import iscoroutinefunction
 from types import ModuleType
 
 from corotui.cli import exit_codes
@@ -13,6 +14,7 @@ from corotui.cli.output import Output
 from corotui.cli.parser import Help, Parser
 
 AddArguments = Callable[[Parser], None]
+Condition = Callable[[argparse.Namespace], bool]
 
 EXIT_CODES = "Exit codes:\n" + "\n".join(f"  {code:<4} {meaning}" for code, meaning in exit_codes.MEANINGS.items())
 """The description of the exit codes, which is the last section of each command's help."""
@@ -27,15 +29,25 @@ class Command:
     """The module in `corotui.cli.commands` that implements the command, in a function of the same name."""
     help: Help
     add_arguments: AddArguments
+    other_modules: Mapping[str, Condition]
+    """The modules that replace `module` if the arguments meet a condition. Each has a function of the same name too."""
 
-    def load(self) -> ModuleType:
-        """Import the module that implements the command."""
-        return import_module(f"corotui.cli.commands.{self.module}")
+    def load(self, args: argparse.Namespace | None = None) -> ModuleType:
+        """Import the module that implements the command for these arguments."""
+        chosen = self.module
+        for module, condition in self.other_modules.items():
+            if args is not None and condition(args):
+                chosen = module
+        return import_module(f"corotui.cli.commands.{chosen}")
 
-    async def run(self, args: argparse.Namespace, out: Output) -> int:
-        """Run the command and return its exit code."""
-        implementation = getattr(self.load(), self.name.replace("-", "_"))
-        return int(await implementation(args, out))
+    def run(self, args: argparse.Namespace, out: Output) -> int:
+        """Run the command and return its exit code. Only a coroutine gets an event loop."""
+        implementation = getattr(self.load(args), self.name.replace("-", "_"))
+        if not iscoroutinefunction(implementation):
+            return int(implementation(args, out))
+        import asyncio
+
+        return int(asyncio.run(implementation(args, out)))
 
     def parser(self) -> Parser:
         """Return the parser of the command's arguments."""
@@ -53,7 +65,13 @@ class Group:
     commands: list[Command] = field(default_factory=list)
 
     def command(
-        self, *, module: str, summary: str, description: str, examples: dict[str, str]
+        self,
+        *,
+        module: str,
+        summary: str,
+        description: str,
+        examples: dict[str, str],
+        other_modules: Mapping[str, Condition] | None = None,
     ) -> Callable[[AddArguments], AddArguments]:
         """Return a decorator that registers a command.
 
@@ -62,7 +80,8 @@ class Group:
 
         def register(add_arguments: AddArguments) -> AddArguments:
             name = add_arguments.__name__.replace("_", "-")
-            self.commands.append(Command(name, module, Help(summary, description, examples), add_arguments))
+            help_text = Help(summary, description, examples)
+            self.commands.append(Command(name, module, help_text, add_arguments, other_modules or {}))
             return add_arguments
 
         return register

@@ -15,6 +15,7 @@ _KEY_HELP = "key as printed by corosync-cmapctl, such as totem.token"
 
 @GROUP.command(
     module="conf",
+    other_modules={"conf_edit": lambda args: args.what in ("set", "unset")},
     summary="Check, edit, compare or convert corosync.conf files",
     description="""Works on local files and never contacts a node. Run `corotui apply` to roll out a changed file.
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from corotui.cli.definitions.arguments import add_cluster_arguments, add_cluster_or_host, add_flag
 from corotui.cli.definitions.command import Group
 from corotui.cli.parser import Parser
-from corotui.logs.past_times import TIME_FORMS
+from corotui.cluster.phrasing import TIME_FORMS
 
 GROUP = Group("Monitor")
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import argparse
+
 from corotui.cli.definitions.arguments import (
     APPROVAL,
     add_cluster_or_host,
@@ -11,15 +13,20 @@ from corotui.cli.definitions.arguments import (
 )
 from corotui.cli.definitions.command import Group
 from corotui.cli.parser import Parser
-from corotui.logs.past_times import TIME_FORMS
+from corotui.cluster.phrasing import TIME_FORMS
 
 GROUP = Group("Troubleshoot")
 
 _FENCE_DEVICES = "also query the fence devices from each node, as `corotui fencing status` does"
 
 
+def _reads_files(args: argparse.Namespace) -> bool:
+    return bool(args.files)
+
+
 @GROUP.command(
     module="doctor",
+    other_modules={"doctor_files": _reads_files},
     summary="Diagnose cluster problems and optionally fix them",
     description=f"""Examines all nodes in parallel and reports each cause with its effects and a fix. Less urgent
 findings, such as problems that take effect only at the next start, come last. Nothing is changed without --fix. If
@@ -73,6 +80,7 @@ def doctor(parser: Parser) -> None:
 
 @GROUP.command(
     module="why",
+    other_modules={"why_files": _reads_files},
     summary="Explain why a node was fenced, rebooted or lost",
     description=f"""Reads the logs of all nodes, lists the incidents of the last seven days, and explains the latest:
 its cause, who fenced whom, how long resources and quorum were down, and what would prevent it. It also states
@@ -113,6 +121,7 @@ def why(parser: Parser) -> None:
 
 @GROUP.command(
     module="review",
+    other_modules={"review_files": _reads_files},
     summary="Show what happens if a node, a link or the quorum device fails",
     description="""For the failure of each node, each link and the quorum device, shows whether quorum holds, who fences
 the lost node with which device, which services move or stay down, and after about how many seconds. It also checks

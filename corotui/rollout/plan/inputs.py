@@ -28,7 +28,7 @@ from corotui.rollout.model import DEFAULT_OPTIONS, ConfAction, KeyAction, PlanOp
 from corotui.rollout.new_nodes import NO_ADDITIONS, Additions
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
-from corotui.source.releases import release_for
+from corotui.source.oldest_release import release_for
 from corotui.ssh.file_scripts import sha256_of
 
 

@@ -61,7 +61,7 @@ from corotui.rollout.plan.report import (
 )
 from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.proxmox.plan import with_publisher
-from corotui.source.releases import release_for
+from corotui.source.oldest_release import release_for
 from corotui.ssh.fanout import Shells, on_nodes
 
 

@@ -24,7 +24,7 @@ from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.inputs import (
     PlanInputs,
 )
-from corotui.source.releases import release_for
+from corotui.source.oldest_release import release_for
 from corotui.ssh.fanout import Shells
 from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.lock import unprivileged_error

@@ -1,0 +1,61 @@
+"""`corotui why --from`: find and explain incidents in log files and archives."""
+
+from __future__ import annotations
+
+import argparse
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import tzinfo
+from pathlib import Path
+
+from corotui.cli.incident_output import (
+    print_incidents,
+    requested_times,
+    select_incident,
+)
+from corotui.cli.output import Output
+from corotui.errors import UsageError
+from corotui.incidents.analysis import analyse
+from corotui.incidents.model import Incident
+from corotui.incidents.report_file import check_report_path
+from corotui.incidents.selection import NEAR
+from corotui.logs.files import read_logs
+from corotui.logs.model import LogSet
+from corotui.logs.past_times import PastPeriod, parse_period
+from corotui.logs.timestamps import parse_zone
+
+
+def why(args: argparse.Namespace, out: Output) -> int:
+    """List the incidents in the given files, and explain the latest or the selected one."""
+    now = time.time()
+    if args.output is not None:
+        check_report_path(Path(args.output))
+    logs = read_logs(args.files, _zone(args.zone))
+    at, since = requested_times(args, now, _end_of(logs))
+    report = analyse(logs, since)
+    at = _on_day_of_incident(report.incidents, args.at, now) or at
+    return print_incidents(report, at, args, out)
+
+
+def _zone(name: str | None) -> tzinfo | None:
+    zone = parse_zone(name) if name else None
+    if name and zone is None:
+        raise UsageError(f"{name!r} is not a time zone.", changed="", next_step="Use a form like Asia/Tokyo or +09:00.")
+    return zone
+
+
+def _end_of(logs: LogSet) -> float:
+    return max((source.last or 0.0 for node in logs.nodes for source in node.sources), default=0.0)
+
+
+def _on_day_of_incident(incidents: Sequence[Incident], written: str | None, now: float) -> PastPeriod | None:
+    """Return the last occurrence of a time such as "03:12" at which there is an incident."""
+    if written is None:
+        return None
+    for incident in reversed(incidents):
+        with suppress(UsageError):  # the time has a date, which is after this incident
+            at = parse_period(written, now, incident.end + NEAR)
+            if select_incident([incident], at):
+                return at
+    return None

@@ -1,0 +1,53 @@
+"""What `corotui doctor` does for both nodes and files: check the options, and print the diagnosis."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+
+from corotui.cli import exit_codes
+from corotui.cli.output import Output
+from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
+from corotui.cluster.phrasing import format_count
+from corotui.doctor.causes.services import DISABLED
+from corotui.doctor.diagnose import CAUSE_COUNT
+from corotui.errors import UsageError
+
+
+def print_diagnosis(
+    findings: Sequence[Finding], seconds: float, out: Output, *, source: str = "", limits: Sequence[str] = ()
+) -> None:
+    """Print the findings, errors first. `source` describes the files that were examined, or is "" for live nodes."""
+    errors = [finding for finding in findings if finding.severity is Severity.ERROR]
+    less_urgent = [finding for finding in findings if finding.severity is not Severity.ERROR]
+    counts = {"looked_at": CAUSE_COUNT, "seconds": round(seconds, 1)}
+    is_complete = not any(finding.code == "pacemaker-unknown" for finding in findings)
+    out.document({"healthy": is_complete and not errors, **counts, "findings": findings, "limits": list(limits)})
+    summary = f"Checked {source or format_count(CAUSE_COUNT, 'possible cause')} in {seconds:.1f} s."
+    if all(finding.code == DISABLED and finding.severity is Severity.INFO for finding in findings):
+        out.data(f"{out.mark('ok')} No problems found. {summary}")
+        out.findings(findings, title="")
+        return
+    out.findings(errors, certainty=True)
+    out.findings(less_urgent, certainty=True, title="Less urgent:" if errors else None)
+    fixable = not source and any(remedy.is_automatic for finding in findings for remedy in finding.remedies)
+    out.info(f"{summary} Use `--fix CODE` to review and apply a fix." if fixable else summary)
+
+
+def diagnosis_exit_code(findings: Sequence[Finding]) -> int:
+    if any(finding.code == NODE_UNREACHABLE for finding in findings):
+        return exit_codes.UNREACHABLE
+    failed = any(finding.severity is Severity.ERROR for finding in findings)
+    return exit_codes.FAILED if failed else exit_codes.DONE
+
+
+def check_options(args: argparse.Namespace) -> None:
+    """Raise UsageError for options that cannot be combined."""
+    if args.node is not None and args.fix is None:
+        raise UsageError("--node requires --fix. A diagnosis always examines all nodes.", changed="")
+    options = {"--from": args.files, "--at": args.at, "--fix": args.fix, "--prove": args.prove}
+    options["--run-agents"] = args.run_agents
+    options["--fence-devices"] = args.fence_devices
+    given = [option for option, value in options.items() if value]
+    if given[1:] and given[0] in ("--from", "--at"):
+        raise UsageError(f"{given[1]} cannot be combined with {given[0]}.", changed="")

@@ -1,0 +1,164 @@
+"""What `corotui why` does for both nodes and files: select an incident, and print the report."""
+
+from __future__ import annotations
+
+import argparse
+import shutil
+import textwrap
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from corotui.cli import exit_codes
+from corotui.cli.output import Output
+from corotui.cluster.phrasing import format_count, format_datetime, format_list
+from corotui.cluster.redaction import redact
+from corotui.errors import UsageError
+from corotui.incidents import text
+from corotui.incidents.coverage_text import coverage_text, has_unread_lines
+from corotui.incidents.json_form import report_document
+from corotui.incidents.model import Incident, IncidentReport
+from corotui.incidents.presentation import LINK_FAILURES, ROLE_LABELS, link_sentences, period_text, silence_notes
+from corotui.incidents.report_file import write_report
+from corotui.incidents.selection import NEAR, affecting, known_nodes, latest, nearest
+from corotui.incidents.time_text import format_tenths
+from corotui.logs.model import LogEvent
+from corotui.logs.past_times import PastPeriod, parse_period
+from corotui.logs.timestamps import DAY
+
+_MAX_LISTED = 30
+_LABEL_WIDTH = 10
+
+
+def print_incidents(report: IncidentReport, at: PastPeriod | None, args: argparse.Namespace, out: Output) -> int:
+    """List the incidents, explain the one at `at` or else the latest, and write the file of --output."""
+    if args.node is not None:
+        check_node(args.node, known_nodes(report))
+        report = replace(report, incidents=tuple(affecting(report.incidents, args.node)))
+    selected = select_incident(report.incidents, at)
+    if args.output is not None:
+        write_report(Path(args.output), report, [selected] if selected else [])
+        out.info(f"Wrote {args.output}.")
+        if args.files:
+            out.info("Read it before you share it: with --from, only passwords that are marked as such are removed.")
+    if out.json:
+        out.document(report_document(report, report.incidents, selected))
+        return exit_codes.DONE
+    out.lines(
+        list(_listing(report, selected, args.node, lists_planned=args.planned)),
+        [f"No incident is within an hour of {format_datetime(at.start)}."] if at and not selected else [],
+        *(_explanation(selected, report, show_lines=args.lines) if selected else ()),
+        list(_link_failures(report, show_lines=args.lines)),
+        ["Logs read:", *(f"  {sentence}" for sentence in coverage_text(report))],
+    )
+    if has_unread_lines(report):
+        out.important('Warning: a part of the input was not read, so the answer may be incomplete. See "Logs read".')
+    if len(report.incidents) > 1:
+        out.info("Use --at TIME to explain another incident, and --lines to see the log lines.")
+    return exit_codes.DONE
+
+
+def check_node(node: str, known: Sequence[str]) -> None:
+    if node not in known:
+        raise UsageError(f"There is no node named {node!r}. The nodes are {format_list(known)}.", changed="")
+
+
+def requested_times(args: argparse.Namespace, now: float, end: float) -> tuple[PastPeriod | None, float | None]:
+    """Return the values of --at and --since. A time without a date is its last occurrence before `end`."""
+    # The time that someone remembers can be a little after the end of the logs.
+    at = None if args.at is None else parse_period(args.at, now, min(end + NEAR, max(now, end)))
+    since = None if args.since is None else parse_period(args.since, now, end).start
+    if at is not None and since is not None and at.start < since:
+        raise UsageError("The time of --at is before the time of --since.", changed="")
+    return at, since
+
+
+def select_incident(incidents: Sequence[Incident], at: PastPeriod | None) -> Incident | None:
+    """Return the incident at the given time, or the latest unplanned one."""
+    if at is None:
+        return latest(incidents)
+    end = at.start + at.seconds
+    if at.seconds == DAY:
+        return next((incident for incident in reversed(incidents) if at.start <= incident.start < end), None)
+    return nearest(incidents, at.start, end)
+
+
+def _listing(
+    report: IncidentReport, selected: Incident | None, node: str | None, *, lists_planned: bool
+) -> Iterator[str]:
+    scope = f" that affected {node}" if node else ""
+    scope += " in these logs" if report.since is None else f" since {format_datetime(report.since)}"
+    if not report.incidents:
+        unread = [logs.node for logs in report.nodes if not logs.sources]
+        yield f"No incident was found{scope}."
+        if unread:
+            yield f"The logs of {format_list(unread)} are missing, so the answer is incomplete."
+        return
+    relevant = [item for item in report.incidents if lists_planned or not item.planned or item is selected]
+    listed = [incident for incident in relevant[:-_MAX_LISTED] if incident is selected]
+    listed += relevant[-_MAX_LISTED:]
+    part = f", {len(listed)} listed" if len(listed) < len(report.incidents) else ""
+    yield f"{format_count(len(report.incidents), 'incident')}{scope}{part}:"
+    if folded := [item for item in report.incidents if item.planned and item is not selected and not lists_planned]:
+        outages = sum(any(downtime.resource for downtime in item.downtimes) for item in folded)
+        with_outage = f", {outages} with an outage" if outages else ""
+        yield f"  ({format_count(len(folded), 'planned incident')} not listed{with_outage}; use --planned)"
+    hidden = [incident for incident in relevant[:-_MAX_LISTED] if incident is not selected]
+    if hidden:
+        yield f"  ({format_count(len(hidden), 'earlier incident')} not listed; --json lists all)"
+    width = max((len(text.headline(incident)) for incident in listed), default=0)
+    for incident in listed:
+        marker = ">" if incident is selected else " "
+        cause = text.short_cause(incident)
+        yield f"{marker} {format_datetime(incident.start)}  {text.headline(incident):{width}}  {cause}".rstrip()
+
+
+def _explanation(incident: Incident, report: IncidentReport, *, show_lines: bool) -> list[list[str]]:
+    title = f"{text.headline(incident)}, {period_text(incident)}"
+    return [
+        [title, *_summary(incident, show_lines=show_lines)],
+        list(_timeline(incident, report, show_lines=show_lines)),
+    ]
+
+
+def _summary(incident: Incident, *, show_lines: bool) -> Iterator[str]:
+    width = min(max(shutil.get_terminal_size((120, 24)).columns, 60), 120) - _LABEL_WIDTH - 3
+    for label, sentences in text.summary(incident):
+        lines = []
+        for sentence in sentences:
+            lines += textwrap.wrap(redact(sentence.text), width, break_long_words=False, break_on_hyphens=False)
+            if show_lines:
+                lines += _evidence(sentence)
+        for number, line in enumerate(lines):
+            yield f"  {'' if number else label:{_LABEL_WIDTH}}{line}"
+
+
+def _link_failures(report: IncidentReport, *, show_lines: bool) -> Iterator[str]:
+    if report.link_failures:
+        yield f"{LINK_FAILURES}:"
+    for sentence in link_sentences(report)[:_MAX_LISTED]:
+        yield f"  {sentence.text}"
+        if show_lines:
+            yield from (f"  {line}" for line in _evidence(sentence))
+
+
+def _evidence(sentence: text.Sentence) -> list[str]:
+    return [f"  {line}" for line in (*map(_quoted, sentence.source.evidence), *silence_notes(sentence.source))]
+
+
+def _quoted(event: LogEvent) -> str:
+    return f"{text.line_location(event.line)}  {event.line.program}: {event.line.text.strip()}"
+
+
+def _timeline(incident: Incident, report: IncidentReport, *, show_lines: bool) -> Iterator[str]:
+    width = max((len(entry.event.node) for entry in incident.timeline), default=0)
+    day = format_datetime(incident.start)[:10]
+    for entry in incident.timeline:
+        if format_datetime(entry.at)[:10] != day:
+            day = format_datetime(entry.at)[:10]
+            yield f"  {day}"
+        role = ROLE_LABELS.get(entry.role, "")
+        description = text.entry_text(entry, report.node_names)
+        yield f"  {format_tenths(entry.at)}  {role:8}  {entry.event.node:{width}}  {description}"
+        for event in entry.events if show_lines else ():
+            yield f"      {_quoted(event)}"
