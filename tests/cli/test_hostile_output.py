@@ -14,6 +14,7 @@ import pytest
 
 from corotui.cli.main import main, print_uncaught
 from corotui.cli.output import Output
+from corotui.cli.terminal_input import prompt_secret, prompt_text
 from corotui.cluster.events import Note
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.errors import FileError
@@ -73,10 +74,10 @@ async def test_control_characters_in_logs_prompts_and_the_status_line_are_escape
     async def end_input(_: object) -> None:
         return None
 
-    monkeypatch.setattr("corotui.cli.output.read_line", end_input)
-    monkeypatch.setattr("corotui.cli.output.hidden_typing", nullcontext)
-    assert await out.prompt(f"{HOSTILE}? ") is None
-    assert await out.prompt_secret(HOSTILE) is None
+    monkeypatch.setattr("corotui.cli.terminal_input.read_line", end_input)
+    monkeypatch.setattr("corotui.cli.terminal_input.hidden_typing", nullcontext)
+    assert await prompt_text(out, f"{HOSTILE}? ") is None
+    assert await prompt_secret(out, HOSTILE) is None
     monkeypatch.setattr("sys.stderr.isatty", lambda: True, raising=False)
     monkeypatch.setenv("COLUMNS", "400")
     out.show_status(HOSTILE)

@@ -19,8 +19,8 @@ from corotui.cli import exit_codes, exporter
 from corotui.cli.commands.ring import watched_ring
 from corotui.cli.exporter.background import BackgroundQueries
 from corotui.cli.exporter.series import ring_metrics
-from corotui.cli.output import Output
-from corotui.cli.session import open_workflow, print_note
+from corotui.cli.output import Output, print_note
+from corotui.cli.session import open_workflow
 from corotui.errors import WorkError
 from corotui.ring.event_kinds import EventKind
 from corotui.ring.model import Ring

@@ -224,7 +224,8 @@ async def _drill(args: argparse.Namespace, out: Output) -> int:
     if status is None and not out.json:
         apply = COMMANDS["apply"]
         cluster = _start_cluster(args, out)
-        await apply.run(apply.parser().parse_args([str(cluster.directory), "--yes"]), out)
+        apply_args = apply.parser().parse_args([str(cluster.directory), "--yes"])
+        await apply.implementation(apply_args)(apply_args, out)
     if status is None or status.drill_began is None:
         drill.begin(name=args.name, report=partial(print_note, out))
     _show_question(drill.current(args.name), args.name, out)

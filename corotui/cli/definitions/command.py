@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from importlib import import_module
 from inspect import iscoroutinefunction
 from types import ModuleType
+from typing import Any
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
@@ -15,6 +16,7 @@ from corotui.cli.parser import Help, Parser
 
 AddArguments = Callable[[Parser], None]
 Condition = Callable[[argparse.Namespace], bool]
+Implementation = Callable[[argparse.Namespace, Output], Any]  # Any: an exit code, or a coroutine that returns it
 
 EXIT_CODES = "Exit codes:\n" + "\n".join(f"  {code:<4} {meaning}" for code, meaning in exit_codes.MEANINGS.items())
 """The description of the exit codes, which is the last section of each command's help."""
@@ -40,9 +42,14 @@ class Command:
                 chosen = module
         return import_module(f"corotui.cli.commands.{chosen}")
 
+    def implementation(self, args: argparse.Namespace) -> Implementation:
+        """Return the function or coroutine function that runs the command for these arguments."""
+        function: Implementation = getattr(self.load(args), self.name.replace("-", "_"))
+        return function
+
     def run(self, args: argparse.Namespace, out: Output) -> int:
         """Run the command and return its exit code. Only a coroutine gets an event loop."""
-        implementation = getattr(self.load(args), self.name.replace("-", "_"))
+        implementation = self.implementation(args)
         if not iscoroutinefunction(implementation):
             return int(implementation(args, out))
         import asyncio
