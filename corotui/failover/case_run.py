@@ -65,6 +65,7 @@ class CaseRun:
     def _see(self, sample: Sample) -> None:
         if self._watch is not None:
             self._watch.see_state(sample.state)
+            self._watch.see_operations(sample.cib.history.operations)
 
     async def check(self) -> None:
         """Raise a CorotuiError unless the cluster is healthy and the probe succeeds. Changes nothing."""
@@ -79,6 +80,8 @@ class CaseRun:
         sample = run.supervisor.last
         boots = {node: state.boot_id for node, state in states.ok.items()}
         self._watch = CaseWatch(self._case, boots, sample.state if sample else None, time.time())
+        if sample is not None:
+            self._watch.see_operations(sample.cib.history.operations)
         run.raise_if_stopped()
 
     async def _find_client_obstacle(self, since: float) -> str:

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import suppress
 
 from corotui.cluster.events import Note
-from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError
 from corotui.failover.faults import remove_fault
 from corotui.failover.model import CasePlan
@@ -24,7 +22,7 @@ from corotui.rollout.reboot.cycle_run import CycleContext, CycleRun
 from corotui.rollout.reboot.health import BUSY
 from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.returning import ReturningNode
-from corotui.rollout.reboot.scores import lasting_scores, unconfirmed_scores
+from corotui.rollout.reboot.scores import Probation
 from corotui.rollout.reboot.system import BootState
 from corotui.ssh.fanout import on_each
 from corotui.ssh.remote_script import RemoteScript
@@ -60,8 +58,6 @@ class Restoration:
         self.states: dict[str, BootState] = {}
         """The last state of each node that has responded."""
         self.power = PowerWatch(names)
-        self._old_scores: Mapping[str, int] = {}
-        self._settled_at: float | None = None
 
     async def wait_for_pacemaker(self) -> None:
         """Let Pacemaker finish its reaction, because a fault that ends in the middle of it causes a second failover."""
@@ -75,8 +71,6 @@ class Restoration:
 
     async def bring_back(self) -> None:
         """Remove the fault, and wait until the stack runs on all nodes. Raises the error of a node that is missing."""
-        if (sample := await self.run.query_services()) is not None:
-            self._old_scores = lasting_scores(sample.cib.config, self._plan.pacemaker_name)
         cycles = {cycle.node: cycle for cycle in self._cycles}
         (await on_each(cycles, lambda node: self._bring_back(cycles[node]))).raise_first()
 
@@ -119,7 +113,7 @@ class Restoration:
     async def wait_until_healthy(self) -> None:
         """Raise WorkError unless the cluster becomes healthy, and another failure could follow."""
         async with in_background(self._restart_after_exit()):
-            await gates.wait_until_healthy(self.run, self._find_old_scores, is_patient=True)
+            await gates.wait_until_healthy(self.run, is_patient=True, probation=Probation(self._plan.pacemaker_name))
 
     async def _restart_after_exit(self) -> None:
         """Start the fenced node's stack once more. Pacemaker exits if it hears of its own node's fencing."""
@@ -139,16 +133,6 @@ class Restoration:
         while misses < 2:  # systemd may be restarting it
             await asyncio.sleep(_EXIT_PAUSE)
             misses = 0 if await _runs_stack(cycle, self.run.shell(cycle.node)) else misses + 1
-
-    async def _find_old_scores(self) -> str:
-        sample = self.run.supervisor.last
-        name = self._plan.pacemaker_name
-        if sample is None or not name:
-            return ""
-        if self._settled_at is None:
-            self._settled_at = time.monotonic()
-        names = unconfirmed_scores(self._old_scores, sample.cib.config, name, time.monotonic() - self._settled_at)
-        return f"the monitor of {format_list(names, most=_MAX_NAMES)} has not seen {name} yet" if names else ""
 
 
 async def _runs_stack(cycle: NodeCycle, shell: Shell) -> bool:

@@ -5,16 +5,17 @@ All times are those of this machine's clock, so they need no synchronization wit
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from corotui.cluster.phrasing import format_list
 from corotui.failover.model import CasePlan, CaseProblem, CaseProblemKind, CaseTimes, FailoverCase, NodeBoots
+from corotui.pacemaker.cib_history import RecordedOperation
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import Ring
 from corotui.rollout.actions.subjects import leading_resource
 from corotui.rollout.deviation_text import describe_deviations
 from corotui.rollout.deviations import Deviation, DeviationKind
-from corotui.rollout.reboot.health import BUSY
+from corotui.rollout.reboot.health import BUSY, UNKNOWN_STATE
 from corotui.rollout.reboot.model import ServiceMove
 from corotui.rollout.reboot.outages import Availability
 from corotui.rollout.reboot.system import BootState
@@ -56,6 +57,8 @@ class CaseWatch:
         self._is_shutting_down = False
         self._has_left = False
         self._fencing_error = ""
+        self._first_operations: frozenset[RecordedOperation] | None = None
+        self._operated: set[str] = set()  # the resources that were started, stopped, promoted or demoted
 
     def begin(self, at: float) -> None:
         """Record the time at which the fault took effect."""
@@ -104,6 +107,14 @@ class CaseWatch:
         )
         if len(failures) > len(earlier):
             self.see_fencing_error(failures[0].reason or "Pacemaker reports a failed fence action")
+
+    def see_operations(self, operations: Collection[RecordedOperation]) -> None:
+        """Evaluate the resource history, which also shows a restart between two queries. The first is the baseline."""
+        if self._first_operations is None:
+            self._first_operations = frozenset(operations)
+        for operation in operations:
+            if operation not in self._first_operations:
+                self._operated.add(operation.resource)
 
     def see_fencing(self, at: float) -> None:
         """Record that Pacemaker counts the target as fenced."""
@@ -201,6 +212,11 @@ class CaseWatch:
     def find_unplanned_outage(self) -> CaseProblem | None:
         """Return a problem if a service was interrupted that the prediction does not name."""
         names = [item.service for item in self._availability.outages if item.service not in self._moving]
+        if self.plan.case.is_harmless and self._before is not None:
+            for service in self._before.services:
+                parts = {resource.name for resource in service.resources}
+                if service.is_working and parts & self._operated:
+                    names.append(service.name)
         if not names:
             return None
         what = (
@@ -214,8 +230,11 @@ class CaseWatch:
         if plan.case.is_harmless:
             if self.detected_at is None:
                 return "the cluster has not noticed the fault yet"
-            is_held = now < self.detected_at + plan.detection + _HOLD
-            return "the fault must outlast corosync's timeouts" if is_held else ""
+            held_until = self.detected_at + plan.detection + _HOLD
+            if now < held_until:
+                return "the fault must outlast corosync's timeouts"
+            is_stale = self._state is not None and self._state.taken_at < held_until
+            return UNKNOWN_STATE.text if is_stale else ""
         if plan.case.resets_node and not self._boots[plan.target].has_rebooted:
             if self.fenced_at is None:
                 return f"{plan.target} has not been fenced yet"

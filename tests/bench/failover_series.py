@@ -33,7 +33,7 @@ from corotui.practice import write_client
 from corotui.practice.lifecycle import load_running
 from corotui.practice.writes import Write
 from tests.support.nodes.cli_runner import corotui
-from tests.support.nodes.failover import add_bmcs, cases_of, failover_test, final_refusals, leftovers
+from tests.support.nodes.failover import active_faults, add_bmcs, cases_of, failover_test, final_refusals, leftovers
 from tests.support.nodes.postgresql import Database, wait_until
 from tests.support.nodes.reboots import Event, run_until
 
@@ -123,12 +123,15 @@ def killed(database: Database, only: str) -> Iterator[dict[str, object]]:
         for waits in (True, False):
             database.wait_until_ready()
             node = ("--node", database.primary()) if case is FailoverCase.FENCE else ()
-            result = failover_test(cluster, "--case", case, *node, when=_is_observing, then=_kill)
+            report = cluster.directory.parent / f"{case}-{waits}.md"
+            result = failover_test(cluster, "--case", case, *node, "-o", str(report), when=_is_observing, then=_kill)
             assert result.exit_code == -signal.SIGKILL, result.last
             began = time.monotonic()
             if waits:
                 time.sleep(15)  # a reset may not have happened yet
-                wait_until(lambda: not leftovers(cluster) and not database.problem(), "the end of the fault", pause=2)
+                wait_until(
+                    lambda: not active_faults(cluster) and not database.problem(), "the end of the fault", pause=2
+                )
             ended = round(time.monotonic() - began)
             recovered = run_until("recover", cluster.directory)
             yield {
@@ -137,6 +140,7 @@ def killed(database: Database, only: str) -> Iterator[dict[str, object]]:
                 "exit_code": recovered.exit_code,
                 "what": recovered.last["what"],
                 "leftovers": leftovers(cluster),
+                "has_report": report.exists(),
                 "status": corotui("status", cluster.directory, "--check").returncode,
                 "lost_writes": len(database.lost_writes()),
             }

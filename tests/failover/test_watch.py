@@ -8,6 +8,7 @@ import pytest
 
 from corotui.failover.model import CaseChoice, CasePlan, CaseProblemKind, CaseTimes, FailoverCase
 from corotui.failover.watch import CaseWatch
+from corotui.pacemaker.cib_history import RecordedOperation
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import Failure, Pacemaker, PacemakerNode, PacemakerStatus
 from corotui.rollout.deviations import Deviation, DeviationKind
@@ -171,5 +172,29 @@ def test_link_case_holds_its_fault_for_longer_than_a_membership_change_takes() -
     assert watch.find_obstacle(50)
     assert first_kind(watch, 90) is CaseProblemKind.NO_EFFECT
     watch.see_ring(ring(linked("node1", (1, "node2"))), 3)
+    watch.see_state(state(15))
     assert [bool(watch.find_obstacle(now)) for now in (11, 15)] == [True, False]
     assert final_kinds(watch, 15) == []
+
+
+def noticed_link_fault() -> CaseWatch:
+    watch = watching(FailoverCase.LINK)
+    watch.see_operations({RecordedOperation("db", "node1", "start", "7")})
+    watch.detected_at = 2
+    return watch
+
+
+def test_harmless_case_does_not_pass_without_a_state_from_the_end_of_the_fault() -> None:
+    watch = noticed_link_fault()
+    watch.see_state(state(3))
+    assert watch.find_obstacle(40)
+    watch.see_state(state(41))
+    assert not watch.find_obstacle(41)
+
+
+@pytest.mark.parametrize(("resource", "kinds"), [("db", [CaseProblemKind.UNPLANNED_OUTAGE]), ("ipmi", [])])
+def test_restart_between_two_queries_fails_a_harmless_case(resource: str, kinds: list) -> None:
+    watch = noticed_link_fault()
+    watch.see_state(state(30))
+    watch.see_operations({RecordedOperation(resource, "node1", "start", "12")})
+    assert final_kinds(watch, 30) == kinds

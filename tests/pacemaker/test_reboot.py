@@ -14,7 +14,7 @@ from corotui.rollout.reboot.health import HealthKind, HealthProblem, pacemaker_p
 from corotui.rollout.reboot.model import NodeCycle, ServiceMove
 from corotui.rollout.reboot.moves import simulate_cycles
 from corotui.rollout.reboot.outages import Availability, MeasuredOutage
-from corotui.rollout.reboot.scores import lasting_scores, unconfirmed_scores
+from corotui.rollout.reboot.scores import Probation, lasting_scores, unconfirmed_scores
 from tests.support.cibs import (
     PAF,
     PAF_CONSTRAINTS,
@@ -119,6 +119,17 @@ def test_score_from_before_the_reboot_counts_only_after_a_monitor_or_a_change() 
     assert unconfirmed_scores({"db": -1000}, now, "node3", 0.0) == []
     missed = CibCopy(text.replace('"990"', '"-1000"').encode()).config
     assert unconfirmed_scores(old, missed, "node3", 0.0) == ["db"]
+
+
+def test_standby_whose_score_flaps_never_ends_its_probation() -> None:
+    monitor = '<operations><op id="monitor" name="monitor" interval="15s" role="Promoted"/></operations>'
+    resources = clone("db-clone", primitive("db", "ocf:heartbeat:pgsqlms", inner=monitor), promotable="true")
+    config = CibCopy(cib(resources, attributes=scores(1001, 1000)).encode()).config
+    probation = Probation("node2")
+    assert probation.find_obstacle("", config, 0)
+    assert probation.find_obstacle("unfit", config, 15) == "unfit"
+    assert [probation.find_obstacle("", config, now) for now in (30, 61, 62)] == ["unfit", "unfit", ""]
+    assert Probation("node3").find_obstacle("", config, 0) == ""
 
 
 @newest_only

@@ -16,7 +16,7 @@ from corotui.pacemaker.fence_edit import DeviceDefinition, FenceEdit, with_fence
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.fencing.advice import coverage_warnings, level_advice, only_link_warnings, refuse_agent
 from corotui.rollout.fencing.agents import read_agent
-from corotui.rollout.fencing.delay import busiest_node, has_delay, with_delay
+from corotui.rollout.fencing.delay import has_delay, with_delay
 from corotui.rollout.fencing.form import form_error
 from corotui.rollout.fencing.layout import DeviceFamily, PasswordScripts, node_values, with_passwords
 from corotui.rollout.fencing.model import DEVICES, ENABLE, FencingPlan, FencingStep, ScriptFile
@@ -25,6 +25,7 @@ from corotui.rollout.fencing.scene import FencingScene, with_simulation
 from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY, is_secret_path, secret_script
 from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.qdevice.plan import device_host
+from corotui.rollout.reboot.moves import rank_node
 from corotui.ssh.fanout import Shells
 
 _MAX_NAMES = 8
@@ -142,7 +143,7 @@ def _with_race_delay(
     is_decided = has_delay(devices) or bool(device_host(scene.situation.inputs.conf))
     if len(names) != 2 or (is_decided and not request.survivor):
         return devices, []
-    survivor = scene.nodes.get(request.survivor) or busiest_node(scene.state, names)
+    survivor = scene.nodes.get(request.survivor) or max(names, key=lambda name: rank_node(name, scene.state))
     names.remove(survivor)
     delayed, sentence = with_delay(devices, survivor, names[0], scene.cib)
     return delayed, [sentence]

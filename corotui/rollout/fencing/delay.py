@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fence_edit import DeviceDefinition
-from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.values import version_numbers
 from corotui.rollout.fencing.layout import with_parameters
 
@@ -21,13 +19,6 @@ _DELAY_BY_NODE = (2, 1, 2)  # the release since which pcmk_delay_base takes a va
 def has_delay(devices: Sequence[DeviceDefinition]) -> bool:
     """True if one of the devices waits before it fences."""
     return any(name in device.parameters for device in devices for name in _DELAYS)
-
-
-def busiest_node(state: Pacemaker, names: Sequence[str]) -> str:
-    """Return the node with the most primaries, or else with the most resources, or else the first one."""
-    promoted = Counter(node for resource in state.service_resources for node in resource.promoted)
-    running = Counter(node for resource in state.service_resources for node in resource.nodes)
-    return max(names, key=lambda name: (promoted[name], running[name]))
 
 
 def with_delay(

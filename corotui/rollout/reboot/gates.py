@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
@@ -15,6 +16,7 @@ from corotui.rollout.reboot.health import BUSY, describe_problems
 from corotui.rollout.reboot.job import CheckResult, run_check
 from corotui.rollout.reboot.plan_text import quoted_command
 from corotui.rollout.reboot.run import RebootRun
+from corotui.rollout.reboot.scores import Probation
 from corotui.ssh.fanout import on_each
 
 CHECK_PAUSE = 2.0
@@ -24,7 +26,11 @@ _MAX_NAMES = 4
 
 
 async def wait_until_healthy(
-    run: CycleRun, find_other_obstacle: Callable[[], Awaitable[str]] | None = None, *, is_patient: bool = False
+    run: CycleRun,
+    find_other_obstacle: Callable[[], Awaitable[str]] | None = None,
+    *,
+    is_patient: bool = False,
+    probation: Probation | None = None,
 ) -> None:
     """Wait until the cluster has no new problem and no other obstacle. Call this only while no node is out of service.
 
@@ -36,6 +42,8 @@ async def wait_until_healthy(
         obstacle = describe_problems(await run.find_problems())
         run.raise_if_disturbed()
         sample = run.supervisor.last
+        if probation is not None and sample is not None:
+            obstacle = probation.find_obstacle(obstacle, sample.cib.config, time.monotonic())
         if not obstacle and sample is not None and sample.state.in_transition:
             obstacle = BUSY  # an instance that is starting has no problem yet
         if not obstacle and find_other_obstacle is not None:

@@ -81,7 +81,7 @@ class Patching:
         try:
             self._state = await job.poll_job(self._shell, self._job, self._state.size, _PATIENCE)
         except (NodeUnreachableError, CommandTimeoutError):  # the command may restart sshd or the network
-            return "the node does not respond, and the command may still be running"
+            return "the node does not respond"
         lines = [one_line(excerpt(line, _MAX_LINE)) for line in self._state.lines]
         for line in lines:
             reporter.line(line)

@@ -36,3 +36,35 @@ def unconfirmed_scores(old: Mapping[str, int], cib: Cib, node: str, seconds: flo
         if is_monitor_due and not is_renewed:
             unconfirmed.append(resource)
     return unconfirmed
+
+
+class Probation:
+    """Requires the cluster to stay healthy for two monitors of each standby on a node that was interrupted.
+
+    A former primary whose data has diverged connects to its successor again and again. A single monitor can see it
+    connected, and give it a good score.
+    """
+
+    def __init__(self, node: str) -> None:
+        """`node` is Pacemaker's name of the node, or "" if no node was interrupted."""
+        self._node = node
+        self._healthy_since: float | None = None
+        self._relapse = ""
+
+    def find_obstacle(self, problem: str, cib: Cib, now: float) -> str:
+        """Return why the cluster does not count as healthy yet. `problem` is its present problem, or ""."""
+        if problem:
+            if self._healthy_since is not None:
+                self._relapse = problem
+            self._healthy_since = None
+            return problem
+        if self._healthy_since is None:
+            self._healthy_since = now
+        seconds = 0.0
+        for resource in cib.resources:
+            interval = cib.config(resource).monitor_interval
+            if interval > 0 and cib.promotion_score(resource, self._node) is not None:
+                seconds = max(seconds, min(2 * interval + _MONITOR_DURATION, _LONGEST_WAIT))
+        if now - self._healthy_since >= seconds:
+            return ""
+        return self._relapse or f"the standbys on {self._node} must stay healthy for {seconds:.0f} s"

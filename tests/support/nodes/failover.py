@@ -13,8 +13,7 @@ from tests.support.nodes.reboots import RebootResult, run_until
 
 ALLOWED = ("--yes", "--allow-pacemaker", "--allow-reset", "--allow-finding", "data-loss")
 
-_LEFTOVERS = f"""\
-nft list tables | grep {TABLE}
+_OTHER_FAULTS = f"""\
 systemctl list-units --all --plain --no-legend '{UNIT}*'
 ls /run/systemd/system/corosync.service.d | grep {UNIT}
 cibadmin --query | grep 'name="standby"'
@@ -48,7 +47,16 @@ def final_refusals(result: RebootResult) -> list[str]:
     return [refusal["code"] for refusal in plan["refusals"] if not refusal["consent"]]
 
 
+def active_faults(practice: PracticeCluster) -> dict[str, str]:
+    """Like `leftovers`, but without tables whose ports have expired. A practice node keeps its tables in a reset."""
+    return _outputs(practice, f"nft list table inet {TABLE} 2>/dev/null | grep expires\n{_OTHER_FAULTS}")
+
+
 def leftovers(practice: PracticeCluster) -> dict[str, str]:
     """Return the firewall tables, timers, drop-ins and standby attributes, by node. Nodes without any are omitted."""
-    found = {node.name: output_of(practice, node.name, _LEFTOVERS) for node in practice.nodes}
+    return _outputs(practice, f"nft list tables | grep {TABLE}\n{_OTHER_FAULTS}")
+
+
+def _outputs(practice: PracticeCluster, script: str) -> dict[str, str]:
+    found = {node.name: output_of(practice, node.name, script) for node in practice.nodes}
     return {node: text for node, text in found.items() if text}
