@@ -29,7 +29,7 @@ from typing import Any, BinaryIO
 from corotui.cluster.commands import quote
 from corotui.cluster.limits import check_size
 from corotui.cluster.toml_input import MAX_TOML_SIZE, parse_toml
-from corotui.errors import FileError, UntrustedFileError, WorkError
+from corotui.errors import FileError, UntrustedFileError, UsageError, WorkError
 
 STATE_DIR = ".corotui"
 """The name of corotui's state directory inside a cluster directory."""
@@ -117,6 +117,12 @@ def replace_file(path: Path, data: bytes, *, mode: int | None = None, durable: b
             os.fsync(folder)  # makes the rename survive a power loss
         finally:
             os.close(folder)
+
+
+def check_writable(path: Path) -> None:
+    """Raise UsageError unless `write_private` may create this file. A long change checks that before it begins."""
+    if path.is_dir() or not path.parent.is_dir() or not os.access(path.parent, os.W_OK | os.X_OK):
+        raise UsageError(f"{path} cannot be written. Choose a file in a writable folder.", changed="")
 
 
 def write_private(path: Path, data: bytes) -> None:

@@ -14,14 +14,14 @@ from corotui.failover.record import FailoverRecord, read_failover
 from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_places
-from corotui.rollout.approval import Approved, raise_if_changed
+from corotui.rollout.approval import Approved
+from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
 from corotui.rollout.model import Outcome, RolloutStatus
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.reboot.cycle_run import CycleContext
-from corotui.ssh.lock import lock_nodes
 
 _MAX_NAMES = 8
 
@@ -68,16 +68,15 @@ async def recover_test(
     """Run an approved recovery. Raises PlanChangedError if the test has been ended since."""
     directory = context.directory
     access = context.access
-    with directory.lock("recovery", context.report) as held, Journal(directory) as journal:
+    locks = lock_for_recovery(approved.plan.run_id, directory, access.shells, reachable, context.report)
+    async with locks as (journal, lock):
         found = interrupted_test(directory)
-        raise_if_changed({"the journal": approved.plan.run_id}, {"the journal": found and found.run_id})
         assert found is not None
-        async with lock_nodes(access.shells, held.holder, held.show_step, only=reachable) as lock:
-            journal.resume(found.run_id)
-            steps = JournaledRun(access.shells, journal, found.run_id, context.report)
-            test = FailoverRun(found.record, CycleContext(steps, access, lock, context.stop), context.on_record)
-            test.update(stop="")
-            outcome = await run_to_end(test, _restore(test))
+        journal.resume(found.run_id)
+        steps = JournaledRun(access.shells, journal, found.run_id, context.report)
+        test = FailoverRun(found.record, CycleContext(steps, access, lock, context.stop), context.on_record)
+        test.update(stop="")
+        outcome = await run_to_end(test, _restore(test))
     if test.record.stop:
         return outcome
     # The exit code is that of the recovery, also if the case had failed.

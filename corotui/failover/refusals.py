@@ -24,7 +24,7 @@ DATA_LOSS = "data-loss"
 PREDICTED_TO_FAIL = "predicted-to-fail"
 NOT_APPLICABLE = "not-applicable"
 _MAX_NAMES = 6
-_SELECT = "To run only other cases, use --case and --node."
+_SELECT = "Select other cases or nodes (--case, --node)."
 _FENCING_PROBLEMS = {
     FencingMethod.NO_DEVICE: "no working fence device covers the node",
     FencingMethod.DISABLED: "fencing is disabled",

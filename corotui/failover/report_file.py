@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
@@ -10,8 +9,8 @@ from pathlib import Path
 
 from corotui.cluster import markdown
 from corotui.cluster.events import EventSink, Note
-from corotui.directory.files import write_private
-from corotui.errors import CorotuiError, UsageError
+from corotui.directory.files import check_writable, write_private
+from corotui.errors import CorotuiError
 from corotui.failover.record import FailoverRecord
 from corotui.failover.report import (
     ReportBlock,
@@ -36,8 +35,7 @@ pre { padding-left: 2em; text-indent: -2em; } @media print { body { font-size: 1
 def check_failover_report_path(path: Path) -> None:
     """Raise UsageError unless the name has a known extension, and the file can be created."""
     check_report_path(path)
-    if not os.access(path.parent, os.W_OK | os.X_OK) or not path.parent.is_dir() or path.is_dir():
-        raise UsageError(f"The report cannot be written to {path}. Choose a file in a writable folder.", changed="")
+    check_writable(path)
 
 
 def with_report(outcome: Outcome, record: FailoverRecord, report: EventSink) -> Outcome:

@@ -78,5 +78,5 @@ def _next_step(record: FailoverRecord, status: RolloutStatus) -> str:
     if record.is_open:
         return f"Run `corotui recover` to bring all nodes back. {advice}".rstrip()
     if status is RolloutStatus.FAILED:
-        return advice or "Remove the cause, then run the remaining cases with --case."
+        return advice or "Remove the cause, then select the remaining cases (--case)."
     return ""

@@ -32,13 +32,21 @@ from corotui.failover.model import FailoverCase
 from corotui.practice import write_client
 from corotui.practice.lifecycle import load_running
 from corotui.practice.writes import Write
+from tests.support.fault_causes import BMC_CAUSES, NEED_FENCING
 from tests.support.nodes.cli_runner import corotui
-from tests.support.nodes.failover import active_faults, add_bmcs, cases_of, failover_test, final_refusals, leftovers
+from tests.support.nodes.failover import (
+    active_faults,
+    add_bmcs,
+    cases_of,
+    doctor_codes,
+    failover_test,
+    final_refusals,
+    leftovers,
+)
 from tests.support.nodes.postgresql import Database, wait_until
 from tests.support.nodes.reboots import Event, run_until
 
 NAME = "failover-series"
-_FAULTS = ("bmc-password-changed", "bmc-unreachable", "power-stays-off", "bmc-swapped")
 _CLIENT_PAUSE = 0.05
 _CLIENT_LIMIT = 0.5
 _INSERT = "INSERT INTO writes VALUES (-1 - (random() * 1e9)::int)"
@@ -152,17 +160,19 @@ def devices(database: Database, only: str) -> Iterator[dict[str, object]]:
     def is_power_off(event: Event) -> bool:
         return event.get("event") == "waiting" and event["detail"] == "its power is off"
 
-    for fault in _FAULTS:
+    for fault in (*BMC_CAUSES, *NEED_FENCING):
         if only not in fault:
             continue
         database.restore()
         node = database.standbys()[0]
         practice.inject(fault, node, name=cluster.name)
+        is_diagnosed = BMC_CAUSES[fault] in doctor_codes(cluster) if fault in BMC_CAUSES else None
         options = ("--case", "fence", "--node", node, "--boot-timeout", "3m", "--check-timeout", "2m")
         result = failover_test(cluster, *options, when=is_power_off, then=lambda *_: practice.heal(name=cluster.name))
         practice.heal(name=cluster.name)
         yield {
             "fault": fault,
+            "doctor_found_it": is_diagnosed,
             "exit_code": result.exit_code,
             "refusals": final_refusals(result),
             "problems": [problem["kind"] for case in cases_of(result) for problem in case["problems"]],

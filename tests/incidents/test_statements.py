@@ -339,6 +339,17 @@ def test_boot_in_the_same_second_as_the_fencing_belongs_to_it() -> None:
     assert [fencing.target for fencing in incident.fencings] == ["b"]
 
 
+def test_tagged_request_of_pacemaker_3_is_attributed_to_stonith_admin() -> None:
+    logs = log_set(
+        """
+        0 a fenced Client (null).corotui.7 wants to fence (reboot) b using any device
+        2 a fenced Operation 'reboot' targeting b by a for (null).corotui.7@a: OK (complete)
+        """
+    )
+    (incident,) = analyse(logs).incidents
+    assert [fencing.requested_by for fencing in incident.fencings] == ["stonith_admin"]
+
+
 def test_token_loss_whose_membership_is_missing_does_not_date_the_next_loss() -> None:
     logs = log_set(
         """

@@ -13,8 +13,9 @@ from corotui import practice as practice_clusters
 from corotui.failover.faults import firewall_rules
 from corotui.failover.model import BlockedPorts
 from corotui.practice import PracticeCluster, Shape
+from tests.support.fault_causes import BMC_CAUSES
 from tests.support.nodes.cli_runner import corotui
-from tests.support.nodes.failover import add_bmcs, cases_of, failover_test, final_refusals, leftovers
+from tests.support.nodes.failover import add_bmcs, cases_of, doctor_codes, failover_test, final_refusals, leftovers
 from tests.support.nodes.postgresql import output_of, wait_until
 from tests.support.nodes.reboots import boot_ids, run_until
 
@@ -74,6 +75,7 @@ def test_fencing_is_set_up_and_proven_without_exposing_the_password(tmp_path: Pa
 
         practice_clusters.inject("bmc-password-changed", "node2", name=name)
         assert refusal_codes(practice, "--case", "fence") == ["fence-credentials"]
+        assert BMC_CAUSES["bmc-password-changed"] in doctor_codes(practice)
         password = practice.bmc_password_file.read_text().strip()
         files = [tmp_path / "audit.html", *(path for path in practice.directory.rglob("*") if path.is_file())]
         assert [path for path in files if password.encode() in path.read_bytes()] == []

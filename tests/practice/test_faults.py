@@ -17,7 +17,7 @@ from corotui.practice import faults
 from corotui.practice.faults import FAULTS, FAULTS_BY_NAME, Fault, FaultStep
 from corotui.practice.injection import RingView, parse, ring_restored
 from tests.support.assertions import assert_never_raises
-from tests.support.fault_causes import CAUSES
+from tests.support.fault_causes import BMC_CAUSES, CAUSES, NEED_FENCING
 
 # Output of SCRIPT on node1 of three nodes with two links, while node2's firewall blocked corosync 3.1.7.
 RECORDED_OUTPUT = """\
@@ -69,8 +69,8 @@ def test_fault_names_are_unique() -> None:
 
 
 def test_doctor_can_diagnose_every_fault() -> None:
-    """The faults of a BMC do not affect the running cluster. They are found by querying the fence devices."""
-    assert {fault.name for fault in FAULTS if not fault.needs_bmc} == CAUSES.keys()
+    """tests/nodes/test_failover.py runs the doctor on one fault of a BMC, and tests/bench/failover_series.py on all."""
+    assert sorted(FAULTS_BY_NAME) == sorted((*CAUSES, *BMC_CAUSES, *NEED_FENCING))
 
 
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name)

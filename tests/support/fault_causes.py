@@ -83,3 +83,12 @@ CAUSES = {
     "fencing-fails": "host-firewall,node-unclean node3",
 }
 """For each fault: the accepted codes of the first finding, and its node ("-" for none, "*" for any)."""
+
+BMC_CAUSES = {
+    "bmc-silent": "fence-timeout",
+    "bmc-unreachable": "fence-timeout",
+    "bmc-password-changed": "fence-credentials",
+}
+"""For each fault that a power query shows: the code that `doctor --fence-devices` reports."""
+NEED_FENCING = ("bmc-swapped", "power-stays-off")
+"""The faults that only a real fencing shows, because each BMC reports that the power is on."""

@@ -20,7 +20,8 @@ from corotui.rollout.actions.move import release_step
 from corotui.rollout.actions.planner import Forecast, Simulate, forecast_action, forecast_steps, plan_with
 from corotui.rollout.actions.record import ActionRecord, read_record
 from corotui.rollout.actions.subjects import Subjects
-from corotui.rollout.approval import Approved, raise_if_changed, verify
+from corotui.rollout.approval import Approved, verify
+from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.model import Outcome, RolloutStatus
@@ -28,7 +29,6 @@ from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.situation import Situation
 from corotui.ssh.fanout import Shells, StopRequest
-from corotui.ssh.lock import lock_nodes
 
 _PATIENCE = 30.0
 """Seconds for which the planning waits for the operations that the interrupted action has caused."""
@@ -114,18 +114,15 @@ async def recover_action(
     plan = recovery.everyday_action
     assert plan is not None
     success = RunState.UNDONE if recovery.undo else RunState.DONE
-    with directory.lock("recovery", report) as held, Journal(directory) as journal:
-        run = journal.unfinished_run()
-        raise_if_changed({"the journal": recovery.run_id}, {"the journal": run and run.id})
-        async with lock_nodes(shells.for_nodes(shells.ok), held.holder, held.show_step):
-            await verify(approved, plan_again)
-            journal.resume(recovery.run_id)
-            if plan.steps:
-                steps = JournaledRun(shells, journal, recovery.run_id, report)
-                outcome = await run_to_end(plan, steps, stop, success, is_recovery=True)
-            else:
-                journal.end(recovery.run_id, success)
-                outcome = Outcome(RolloutStatus.DONE, plan.result)
+    async with lock_for_recovery(recovery.run_id, directory, shells, shells.ok, report) as (journal, _):
+        await verify(approved, plan_again)
+        journal.resume(recovery.run_id)
+        if plan.steps:
+            steps = JournaledRun(shells, journal, recovery.run_id, report)
+            outcome = await run_to_end(plan, steps, stop, success, is_recovery=True)
+        else:
+            journal.end(recovery.run_id, success)
+            outcome = Outcome(RolloutStatus.DONE, plan.result)
     if outcome.status is not RolloutStatus.DONE:
         return outcome
     if recovery.undo:

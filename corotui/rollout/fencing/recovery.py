@@ -10,7 +10,8 @@ from corotui.cluster.phrasing import format_list
 from corotui.directory.directory import Directory
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fence_edit import FenceEdit, read_device
-from corotui.rollout.approval import Approved, raise_if_changed, verify
+from corotui.rollout.approval import Approved, verify
+from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.fencing.addition import describe_unused
 from corotui.rollout.fencing.model import DEVICES, ENABLE, FencingPlan, FencingStep
@@ -24,7 +25,6 @@ from corotui.rollout.node.fence_secrets import is_secret_path
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.ssh.fanout import Shells, StopRequest, run_to_safe_point
-from corotui.ssh.lock import lock_nodes
 
 _CLOSE_INSTEAD = "To close the interrupted change without changing anything, run `corotui recover --forget`."
 
@@ -150,21 +150,18 @@ async def recover_fencing(
     recovery = approved.plan
     assert recovery.fencing is not None
     rolls_back = recovery.action is RecoveryAction.ROLL_BACK
-    with directory.lock("recovery", report) as held, Journal(directory) as journal:
-        unfinished = journal.unfinished_run()
-        raise_if_changed({"the journal": recovery.run_id}, {"the journal": unfinished and unfinished.id})
-        async with lock_nodes(shells.for_nodes(shells.ok), held.holder, held.show_step):
-            await verify(approved, plan_again)
-            journal.resume(recovery.run_id)
-            run = FencingRun(recovery.fencing, JournaledRun(shells, journal, recovery.run_id, report), stop)
-            with journal.left_open_on_error(recovery.run_id):
-                outcome = await run_to_safe_point(run.run(), stop.request)
-            state = run.ends_as
-            if state is RunState.UNDONE:  # the recovery did not begin, so the interrupted change is still there
-                state = RunState.OPEN
-            elif rolls_back and state is not RunState.OPEN:
-                state = RunState.UNDONE
-            journal.end(recovery.run_id, state)
+    async with lock_for_recovery(recovery.run_id, directory, shells, shells.ok, report) as (journal, _):
+        await verify(approved, plan_again)
+        journal.resume(recovery.run_id)
+        run = FencingRun(recovery.fencing, JournaledRun(shells, journal, recovery.run_id, report), stop)
+        with journal.left_open_on_error(recovery.run_id):
+            outcome = await run_to_safe_point(run.run(), stop.request)
+        state = run.ends_as
+        if state is RunState.UNDONE:  # the recovery did not begin, so the interrupted change is still there
+            state = RunState.OPEN
+        elif rolls_back and state is not RunState.OPEN:
+            state = RunState.UNDONE
+        journal.end(recovery.run_id, state)
     if outcome.status is not RolloutStatus.DONE:
         return outcome
     if rolls_back:

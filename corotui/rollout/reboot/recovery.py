@@ -15,7 +15,8 @@ from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.pacemaker.scenario import Scenario
 from corotui.ring.expected import ExpectedRing
-from corotui.rollout.approval import Approved, raise_if_changed, verify
+from corotui.rollout.approval import Approved, verify
+from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.settling import observe_first
 from corotui.rollout.history.journal import Journal, RunState
@@ -38,7 +39,6 @@ from corotui.rollout.reboot.record import NodeProgress, RebootRecord, read_reboo
 from corotui.rollout.reboot.run import RebootRun
 from corotui.rollout.reboot.system import read_boot_state
 from corotui.ssh.fanout import Shells
-from corotui.ssh.lock import lock_nodes
 
 _END_INSTEAD = "To end the reboot instead, run `corotui recover --undo`."
 
@@ -244,18 +244,17 @@ async def recover_reboot(
     assert plan is not None
     directory = context.directory
     access = context.access
-    with directory.lock("recovery", context.report) as held, Journal(directory) as journal:
+    locks = lock_for_recovery(recovery.run_id, directory, access.shells, plan.reachable, context.report)
+    async with locks as (journal, lock):
         reboot = interrupted_reboot(directory)
-        raise_if_changed({"the journal": recovery.run_id}, {"the journal": reboot and reboot.run_id})
         assert reboot is not None
-        async with lock_nodes(access.shells, held.holder, held.show_step, only=plan.reachable) as lock:
-            await verify(approved, plan_again)
-            journal.resume(recovery.run_id)
-            record = _resumed(reboot, plan)
-            steps = JournaledRun(access.shells, journal, recovery.run_id, context.report)
-            run = RebootRun(plan, record, CycleContext(steps, access, lock, context.stop))
-            run.save()
-            return await run_to_end(run, is_undo=recovery.undo)
+        await verify(approved, plan_again)
+        journal.resume(recovery.run_id)
+        record = _resumed(reboot, plan)
+        steps = JournaledRun(access.shells, journal, recovery.run_id, context.report)
+        run = RebootRun(plan, record, CycleContext(steps, access, lock, context.stop))
+        run.save()
+        return await run_to_end(run, is_undo=recovery.undo)
 
 
 def _resumed(reboot: InterruptedReboot, plan: RebootPlan) -> RebootRecord:

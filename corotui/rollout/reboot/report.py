@@ -13,7 +13,7 @@ from corotui.cluster.dataclass_json import encode
 from corotui.cluster.phrasing import format_clock, format_datetime, format_list
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import outgoing_json
-from corotui.directory.files import write_private
+from corotui.directory.files import check_writable, write_private
 from corotui.errors import UsageError
 from corotui.rollout.model import Outcome
 from corotui.rollout.reboot.job import log_path
@@ -30,11 +30,10 @@ _OUTAGE_METHOD = (
 
 
 def check_reboot_report_path(path: Path) -> None:
-    """Raise UsageError unless the name has a known extension and the folder exists."""
+    """Raise UsageError unless the name has a known extension and the file can be created."""
     if path.suffix.lower() not in (*_MARKDOWN, _JSON):
         raise UsageError(f"The name of the report must end in .md or .json: {path}", changed="")
-    if not path.parent.is_dir() or path.is_dir():
-        raise UsageError(f"The report cannot be written to {path}. Choose a file in an existing folder.", changed="")
+    check_writable(path)
 
 
 def write_reboot_report(path: Path, record: RebootRecord, outcome: Outcome) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 from corotui.failover.faults import TABLE, UNIT
@@ -26,6 +27,12 @@ def add_bmcs(practice: PracticeCluster) -> None:
     login = ("username=admin", "lanplus=1", "--password-file", str(practice.bmc_password_file))
     done = corotui("fencing", "add", practice.directory, "fence_ipmilan", *addresses, *login, "--yes")
     assert done.returncode == 0, done.stderr
+
+
+def doctor_codes(practice: PracticeCluster) -> set[str]:
+    """Return the codes of the doctor's findings, with the fence devices queried."""
+    done = corotui("doctor", practice.directory, "--fence-devices", "--json")
+    return {finding["code"] for finding in json.loads(done.stdout)["findings"]}
 
 
 def failover_test(practice: PracticeCluster, *options: str, **trigger: Any) -> RebootResult:
