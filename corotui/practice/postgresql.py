@@ -117,8 +117,9 @@ cd /
 PATH={programs}:$PATH
 export PGDATA={data} PGCONNECT_TIMEOUT=2
 
+# Clients that wait for a synchronous standby can take all ordinary connections, so this uses a replication connection.
 has_primary() {{
-    [ "$(psql -h {address} -U client -Atc 'SELECT pg_is_in_recovery()' postgres 2>/dev/null)" = f ]
+    psql -c IDENTIFY_SYSTEM 'host={address} replication=true target_session_attrs=primary' >/dev/null 2>&1
 }}
 copy_primary() {{
     rm -rf "$PGDATA.new"
