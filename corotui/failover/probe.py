@@ -21,6 +21,7 @@ INTERVAL = 0.2
 """Seconds between the starts of two attempts. Attempts overlap, so that one that hangs does not delay the next."""
 _CONNECT_LIMIT = 2.0
 _COMMAND_LIMIT = 3.0
+_CANCEL_LIMIT = 1.0
 _STALL = 2.0
 """A pause of this many seconds between two successes is an outage even if no attempt has failed."""
 _MAX_TEXT = 200  # characters
@@ -137,13 +138,30 @@ class Prober:
             while await process.stderr.read(1 << 16):
                 pass
             code = await process.wait()
-        finally:
-            if process.returncode is None:
-                with suppress(ProcessLookupError):
-                    os.killpg(process.pid, signal.SIGKILL)
-                await process.wait()
+        except BaseException:
+            await _end(process)
+            raise
         reason = one_line(excerpt(bounded_text(output).strip(), _MAX_TEXT))
         return f"exit status {code}: {reason}".rstrip(": ") if code else ""
+
+
+async def _end(process: asyncio.subprocess.Process) -> None:
+    """Interrupt a command, and then kill it.
+
+    On SIGINT, psql and mysql cancel their statement. If they are only killed, a commit that waits for a synchronous
+    standby keeps its connection, and the attempts soon take all connections of the server.
+    """
+    assert process.stderr is not None
+    try:
+        with suppress(ProcessLookupError, TimeoutError):
+            os.killpg(process.pid, signal.SIGINT)
+            async with asyncio.timeout(_CANCEL_LIMIT):
+                while await process.stderr.read(1 << 16):
+                    pass
+    finally:
+        with suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        await process.wait()
 
 
 def _describe_failure(failure: OSError | UnicodeError) -> str:

@@ -82,3 +82,13 @@ async def test_command_probe_follows_the_exit_code(tmp_path: Path) -> None:
         assert await reaches(prober, works=False)
         (tmp_path / "up").touch()
         assert await reaches(prober, works=True)
+
+
+async def test_command_that_hangs_is_interrupted_before_it_is_killed(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr("corotui.failover.probe._COMMAND_LIMIT", 0.5)
+    client = f"trap 'touch {tmp_path}/cancelled; exit 0' INT; sleep 60"
+    prober = Prober(ClientProbe(command=f'sh -c "{client}"; true'))
+    async with prober.running():
+        assert await reaches(prober, works=False)
+    assert (tmp_path / "cancelled").exists()
+    assert all(attempt.error for attempt in prober.attempts)
