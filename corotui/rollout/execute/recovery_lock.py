@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
 
 from corotui.cluster.events import EventSink
-from corotui.directory import Directory
+from corotui.directory.directory import Directory
 from corotui.rollout.approval import raise_if_changed
 from corotui.rollout.history.journal import Journal
 from corotui.ssh.fanout import Shells
