@@ -82,7 +82,8 @@ def with_dependencies(state: Pacemaker, cib: Cib | None) -> Pacemaker:
     dependents = _dependents(state, cib)
     disabled_by: dict[_Role, str] = {}
     for resource in state.resources:
-        if resource.is_off and not resource.nodes and (resource.name, False) not in disabled_by:
+        will_stop = resource.managed or not resource.nodes  # Pacemaker stops the dependents first
+        if resource.is_off and will_stop and (resource.name, False) not in disabled_by:
             disabled_by |= dict.fromkeys(_reachable({(resource.name, False)}, dependents), resource.name)
     needs_ticket = {
         ticket.name: _ticket_dependents(state, ticket.name, dependents, cib)

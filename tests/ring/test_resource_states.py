@@ -13,7 +13,9 @@ from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Severity
 from corotui.pacemaker.cib_xml import parse_cib
 from corotui.pacemaker.query import parse_pacemaker
+from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import Ban, Pacemaker, PacemakerStatus, QueryProblem, Ticket
+from corotui.pacemaker.status_inference import with_dependencies
 from corotui.pacemaker.status_xml import parse_status
 from corotui.ring.event_kinds import EventKind
 from corotui.ring.model import Ring, RingEvent
@@ -220,3 +222,14 @@ def test_ban_from_an_offline_node_is_not_the_reason_for_a_stop(load: Load) -> No
     state = replace(state, nodes=(replace(state.nodes[0], online=False), *state.nodes[1:]))
     banned = replace(state, bans={"db": ("node1",)}, ban_constraints=(Ban("needs-ping", "db", "node1", -1_000_000),))
     assert findings(banned) == findings(state)
+
+
+@pytest.mark.parametrize(("managed", "expected"), [(True, ServiceState.DISABLED), (False, ServiceState.DOWN)])
+def test_dependent_is_disabled_while_pacemaker_is_still_stopping_its_dependency(
+    load: Load, managed: bool, expected: ServiceState
+) -> None:
+    state = load("dependency-disabled")
+    db, web = state.resources
+    resources = (replace(db, nodes=("node1",), managed=managed), replace(web, disabled_by=""))
+    stopping = with_dependencies(replace(state, resources=resources), parse_cib(CIBS["dependency-disabled"]).config)
+    assert stopping.service_of(web).state is expected
