@@ -19,8 +19,10 @@ from corotui.cluster.commands import command
 from corotui.errors import CorotuiError, PlanChangedError, RefusedError, is_known_error, known_errors
 from corotui.rollout.approval import Approved, P, all_overrides, approve, raise_refusals, refusals_of
 from corotui.rollout.impact_text import describe_outages
-from corotui.rollout.model import KeyChoice, Outcome, PlanOptions, RolloutStatus
+from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
+from corotui.rollout.requests import KeyChoice, PlanOptions
+from corotui.rollout.status import RolloutStatus
 from corotui.workflow.workflow import Workflow
 
 PROCEED = "Run this plan?"

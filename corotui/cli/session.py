@@ -17,7 +17,8 @@ from corotui.cli.prompts import TerminalPrompter
 from corotui.cli.steps import StepReporter
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
+from corotui.rollout.status import RolloutStatus
 from corotui.workflow.workflow import Workflow
 
 

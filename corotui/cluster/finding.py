@@ -70,6 +70,10 @@ OUTPUT_UNUSABLE = "answer-unusable"
 """Finding code reported when the corosync tools on one member contradict all other members."""
 VIEWS_DISAGREE = "views-disagree"
 """Finding code reported when nodes report different ring IDs, which is normal during a membership change."""
+SPLIT_BRAIN = "split-brain"
+"""Finding code for several partitions of one cluster that have quorum simultaneously."""
+SEPARATE_RINGS = "separate-rings"
+"""Finding code for nodes that form several independent clusters, each with quorum."""
 TRANSIENT_CODES = frozenset({UNEXPLAINED, SETTLING, OUTPUT_UNUSABLE, VIEWS_DISAGREE})
 """Codes of findings that often clear within seconds, so the check is worth repeating."""
 

@@ -18,7 +18,7 @@ from corotui.pacemaker.status import PacemakerStatus
 from corotui.ring.overview.grid import GridRow, InstanceState, RowKind
 from corotui.ring.overview.model import Overview
 from corotui.ring.overview.nodes import NodeCondition, OverviewNode
-from corotui.rollout.actions.model import (
+from corotui.rollout.actions.requests import (
     ActionRequest,
     CleanupRequest,
     MaintenanceRequest,

@@ -15,14 +15,18 @@ from corotui.console.render.findings import remedy_title
 from corotui.console.session import Session
 from corotui.errors import UsageError
 from corotui.rollout.approval import Approved
-from corotui.rollout.model import Outcome, Plan, Request, RolloutStatus, ServiceRequest
+from corotui.rollout.requests import Request, ServiceRequest
+from corotui.rollout.status import RolloutStatus
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
 if TYPE_CHECKING:  # the console opens sooner without the planners
-    from corotui.rollout.actions.model import ActionPlan, ActionRequest
+    from corotui.rollout.actions.model import ActionPlan
+    from corotui.rollout.actions.requests import ActionRequest
     from corotui.rollout.execute.forget import ForgetPlan
+    from corotui.rollout.model import Outcome, Plan
     from corotui.rollout.plan.recovery import RecoveryPlan
-    from corotui.rollout.qdevice.plan import DeviceRequest, QdevicePlan
+    from corotui.rollout.qdevice.plan import QdevicePlan
+    from corotui.rollout.qdevice.request import DeviceRequest
     from corotui.rollout.reboot.model import RebootPlan, RebootRequest
     from corotui.workflow.fix_plan import FixPlan
 

@@ -21,7 +21,7 @@ from corotui.console.search import Entry, search
 from corotui.console.session import Session
 from corotui.console.style import PALETTES
 from corotui.logs.past_times import parse_past
-from corotui.rollout.model import ServiceRequest
+from corotui.rollout.requests import ServiceRequest
 from corotui.workflow.state import STEP_NAMES, Step
 
 if TYPE_CHECKING:

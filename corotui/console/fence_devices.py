@@ -25,7 +25,7 @@ from corotui.rollout.fencing.form import PLUG
 from corotui.rollout.fencing.layout import family_name
 from corotui.rollout.fencing.model import FencingPlan, ManualAdvice
 from corotui.rollout.fencing.requests import FieldKey, InstallAgentRequest, RemoveDevicesRequest, full_agent_name
-from corotui.rollout.model import RolloutStatus
+from corotui.rollout.status import RolloutStatus
 from corotui.workflow.fencing_stage import fence_devices, monitored_cib
 
 _AGENT_WIDTH = 18

@@ -26,7 +26,7 @@ from corotui.errors import CorotuiError
 from corotui.ring.model import LoggedLine, Ring
 from corotui.ring.overview.model import Overview, OverviewBuilder, are_services_unread
 from corotui.rollout.impact import Impact
-from corotui.rollout.model import RolloutStatus
+from corotui.rollout.status import RolloutStatus
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 

@@ -10,7 +10,9 @@ from functools import partial
 from corotui.cluster.finding import (
     OUTPUT_UNUSABLE,
     PACKET_LOSS,
+    SEPARATE_RINGS,
     SETTLING,
+    SPLIT_BRAIN,
     TOOL_HUNG,
     TRANSIENT_CODES,
     UNEXPLAINED,
@@ -49,7 +51,6 @@ from corotui.doctor.traffic import has_recent_errors
 from corotui.messages import start_reasons
 from corotui.ring import pmxcfs
 from corotui.ring.links import LINK_DOWN, LINK_MISSING
-from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
 
 _MAX_EVIDENCE = 8
 _PACKET_CODES = frozenset({"silent-drop", LINK_DOWN, "path-mtu-small", PACKET_LOSS})

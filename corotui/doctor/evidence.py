@@ -16,7 +16,7 @@ from corotui.doctor.pacemaker.model import PacemakerHost
 from corotui.facts.daemons import DaemonProcess, Service
 from corotui.facts.model import IpAddress, NodeFacts
 from corotui.pacemaker.cib import Cib
-from corotui.pacemaker.scheduler import SchedulerOutput
+from corotui.pacemaker.scheduler_output import SchedulerOutput
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import NodeView
 from corotui.ring.node_report import KnetCounters, NodeReport

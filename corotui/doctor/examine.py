@@ -7,7 +7,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 
-from corotui.cluster.finding import NODE_UNREACHABLE, PACKET_LOSS, RESPONSE_PENDING, Finding, Severity
+from corotui.cluster.finding import NODE_UNREACHABLE, PACKET_LOSS, RESPONSE_PENDING, SPLIT_BRAIN, Finding, Severity
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.causes.packets import size_trials
@@ -22,7 +22,6 @@ from corotui.doctor.pacemaker.gather import with_pacemaker_evidence
 from corotui.doctor.survey import survey
 from corotui.doctor.traffic import suspects_packet_loss
 from corotui.ring.expected import names_from_conf
-from corotui.ring.membership import SPLIT_BRAIN
 from corotui.ring.qdevice import QdeviceReport
 from corotui.ring.qnetd import QnetdReport
 from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes, prevailing

@@ -15,7 +15,7 @@ from typing import Final
 
 from corotui.cluster.text import one_line
 from corotui.conf.constants import MAX_NODES
-from corotui.ssh.remote_script import TIMEOUT_EXIT_CODE
+from corotui.ssh.shell import TIMEOUT_EXIT_CODE
 
 SYNC_LIMIT: Final = 10
 """Seconds after which a synchronization counts as blocked. It normally takes a fraction of a second."""

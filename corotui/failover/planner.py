@@ -24,7 +24,7 @@ from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.moves import SimulatedCycles, simulate_cycles
 from corotui.rollout.reboot.refusals import move_warnings, refuse_unmanaged
 from corotui.ssh.fanout import Shells
-from corotui.stack.resets import Reset, ResetReason
+from corotui.stack.consequences import Reset, ResetReason
 
 
 async def plan_failover(

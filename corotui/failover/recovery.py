@@ -19,9 +19,10 @@ from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.reboot.cycle_run import CycleContext
+from corotui.rollout.status import RolloutStatus
 
 _MAX_NAMES = 8
 

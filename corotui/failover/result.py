@@ -8,7 +8,8 @@ from corotui.cluster.phrasing import format_count, format_list
 from corotui.errors import NOTHING_CHANGED
 from corotui.failover.model import CaseProblemKind, CaseResult, CaseVerdict
 from corotui.failover.record import FailoverRecord
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
+from corotui.rollout.status import RolloutStatus
 
 _MAX_NAMES = 8
 _DEVICE = "Correct the fence device with `corotui fencing add`, then repeat the test."

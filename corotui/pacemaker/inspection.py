@@ -4,36 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Mapping
-from dataclasses import dataclass, field
 
 from corotui.cluster.limits import MAX_NAME, bounded_lines
 from corotui.logs.failure_logs import resource_errors
-from corotui.pacemaker.cib_history import AgentOperation
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.resource_config import AgentAction, ResourceConfig
-from corotui.pacemaker.scheduler import SchedulerOutput, ask_scheduler
+from corotui.pacemaker.scheduler import ask_scheduler
+from corotui.pacemaker.scheduler_output import Inspection, SchedulerOutput
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript
 from corotui.ssh.shell import Shell
 
 _ERRORS = FramedScript('shift\nsection lines resource_log "$@"\n', name="action-errors")
 _MAX_ERRORS = 3  # lines for each failed action
-
-
-@dataclass(frozen=True, slots=True)
-class Inspection:
-    """The scheduler's scores and the history of one version of the CIB. It holds no parameter of a resource."""
-
-    taken_at: float
-    """The time of the query, in Unix seconds by this machine's clock."""
-    scheduler: SchedulerOutput = field(default_factory=SchedulerOutput)
-    operations: tuple[AgentOperation, ...] = ()
-    """The operations that Pacemaker still remembers, newest first."""
-    attributes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
-    """The attributes that agents have set and those that affect placement, by node."""
-    errors: Mapping[AgentAction, tuple[str, ...] | None] = field(default_factory=dict)
-    """What the agent or the program logged during some of the failed actions; None if the log could not be read."""
 
 
 async def fetch_errors(shell: Shell, failure: AgentAction, config: ResourceConfig) -> tuple[str, ...] | None:

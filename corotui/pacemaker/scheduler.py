@@ -7,14 +7,13 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Mapping
-from dataclasses import dataclass, field
 
 from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import bounded_text, lines_of
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.query import OUTPUT_LIMIT
+from corotui.pacemaker.scheduler_output import PlannedAction, SchedulerOutput
 from corotui.pacemaker.simulation import ON_COPY
 from corotui.pacemaker.values import parse_score, resource_id
 from corotui.ssh.remote_script import RemoteScript
@@ -47,44 +46,6 @@ _PROMOTION_SCORE = re.compile(r"(\S+) promotion score(?: \(for \w+\))? on (\S+):
 _VERIFY_ERROR = re.compile(r"(?:\((\w+)[^)]*\)\s+)?\s*(?:error|crit): (?:(\w+): )?(.+)|(.*Relax-NG validity error.*)")
 _BLOCKED_SHUTDOWN = re.compile(r"Cannot shut down (?:node )?'?([^\s']+)'? because of (\S+): ")
 _REPORTED_ELSEWHERE = re.compile(r"STONITH|fencing resources|Preventing \S+ from|is active on|No further recovery")
-
-
-@dataclass(frozen=True, slots=True)
-class PlannedAction:
-    """An action in the scheduler's next transition."""
-
-    task: str
-    resource: str
-    reason: str = ""
-    is_blocked: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class SchedulerOutput:
-    """What Pacemaker's own tools report about the current CIB. Reports store it by field name."""
-
-    actions: tuple[PlannedAction, ...] = ()
-    allowed_nodes: Mapping[str, tuple[str, ...]] | None = None
-    """The nodes with a score of at least 0, by resource. None if the scheduler was not queried or has failed."""
-    errors: tuple[str, ...] = ()
-    """The configuration errors that `crm_verify` reports."""
-    promotion_scores: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
-    """The promotion scores after all constraints, by resource or group and by node."""
-    device_reports: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
-    """The devices that `stonith_admin --list` prints, by queried node and target."""
-    recovers: Mapping[str, bool] = field(default_factory=dict)
-    """Whether a resource recovers in a simulated failure of its node, for the resources that were simulated."""
-    blocked_shutdowns: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """The resources that Pacemaker cannot stop, by the node whose shutdown is waiting for them."""
-    placement_scores: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
-    """The scores after all constraints, by resource and node. A clone has the highest score of its instances."""
-
-    def will_run(self, resource: str) -> bool:
-        """True if the next transition starts, recovers or promotes the resource."""
-        for action in self.actions:
-            if action.resource == resource and not action.is_blocked and action.task not in ("stop", "demote"):
-                return True
-        return False
 
 
 async def ask_scheduler(shell: Shell, cib: CibCopy) -> SchedulerOutput:

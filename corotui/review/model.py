@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Severity
-from corotui.stack.resets import Reset
+from corotui.stack.consequences import Reset
 
 
 class Component(StrEnum):

@@ -24,8 +24,8 @@ from corotui.review.model import (
     ServiceOutcome,
     SingleFailure,
 )
-from corotui.stack.model import Layer
-from corotui.stack.resets import Reset, predict_resets
+from corotui.stack.consequences import Layer, Reset
+from corotui.stack.resets import predict_resets
 from corotui.stack.transition import Stop, Transition
 
 PROXMOX_GUESTS = "HA guests"

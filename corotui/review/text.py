@@ -17,7 +17,7 @@ from corotui.review.model import (
     SingleFailure,
     TrialStatus,
 )
-from corotui.stack.resets import ResetReason
+from corotui.stack.consequences import ResetReason
 
 HEADINGS = ("if this fails", "quorum", "fencing", "services")
 TEST_HEADINGS = ("failure of", "last failover test")

@@ -9,7 +9,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from corotui.cluster.finding import NODE_UNREACHABLE, VIEWS_DISAGREE, Evidence, Finding, Remedy, Severity, by_severity
+from corotui.cluster.finding import (
+    NODE_UNREACHABLE,
+    SEPARATE_RINGS,
+    SPLIT_BRAIN,
+    VIEWS_DISAGREE,
+    Evidence,
+    Finding,
+    Remedy,
+    Severity,
+    by_severity,
+)
 from corotui.cluster.limits import beyond_limits, joined
 from corotui.cluster.phrasing import format_count
 from corotui.conf.document import running_nodes
@@ -20,10 +30,6 @@ from corotui.ring.links import link_findings
 from corotui.ring.model import ErrorReason, NodeView, Ring, responding_views
 from corotui.ring.pmxcfs import force_quorum_remedies, pmxcfs_findings
 
-SPLIT_BRAIN = "split-brain"
-"""Finding code for several partitions of one cluster that have quorum simultaneously."""
-SEPARATE_RINGS = "separate-rings"
-"""Finding code for nodes that form several independent clusters, each with quorum."""
 SURPLUS_MEMBER = "not-expected"
 """Finding code for a member that is not listed in the cluster directory."""
 VOTES_DIFFER = "votes-differ"

@@ -19,7 +19,7 @@ from corotui.ring.unfinished import UnfinishedChange
 
 if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.pacemaker.cib import Cib
-    from corotui.pacemaker.scheduler import SchedulerOutput
+    from corotui.pacemaker.scheduler_output import SchedulerOutput
     from corotui.ring.proxmox_ha import HaStatus
 
 LinkEnds = tuple[int, str, str]

@@ -1,4 +1,4 @@
-"""Check whether a cluster is compatible with corosync 3.2, and convert its configuration if it is not.
+"""Check whether a cluster is compatible with corosync 3.2.
 
 A default build of 3.2 supports neither udp nor udpu, and always encrypts. It accepts a file without a cipher but
 encrypts anyway, so the upgraded node is isolated and the other nodes log nothing. Such a file is therefore not ready.
@@ -11,11 +11,7 @@ from enum import StrEnum
 
 from corotui.conf.cmap import Cmap
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.conf.convert import convert
-from corotui.conf.document import Document, conf_nodes, option_value
-from corotui.conf.edit import remove_option, set_option
 from corotui.conf.effects import effective_crypto, effective_transport
-from corotui.conf.summary import summarize
 from corotui.conf.version import Version, version_or_none
 from corotui.ring.model import Ring
 
@@ -60,26 +56,3 @@ def ring_need(ring: Ring) -> Need | None:
         if node.settings:
             needs.append(find_need(node.settings, release or DEFAULT_RELEASE))
     return max(needs, key=list(Need).index, default=None)
-
-
-def make_ready(document: Document, names: Mapping[str, str] | None = None) -> Document:
-    """Return the configuration with the knet transport, a cipher and a hash. All other settings are unchanged.
-
-    `names` maps addresses to host names. knet requires node names if nodes have several links, and Pacemaker uses those
-    names. Raises UsageError if the file cannot be converted.
-    """
-    if find_need(_values(document)) is Need.KNET:
-        nodes = conf_nodes(document)
-        needs_names = not nodes or any(len(node.addresses) > 1 for node in nodes)
-        converted = convert(document, names=names if needs_names else None).document
-        document = set_option(converted, "totem.transport", "knet").document
-    if find_need(_values(document)) is Need.ENCRYPTION:
-        document = remove_option(document, "totem.secauth").document
-        for key, value in CRYPTO.items():
-            if (option_value(document, key) or "none") == "none":
-                document = set_option(document, key, value).document
-    return document
-
-
-def _values(document: Document) -> Mapping[str, str]:
-    return summarize(document.data, DEFAULT_RELEASE).cmap

@@ -12,7 +12,8 @@ from corotui.facts.pmxcfs import PmxcfsState
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.inspection import fetch_errors
 from corotui.pacemaker.resource_config import AgentAction
-from corotui.pacemaker.scheduler import SchedulerOutput, ask_scheduler
+from corotui.pacemaker.scheduler import ask_scheduler
+from corotui.pacemaker.scheduler_output import SchedulerOutput
 from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import Ring

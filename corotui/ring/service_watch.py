@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from corotui.cluster.events import Purpose
 from corotui.pacemaker.cib_xml import CibCopy
-from corotui.pacemaker.scheduler import SchedulerOutput
+from corotui.pacemaker.scheduler_output import SchedulerOutput
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import Ring
 from corotui.ring.proxmox_ha import HaStatus

@@ -7,10 +7,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from corotui.pacemaker.graph import Action
-from corotui.stack.model import Layer
-from corotui.stack.resets import Reset
-from corotui.stack.risks import StackRisk
-from corotui.stack.unknowns import IMPACT_UNKNOWN
+from corotui.stack.consequences import IMPACT_UNKNOWN, Layer, Reset, StackRisk
 
 
 @dataclass(frozen=True, slots=True)

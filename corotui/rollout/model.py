@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from corotui.cluster.commands import ServiceCommand, ServiceManager
 from corotui.cluster.dataclass_json import encode
-from corotui.cluster.finding import CopyAuthkey, CopyConf
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.version import Version, version_or_none
 from corotui.pacemaker.graph import Action
@@ -26,105 +25,19 @@ from corotui.rollout.members import NO_MEMBER_CHANGES, MemberChanges
 from corotui.rollout.new_nodes import NO_ADDITIONS, Additions, ManualStep
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.proxmox.steps import ProxmoxSteps
+from corotui.rollout.requests import (
+    DEFAULT_OPTIONS,
+    ConfRequest,
+    PlanOptions,
+    Request,
+    StartOrder,
+)
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.file_scripts import FileOwner
 
 if TYPE_CHECKING:
     from corotui.ring.model import Ring
     from corotui.source.upgrade import PackageSwap
-
-
-@dataclass(frozen=True, slots=True)
-class KeyChoice:
-    """The operator's choices about the authkey."""
-
-    source: str = ""
-    """The node whose authkey is copied to the other nodes, or "" to let the planner propose a node."""
-    accepted_path: str = ""
-    """An authkey path that the operator accepted although it fails the safety checks, or "" if there is none."""
-
-
-@dataclass(frozen=True, slots=True)
-class PlanOptions:
-    """The operator's choices that affect how a change is planned."""
-
-    key: KeyChoice = KeyChoice()
-    move_resources: bool = False
-    """Move Pacemaker resources off a node before it restarts, instead of using maintenance mode."""
-    keep_failed: bool = False
-    """Leave a failed change in place instead of rolling it back."""
-    pause_ha: bool = True
-    """Pause Proxmox VE HA during the change if it would otherwise reset a node. Commands require a flag for this."""
-    temporary_link: bool = False
-    """Move links through a temporary link instead of restarting corosync. This is always done on Proxmox VE."""
-
-
-DEFAULT_OPTIONS = PlanOptions()
-
-
-@dataclass(frozen=True, slots=True)
-class ConfRequest:
-    """A request to roll out a corosync.conf."""
-
-    conf: bytes | None = field(default=None, repr=False)
-    """The corosync.conf to roll out, or None to use the corosync.conf in the cluster directory."""
-    title: str = ""
-    """The title of the progress display, or "" for a plain rollout."""
-
-
-@dataclass(frozen=True, slots=True)
-class Repair:
-    """What a fix does to one node. The start that follows is planned for the repaired node."""
-
-    node: str
-    copies: tuple[CopyAuthkey | CopyConf, ...] = ()
-    """The files that the node gets before the start."""
-    has_commands: bool = False
-    """True if commands run on the node before the start, such as the installation of a library."""
-    kills_corosync: bool = False
-    """True if corosync is killed if it is still hung."""
-    starts_pacemaker: bool = False
-    """True if Pacemaker is started even if corosync keeps running."""
-    starts_device: bool = False
-    """True if corosync-qdevice is started even if corosync keeps running."""
-
-    @property
-    def removes_fault(self) -> bool:
-        """True if the node has a fault now that it will not have at the start."""
-        return bool(self.copies) or self.has_commands or self.kills_corosync
-
-
-@dataclass(frozen=True, slots=True)
-class ServiceRequest:
-    """A request to start, stop or restart corosync."""
-
-    verb: ServiceCommand
-    nodes: tuple[str, ...] = ()
-    """The nodes in restart order. Empty selects all nodes, unless the request has `repairs`."""
-    order: StartOrder | None = None
-    """The restart order. None selects a rolling restart if that keeps quorum, otherwise a simultaneous restart."""
-    repairs: tuple[Repair, ...] = ()
-    """The nodes that a fix changes. Empty for a command."""
-
-    def repair_of(self, node: str) -> Repair:
-        """Return what the fix does to a node, which may be nothing."""
-        return next((repair for repair in self.repairs if repair.node == node), Repair(node))
-
-
-@dataclass(frozen=True, slots=True)
-class UpgradeRequest:
-    """A request to upgrade the corosync packages on all nodes."""
-
-    to: str = ""
-    """The package version or upstream version to upgrade to. "" selects the newest version available on all nodes, or
-    the version that was built from source."""
-
-
-@dataclass(frozen=True, slots=True)
-class KeyRotationRequest:
-    """A request to replace the authkey on all nodes."""
-
-
-Request = ConfRequest | ServiceRequest | UpgradeRequest | KeyRotationRequest
 
 
 ABSENT = "-"
@@ -169,14 +82,6 @@ STARTS = (ServiceAction.START, ServiceAction.RESTART)
 """The service actions that start corosync, which then reads its files and binds its addresses."""
 STOPS = (ServiceAction.RESTART, ServiceAction.STOP)
 """The service actions that stop a running corosync."""
-
-
-class StartOrder(StrEnum):
-    """The order in which corosync is started on the nodes."""
-
-    TOGETHER = "together"
-    ROLLING = "rolling"
-    """Restart one node at a time. Each node must rejoin the cluster before the next node stops."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -451,7 +356,7 @@ class Plan:
     failed_checks: tuple[Refusal, ...] = ()
     """The plan's refusals that are not derived from its impact, such as the refusal of an invalid configuration."""
     impact: Impact = NO_IMPACT
-    request: Request = ConfRequest()
+    request: Request = field(default_factory=ConfRequest)
     """The request that the plan was made for. The request and `options` are enough to make the plan again."""
     options: PlanOptions = DEFAULT_OPTIONS
     directory_files: Mapping[str, str] = field(default_factory=dict)
@@ -607,22 +512,6 @@ class Plan:
             "way_back": "" if self.changes_nothing else describe_rollback(self.impact.rollback),
             **gate_json(self),
         }
-
-
-class RolloutStatus(StrEnum):
-    """How a rollout ended."""
-
-    NOTHING = "nothing"
-    """There was nothing to change."""
-    DONE = "done"
-    FAILED = "failed"
-    """The new files are installed on the nodes, but the cluster is not healthy."""
-    UNDONE = "undone"
-    """The change failed and was rolled back on all nodes."""
-    FORGOTTEN = "forgotten"
-    """An interrupted change was abandoned without being finished or rolled back."""
-    INTERRUPTED = "interrupted"
-    """The change was stopped at a safe point."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,8 +10,8 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
 from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect
 from corotui.rollout.impact_text import describe_actions, describe_blocked, describe_loss, describe_resources
+from corotui.stack.consequences import ResetReason
 from corotui.stack.reset_text import describe_resets, group_resets, safe_procedure
-from corotui.stack.resets import ResetReason
 
 QUORUM_LOSS = "quorum"
 """The refusal code that is used when a plan would make the cluster lose quorum."""

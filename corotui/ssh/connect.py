@@ -28,8 +28,8 @@ from corotui.cluster.text import one_line
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, NodeUnreachableError
 from corotui.ssh.fanout import SharedAttempts
 from corotui.ssh.login import STAGE_TIMEOUT, LoginClient
-from corotui.ssh.openssh import HostKeys, SshTarget, fingerprint, key_command, known_keys, remember_key, resolve_target
-from corotui.ssh.prompts import CachedPrompts
+from corotui.ssh.openssh import HostKeys, SshTarget, fingerprint, known_keys, remember_key, resolve_target
+from corotui.ssh.prompts import CachedPrompts, key_command
 from corotui.ssh.remote import RemoteShell
 
 HANDSHAKE_TRIES = 3

@@ -372,12 +372,6 @@ def fingerprint(key: str) -> str:
     return f"SHA256:{base64.b64encode(digest).decode('ascii').rstrip('=')}"
 
 
-def key_command(kind: str) -> str:
-    """Return the command that prints a host key's fingerprint on the node. `kind` is the key type in known_hosts."""
-    short = next((word for word in ("ed25519", "ecdsa", "rsa") if word in kind), kind)
-    return f"ssh-keygen -lf /etc/ssh/ssh_host_{short}_key.pub"
-
-
 async def _run_client(*command: str) -> tuple[int, str, str]:
     """Run an OpenSSH client program and return its exit code, stdout and stderr."""
     pipe = asyncio.subprocess.PIPE

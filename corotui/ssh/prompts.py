@@ -273,3 +273,9 @@ class CachedPrompts:
             and (other, user) not in self._sudo_accepted
             and self._sudo.get((other, user)) in (None, wrong)
         ]
+
+
+def key_command(kind: str) -> str:
+    """Return the command that prints a host key's fingerprint on the node. `kind` is the key type in known_hosts."""
+    short = next((word for word in ("ed25519", "ecdsa", "rsa") if word in kind), kind)
+    return f"ssh-keygen -lf /etc/ssh/ssh_host_{short}_key.pub"

@@ -21,10 +21,8 @@ from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import bounded_text, one_line
 from corotui.errors import CommandStoppedError, CommandTimeoutError, WorkError
-from corotui.ssh.shell import CommandResult, Shell
+from corotui.ssh.shell import TIMEOUT_EXIT_CODE, CommandResult, Shell
 
-TIMEOUT_EXIT_CODE = 124
-"""The exit code that the shell function `limit` returns if the program that it runs times out."""
 CHECK_SH = "Test `sh -s` on the node. The usual cause is a login shell that prints output or replaces sh."
 """The advice shown when a script on a node does not produce the expected output."""
 CONF_SECTION = "conf"

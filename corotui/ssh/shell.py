@@ -12,6 +12,9 @@ from corotui.cluster.redaction import redact
 from corotui.cluster.text import bounded_text
 from corotui.errors import CommandError
 
+TIMEOUT_EXIT_CODE = 124
+"""The exit code that the shell function `limit` returns if the program that it runs times out."""
+
 
 @dataclass(frozen=True, slots=True)
 class CommandResult:

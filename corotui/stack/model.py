@@ -9,19 +9,10 @@ from enum import StrEnum
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.stack.consequences import Layer
 from corotui.stack.dlm import Dlm
 from corotui.stack.proxmox import ProxmoxHa
 from corotui.stack.sbd import Sbd
-
-
-class Layer(StrEnum):
-    """A mechanism that resets or fences nodes."""
-
-    FENCE_DEVICE = "fence-device"
-    SBD_DISKLESS = "sbd-diskless"
-    SBD_DISK = "sbd-disk"
-    DLM = "dlm"
-    PROXMOX_HA = "proxmox-ha"
 
 
 class StackQuery(StrEnum):

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from corotui.cluster.phrasing import format_list
-from corotui.stack.model import Layer
-from corotui.stack.resets import Reset, ResetReason
+from corotui.stack.consequences import Layer, Reset, ResetReason
 
 _MAX_NAMES = 8
 

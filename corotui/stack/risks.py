@@ -3,30 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_duration, format_list
 from corotui.facts.pmxcfs import PmxcfsState
 from corotui.pacemaker.fencing import CoverageKind
+from corotui.stack.consequences import ResetReason, StackRisk
 from corotui.stack.model import Stack
-from corotui.stack.resets import ResetReason, coverage_of, device_outlasts_watchdog, predict_resets, unclean_nodes
+from corotui.stack.resets import coverage_of, device_outlasts_watchdog, predict_resets, unclean_nodes
 from corotui.stack.sbd import Sbd
 from corotui.stack.transition import CorosyncSettings, Transition
 
 _DEVICE_MARGIN = 5
 """The seconds by which the watchdog timeout should exceed sync_timeout (crmsh, sbd.py)."""
-
-
-@dataclass(frozen=True, slots=True)
-class StackRisk:
-    """A condition under which a later event resets nodes or stops services."""
-
-    code: str
-    severity: Severity
-    """A plan that introduces an error is refused. A warning is only shown."""
-    message: str
-    advice: str
 
 
 def find_risks(stack: Stack, settings: CorosyncSettings) -> tuple[StackRisk, ...]:

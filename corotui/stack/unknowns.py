@@ -6,12 +6,9 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
+from corotui.stack.consequences import IMPACT_UNKNOWN, StackRisk
 from corotui.stack.model import Stack, StackQuery
-from corotui.stack.risks import StackRisk
 from corotui.stack.transition import Transition
-
-IMPACT_UNKNOWN = "fencing-unknown"
-"""The code of the risk that the effects of a change on resources and fencing cannot be predicted."""
 
 _MAX_NAMES = 6
 _NEEDS_MEMBERSHIP = (StackQuery.STATUS, StackQuery.NODE_NAME)

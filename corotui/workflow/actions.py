@@ -8,16 +8,16 @@ from functools import partial
 
 from corotui.directory.directory import Directory
 from corotui.rollout.actions.execute import execute_action
-from corotui.rollout.actions.model import (
-    ActionPlan,
+from corotui.rollout.actions.model import ActionPlan
+from corotui.rollout.actions.planner import plan_action
+from corotui.rollout.actions.recovery import InterruptedAction, plan_action_recovery, recover_action
+from corotui.rollout.actions.requests import (
     ActionRequest,
     CleanupRequest,
     MaintenanceRequest,
     MoveRequest,
     StandbyRequest,
 )
-from corotui.rollout.actions.planner import plan_action
-from corotui.rollout.actions.recovery import InterruptedAction, plan_action_recovery, recover_action
 from corotui.rollout.approval import Approved
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan

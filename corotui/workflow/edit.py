@@ -10,8 +10,8 @@ from corotui.conf.document import parse
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.facts.model import IpNetwork
-from corotui.ring.ready import make_ready
-from corotui.rollout.model import PlanOptions
+from corotui.ring.make_ready import make_ready
+from corotui.rollout.requests import PlanOptions
 from corotui.workflow.link_selection import proposed_conf, require_usable
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.nodes import Nodes

@@ -31,9 +31,10 @@ from corotui.rollout.execute.rollback import UNCHANGED
 from corotui.rollout.execute.transaction import raise_if_blocked
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.impact import NO_IMPACT, Impact
-from corotui.rollout.model import Outcome, Plan, RolloutStatus
+from corotui.rollout.model import Outcome, Plan
 from corotui.rollout.node.snapshot import take_snapshot
 from corotui.rollout.plan.situation import take_situation
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
 from corotui.workflow.builds import Builds

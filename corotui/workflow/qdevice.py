@@ -9,12 +9,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from corotui.cluster.events import Note, ProgressState
-from corotui.cluster.model import Cluster, Node
+from corotui.cluster.model import Node
 from corotui.conf.document import cluster_name, parse
 from corotui.conf.effects import QuorumConfig
 from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
-from corotui.errors import CorotuiError, RefusedError, UsageError, WorkError, known_errors
+from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
 from corotui.ring.model import Ring
 from corotui.ring.qdevice import QdeviceReport
 from corotui.ring.query import query_ring
@@ -22,7 +22,7 @@ from corotui.rollout.approval import Approved, all_overrides, approve, verify
 from corotui.rollout.directory_files import raise_if_directory_changed
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import UNDO, Journal, RunState, RunSubject
-from corotui.rollout.model import ConfRequest, Outcome, Plan, RolloutStatus
+from corotui.rollout.model import Outcome, Plan
 from corotui.rollout.overrides import Overrides
 from corotui.rollout.qdevice import execute
 from corotui.rollout.qdevice.execute import DeviceChange, close_interrupted, query_host
@@ -30,9 +30,7 @@ from corotui.rollout.qdevice.plan import (
     CERTIFICATES,
     SERVICE,
     STEPS,
-    Algorithm,
     DeviceConf,
-    DeviceRequest,
     QdevicePlan,
     QnetdHost,
     choose_algorithm,
@@ -49,7 +47,10 @@ from corotui.rollout.qdevice.plan import (
     with_device,
     without_device,
 )
+from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
 from corotui.rollout.qdevice.vote import query_device
+from corotui.rollout.requests import ConfRequest
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.ssh.lock import lock_nodes
 from corotui.ssh.shell import Shell
@@ -387,12 +388,6 @@ def _finding_overrides(plan: Plan) -> Overrides:
 def _done(what: str, ring: Ring) -> Outcome:
     votes = " ".join(f"{sentence}." for sentence in describe_votes(ring))
     return Outcome(RolloutStatus.DONE, f"{what} {votes}".rstrip(), ring=ring)
-
-
-def require_outside(host: Node, cluster: Cluster) -> None:
-    """Raise UsageError if the qnetd host has the name or address of a cluster node."""
-    if any({host.host, host.name} & {node.host, node.name} for node in cluster.nodes):
-        raise UsageError(f"{host.host} is a node of this cluster, but qnetd must run outside the cluster.", changed="")
 
 
 def describe_device(plan: QdevicePlan) -> tuple[str, ...]:

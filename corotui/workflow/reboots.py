@@ -13,7 +13,7 @@ from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, UsageError
 from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.rollout.approval import Approved
-from corotui.rollout.model import Outcome, PlanOptions
+from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation, take_situation
 from corotui.rollout.reboot.cycle_run import NodeAccess
@@ -21,6 +21,7 @@ from corotui.rollout.reboot.execute import RebootContext, execute_reboot
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.planner import plan_reboot
 from corotui.rollout.reboot.recovery import InterruptedReboot, plan_reboot_recovery, recover_reboot
+from corotui.rollout.requests import PlanOptions
 from corotui.ssh.fanout import Shells
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes

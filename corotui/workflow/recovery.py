@@ -18,7 +18,7 @@ from corotui.rollout.history.journal import Journal
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.qdevice.execute import interrupted_change
-from corotui.rollout.qdevice.plan import Algorithm, DeviceRequest
+from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
 from corotui.rollout.reboot.recovery import interrupted_reboot
 from corotui.ssh.fanout import Shells
 from corotui.workflow import earlier_files

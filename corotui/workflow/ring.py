@@ -14,8 +14,9 @@ from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, WorkError
 from corotui.failover.record import read_failover
 from corotui.pacemaker.cib_history import OperationResult
-from corotui.pacemaker.inspection import Inspection, inspect_pacemaker
+from corotui.pacemaker.inspection import inspect_pacemaker
 from corotui.pacemaker.resource_config import AgentAction
+from corotui.pacemaker.scheduler_output import Inspection
 from corotui.ring import query as ring_query
 from corotui.ring.event_kinds import EventSource
 from corotui.ring.events import ChangeTracker

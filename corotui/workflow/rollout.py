@@ -21,18 +21,7 @@ from corotui.rollout.execute.run import Callbacks, steps_of
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.members import MemberRegistry
-from corotui.rollout.model import (
-    DEFAULT_OPTIONS,
-    ConfRequest,
-    KeyRotationRequest,
-    Outcome,
-    Plan,
-    PlanOptions,
-    Request,
-    RolloutStatus,
-    ServiceRequest,
-    UpgradeRequest,
-)
+from corotui.rollout.model import Outcome, Plan
 from corotui.rollout.outside_changes import read_baseline
 from corotui.rollout.plan.key_rotation import plan_key_rotation
 from corotui.rollout.plan.planner import plan_rollout
@@ -41,6 +30,16 @@ from corotui.rollout.plan.upgrade import plan_upgrade
 from corotui.rollout.proxmox.plan import with_ha_resume
 from corotui.rollout.proxmox.publishing import completed_steps
 from corotui.rollout.proxmox.refusals import with_outdated_directory
+from corotui.rollout.requests import (
+    DEFAULT_OPTIONS,
+    ConfRequest,
+    KeyRotationRequest,
+    PlanOptions,
+    Request,
+    ServiceRequest,
+    UpgradeRequest,
+)
+from corotui.rollout.status import RolloutStatus
 from corotui.source.pipeline import baselines_recorded
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.workflow import earlier_files

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, TypedDict
 from corotui.cluster.events import Connection, ProgressState, StepChanged, Waiting
 from corotui.cluster.finding import COROSYNC_MISSING, Severity, by_severity
 from corotui.cluster.model import InstallMethod
-from corotui.rollout.model import DEFAULT_OPTIONS, PlanOptions
+from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions
 
 if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.cluster.finding import Finding

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 from corotui.cluster.events import Note
 from corotui.errors import CorotuiError, UsageError
 from corotui.workflow.local_state import LocalState
-from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
 from corotui.workflow.state_store import StateStore
@@ -32,6 +31,7 @@ if TYPE_CHECKING:
     from corotui.workflow.fixes import Fixes
     from corotui.workflow.incidents import Incidents
     from corotui.workflow.members import Members
+    from corotui.workflow.node_shells import NodeShells
     from corotui.workflow.nodes import Nodes
     from corotui.workflow.power import PowerQueries
     from corotui.workflow.pull import Pull
@@ -57,7 +57,14 @@ class Workflow(StateStore):
         self.directory = directory
         self.saved = SavedSession(directory, self.report)
         self.local = LocalState(self, directory)
-        self.shells = NodeShells(self, directory, prompter)
+        self._shell_prompter = prompter
+
+    @cached_property
+    def shells(self) -> NodeShells:
+        """The connections to the nodes."""
+        from corotui.workflow.node_shells import NodeShells
+
+        return NodeShells(self, self.directory, self._shell_prompter)
 
     @cached_property
     def ring(self) -> WatchedRing:

@@ -13,7 +13,8 @@ import pytest
 
 from corotui.cli.definitions import COMMANDS
 from corotui.cli.session import exit_code
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
+from corotui.rollout.status import RolloutStatus
 
 PAGE = Path(__file__).parents[2] / "corotui/guide/patching.md"
 RESULTS = {

@@ -21,9 +21,10 @@ from corotui.rollout.impact import (
     ServiceEffect,
     ServiceImpact,
 )
-from corotui.rollout.model import Outcome, Plan, RolloutStatus
+from corotui.rollout.model import Outcome, Plan
 from corotui.rollout.plan.prediction import Prediction, Predictor
-from corotui.stack.resets import Reset, ResetReason
+from corotui.rollout.status import RolloutStatus
+from corotui.stack.consequences import Reset, ResetReason
 from corotui.workflow.fixes import Fixes
 from corotui.workflow.rollout import Rollout
 from tests.support.command_line import CommandLine

@@ -25,9 +25,10 @@ from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring
 from corotui.ring.qdevice import find_qdevice_faults
 from corotui.rollout.history.journal import Journal, interrupted_rollout
-from corotui.rollout.model import NodePlan, Outcome, Plan, RolloutStatus
+from corotui.rollout.model import NodePlan, Outcome, Plan
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.qdevice.plan import QdevicePlan, QdeviceStep
+from corotui.rollout.status import RolloutStatus
 from corotui.workflow import earlier_files
 from corotui.workflow.fix_plan import FixPlan
 from tests.support.command_line import CommandLine

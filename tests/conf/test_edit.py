@@ -18,7 +18,8 @@ from corotui.conf.document import Document, conf_nodes, config_version, option_v
 from corotui.conf.edit import EditResult
 from corotui.conf.generate import TWO_NODE_COMMENT, ClusterSpec, NodeSpec, generate_conf
 from corotui.errors import UsageError
-from corotui.rollout.qdevice.plan import Algorithm, with_device, without_device
+from corotui.rollout.qdevice.plan import with_device, without_device
+from corotui.rollout.qdevice.request import Algorithm
 from tests.support.conf_examples import VALID
 from tests.support.conf_strategies import ANY_BYTES
 

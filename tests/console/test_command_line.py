@@ -10,7 +10,7 @@ from corotui.console.command_line import all_entries, commands, search
 from corotui.console.dialogs.help import HelpDialog
 from corotui.console.keys import parse_key
 from corotui.console.terminal.clipboard import osc52_sequence
-from corotui.rollout.model import ServiceRequest
+from corotui.rollout.requests import ServiceRequest
 from corotui.workflow.state import Step
 from tests.support import console_states
 from tests.support.open_console import console

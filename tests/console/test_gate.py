@@ -13,7 +13,7 @@ from corotui.console.background import BackgroundTasks
 from corotui.console.gate import plan_and_confirm
 from corotui.doctor.remedies import reload_remedy
 from corotui.rollout.impact import QuorumEffect
-from corotui.rollout.model import KeyRotationRequest, ServiceRequest
+from corotui.rollout.requests import KeyRotationRequest, ServiceRequest
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import gatherer
 from tests.support.open_workflow import applied, opened

@@ -15,9 +15,9 @@ from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext
 from corotui.directory.directory import Directory
 from corotui.pacemaker.cib_history import AgentOperation, OperationResult
-from corotui.pacemaker.inspection import Inspection
+from corotui.pacemaker.scheduler_output import Inspection
 from corotui.ring.overview.grid import GridCell
-from corotui.rollout.actions.model import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
+from corotui.rollout.actions.requests import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
 from corotui.workflow.state import Step
 from tests.support import console_states, overviews
 from tests.support.open_console import Console, console

@@ -15,9 +15,9 @@ from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext, plain_text
 from corotui.console.render.reboot import render_reboot
 from corotui.console.session import READONLY_REASON
-from corotui.rollout.model import ServiceRequest
 from corotui.rollout.reboot.model import NodeCycle, RebootRequest, RebootStep
 from corotui.rollout.reboot.record import NodeProgress
+from corotui.rollout.requests import ServiceRequest
 from corotui.workflow.state import WorkflowState
 from tests.support import console_states, overviews, reboot_states
 from tests.support.open_console import console

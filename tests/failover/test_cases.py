@@ -18,7 +18,7 @@ from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
 from corotui.rollout.reboot.access import AccessPath
 from corotui.rollout.reboot.model import NodeCycle, ServiceMove
-from corotui.stack.resets import Reset, ResetReason
+from corotui.stack.consequences import Reset, ResetReason
 from tests.support import reviews
 from tests.support.cibs import STATEFUL, cib, device, primitive, promotable
 

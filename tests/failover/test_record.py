@@ -25,9 +25,9 @@ from corotui.failover.result import describe_end
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.execute.forget import plan_forget
 from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.model import RolloutStatus
 from corotui.rollout.plan.recovery import RecoveryAction
 from corotui.rollout.reboot.model import NodeCycle
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from tests.support.described_documents import assert_described
 

@@ -14,12 +14,13 @@ from corotui.errors import PlanChangedError
 from corotui.pacemaker.moves import MOVE_PREFIX
 from corotui.pacemaker.switches import STANDBY, is_switched_on
 from corotui.rollout.actions import run as action_run
-from corotui.rollout.actions.model import CHANGE, MoveRequest, StandbyRequest
+from corotui.rollout.actions.model import CHANGE
+from corotui.rollout.actions.requests import MoveRequest, StandbyRequest
 from corotui.rollout.approval import all_overrides, approve
 from corotui.rollout.execute import waits
 from corotui.rollout.history.journal import RESOURCES, Journal, RunState
-from corotui.rollout.model import RolloutStatus
 from corotui.rollout.outside_changes import read_baseline
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.workflow import Workflow
 from tests.support.cibs import Tools, cib, pairs, primitive, with_result

@@ -14,15 +14,15 @@ from corotui.errors import UsageError
 from corotui.pacemaker.moves import MOVE_LIFETIME, MoveConstraint
 from corotui.pacemaker.offline import local_shell
 from corotui.pacemaker.simulation import simulate
-from corotui.rollout.actions.model import (
-    ActionPlan,
+from corotui.rollout.actions.model import ActionPlan
+from corotui.rollout.actions.planner import forecast_action, with_impact
+from corotui.rollout.actions.requests import (
     ActionRequest,
     CleanupRequest,
     MaintenanceRequest,
     MoveRequest,
     StandbyRequest,
 )
-from corotui.rollout.actions.planner import forecast_action, with_impact
 from corotui.rollout.actions.subjects import Subjects
 from corotui.rollout.approval import required_flags
 from corotui.rollout.impact import Impact

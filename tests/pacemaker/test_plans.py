@@ -13,11 +13,12 @@ from corotui.rollout.approval import required_flags
 from corotui.rollout.execute import maintenance
 from corotui.rollout.impact import ResourceEffect
 from corotui.rollout.members import MemberRecord, MemberRequest, MemberState
-from corotui.rollout.model import Plan, ServiceRequest
+from corotui.rollout.model import Plan
 from corotui.rollout.new_nodes import ManualStepKind
 from corotui.rollout.node.inventory import CIB_DIRECTORY
 from corotui.rollout.plan.planner import plan_rollout
 from corotui.rollout.plan.services import plan_service_change
+from corotui.rollout.requests import ServiceRequest
 from corotui.ssh.fanout import Shells
 from tests.support.cibs import cib, device
 from tests.support.rollout.fake_pacemaker import FakePacemaker, start_fake_pacemaker

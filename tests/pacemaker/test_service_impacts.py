@@ -12,10 +12,10 @@ from corotui.conf.version import Version
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.offline import local_shell
 from corotui.rollout.impact import BlockedShutdown, Impact, QuorumEffect, QuorumImpact, ServiceEffect, ServiceImpact
-from corotui.rollout.model import StartOrder
 from corotui.rollout.overrides import SHUTDOWN_BLOCKED, impact_refusals
 from corotui.rollout.plan import prediction
 from corotui.rollout.plan.resets import ChangeContext
+from corotui.rollout.requests import StartOrder
 from tests.support.cibs import (
     NODES,
     PAF,

@@ -21,7 +21,7 @@ from corotui.errors import RefusedError
 from corotui.ring.history.store import RingHistory, ring_of
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal, describe_interrupted
-from corotui.rollout.model import RolloutStatus
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.state import Step, StepState
 from corotui.workflow.workflow import Workflow

@@ -13,7 +13,8 @@ from corotui.pacemaker.cib_history import OperationResult
 from corotui.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.pacemaker.fencing import CoverageKind
 from corotui.pacemaker.inspection import make_inspection
-from corotui.pacemaker.scheduler import PlannedAction, SchedulerOutput, parse_scheduler
+from corotui.pacemaker.scheduler import parse_scheduler
+from corotui.pacemaker.scheduler_output import PlannedAction, SchedulerOutput
 from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.pacemaker.status_inference import with_probe_states

@@ -11,8 +11,9 @@ from corotui.conf.document import parse
 from corotui.conf.summary import summarize
 from corotui.conf.version import parse_version
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.make_ready import make_ready
 from corotui.ring.membership import merge_views
-from corotui.ring.ready import Need, make_ready, ring_need
+from corotui.ring.ready import Need, ring_need
 from tests.support.next_release import build, configurations
 from tests.support.ring_outputs import node_view
 

@@ -15,10 +15,11 @@ from hypothesis import strategies as st
 
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.errors import RefusedError, WorkError
-from corotui.rollout.model import DEFAULT_OPTIONS, KeyAction, KeyChoice, Plan, PlanOptions, StartOrder
+from corotui.rollout.model import KeyAction, Plan
 from corotui.rollout.node.key_file import KeyFile, key_problem, parse_key_file
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot
 from corotui.rollout.overrides import Override
+from corotui.rollout.requests import DEFAULT_OPTIONS, KeyChoice, PlanOptions, StartOrder
 from corotui.ssh.file_scripts import sha256_of
 from tests.support.assertions import assert_never_raises
 from tests.support.fake_shell import FakeShell, local_processes

@@ -18,10 +18,12 @@ from corotui.ring.model import LinkView, Ring
 from corotui.rollout.execute import link_detour
 from corotui.rollout.impact import QuorumEffect
 from corotui.rollout.link_detour import DetourStage, LinkDetour, stage_conf
-from corotui.rollout.model import Plan, PlanOptions, RolloutStatus
+from corotui.rollout.model import Plan
 from corotui.rollout.node.snapshot import take_snapshots
 from corotui.rollout.proxmox.faults import describe_fault
 from corotui.rollout.proxmox.steps import ProxmoxSteps
+from corotui.rollout.requests import PlanOptions
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.ssh.file_scripts import sha256_of
 from tests.support.rollout.fake_pmxcfs import FakePmxcfs

@@ -18,10 +18,11 @@ from corotui.ring.model import LinkView, NodeView, Ring
 from corotui.rollout.execute.rollback import ALL_RESTORED, UNCHANGED
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
-from corotui.rollout.model import Plan, RolloutStatus
+from corotui.rollout.model import Plan
 from corotui.rollout.node.snapshot import take_snapshots
 from corotui.rollout.plan.link_refusals import find_link_refusals, removed_links
 from corotui.rollout.plan.planner import make_plan
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.machines import Machine

@@ -17,7 +17,7 @@ from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.errors import NOTHING_CHANGED, LockedError, RefusedError, WorkError
 from corotui.rollout.history.journal import interrupted_rollout
-from corotui.rollout.model import RolloutStatus
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.ssh.lock import LEASE, ClusterLock, hold_command, lock_nodes
 from corotui.ssh.remote_script import with_functions

@@ -12,8 +12,10 @@ from corotui.rollout.approval import all_overrides, required_flags
 from corotui.rollout.execute.recovery import plan_recovery
 from corotui.rollout.expectation import DifferenceKind
 from corotui.rollout.history.journal import RESOURCES, START
-from corotui.rollout.model import Outcome, RolloutStatus, ServiceRequest
+from corotui.rollout.model import Outcome
 from corotui.rollout.plan.services import plan_service_change
+from corotui.rollout.requests import ServiceRequest
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.fake_pacemaker import STATUS, FakePacemaker, start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines, at

@@ -28,12 +28,13 @@ from corotui.rollout.members import (
     node_from_json,
     node_to_json,
 )
-from corotui.rollout.model import Plan, RolloutStatus
+from corotui.rollout.model import Plan
 from corotui.rollout.node.service import PacemakerState, set_boot
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import Override
 from corotui.rollout.plan.members import MemberPlanner
 from corotui.rollout.plan.planner import plan_rollout
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, Shells
 from tests.support.rollout.fake_pacemaker import start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines, at

@@ -16,13 +16,14 @@ from corotui.facts.model import Os
 from corotui.rollout.execute.new_nodes import with_sbd_node_name
 from corotui.rollout.history.journal import SET_UP
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
-from corotui.rollout.model import Plan, RolloutStatus
+from corotui.rollout.model import Plan
 from corotui.rollout.new_nodes import NO_ADDITIONS, ManualStepKind
 from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY
 from corotui.rollout.node.inventory import CIB_DIRECTORY, DEVICE_DATABASE, PACEMAKER_KEY, PCS_HOSTS
 from corotui.rollout.overrides import Override
 from corotui.rollout.plan.planner import plan_rollout
 from corotui.rollout.plan.prediction import Prediction, Predictor
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.plan_builder import FACTS, NAMES, codes, ring_conf, with_device

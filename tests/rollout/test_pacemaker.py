@@ -7,10 +7,11 @@ import pytest
 from corotui.cluster.commands import ServiceManager
 from corotui.errors import WorkError
 from corotui.rollout.impact import ResourceEffect
-from corotui.rollout.model import NodePlan, ServiceAction, StartOrder
+from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
 from corotui.rollout.node.service import PacemakerState, parse_pacemaker, start_pacemaker
 from corotui.rollout.plan.resource_impacts import resource_impacts
+from corotui.rollout.requests import StartOrder
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.query import parse_stack
 from tests.support.fake_shell import FakeShell, Handler, Reply, Request

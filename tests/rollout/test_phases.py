@@ -7,12 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from corotui.rollout.model import Plan, PlanOptions, RolloutStatus, ServiceRequest, StartOrder
+from corotui.rollout.model import Plan
 from corotui.rollout.node import service
 from corotui.rollout.overrides import Override
 from corotui.rollout.plan.services import plan_service_change
+from corotui.rollout.requests import PlanOptions, ServiceRequest, StartOrder
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
-from corotui.stack.resets import Reset, ResetReason
+from corotui.stack.consequences import Reset, ResetReason
 from tests.support.rollout.fake_pacemaker import start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS

@@ -16,13 +16,14 @@ from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.summary import summarize
 from corotui.facts.daemons import Service
 from corotui.facts.model import Address, Interface
-from corotui.rollout.model import ConfAction, KeyAction, Plan, PlanOptions, ServiceAction, StartOrder
+from corotui.rollout.model import ConfAction, KeyAction, Plan, ServiceAction
 from corotui.rollout.node.key_file import KeyFile
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import Override
 from corotui.rollout.plan.members import name_warnings
 from corotui.rollout.qdevice.changes import needs_device_restart
+from corotui.rollout.requests import PlanOptions, StartOrder
 from corotui.ssh.file_scripts import sha256_of
 from tests.support.package_conf import PACKAGE_CONF
 from tests.support.rollout.plan_builder import (

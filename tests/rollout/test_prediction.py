@@ -21,13 +21,13 @@ from corotui.rollout.execute.verification import History, newly_fenced
 from corotui.rollout.expectation import Expectation, Placement, placement_differences, unannounced_interruptions
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
-from corotui.rollout.model import StartOrder
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.overrides import impact_refusals
 from corotui.rollout.plan import prediction
 from corotui.rollout.plan.prediction import Prediction, Predictor, outdated_parameters
 from corotui.rollout.plan.resets import ChangeContext
 from corotui.rollout.plan.stages import Stage, stages_of
+from corotui.rollout.requests import StartOrder
 from corotui.stack.sbd import Sbd
 from tests.support.rollout.fake_pacemaker import running_on
 from tests.support.rollout.plan_builder import CONF, NAMES

@@ -17,10 +17,12 @@ from corotui.errors import WorkError
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
-from corotui.rollout.model import NodePlan, Plan, PlanOptions, RolloutStatus
+from corotui.rollout.model import NodePlan, Plan
 from corotui.rollout.proxmox import ha as proxmox_ha
 from corotui.rollout.proxmox import health, publishing
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod, ProxmoxSteps
+from corotui.rollout.requests import PlanOptions
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.shell import Shell
 from corotui.stack.proxmox import ArmState, ProxmoxHa

@@ -11,10 +11,10 @@ import pytest
 from corotui.conf.document import config_version, parse
 from corotui.facts.pmxcfs import PmxcfsState
 from corotui.ring.model import NodeView, Ring
-from corotui.rollout.actions.model import StandbyRequest
 from corotui.rollout.actions.planner import plan_action
+from corotui.rollout.actions.requests import StandbyRequest
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
-from corotui.rollout.model import KeyAction, Plan, PlanOptions, ServiceRequest
+from corotui.rollout.model import KeyAction, Plan
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.services import make_service_plan
@@ -22,6 +22,7 @@ from corotui.rollout.plan.situation import Situation
 from corotui.rollout.proxmox.plan import PUBLISH_COMMAND, direct_nodes, with_ha_resume
 from corotui.rollout.proxmox.refusals import with_outdated_directory
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod
+from corotui.rollout.requests import PlanOptions, ServiceRequest
 from corotui.ssh.fanout import Shells
 from corotui.ssh.file_scripts import sha256_of
 from corotui.stack.proxmox import ArmState

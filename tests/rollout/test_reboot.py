@@ -19,7 +19,6 @@ from corotui.rollout.execute.transaction import raise_if_interrupted
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
-from corotui.rollout.model import RolloutStatus
 from corotui.rollout.reboot import refusals
 from corotui.rollout.reboot.cycle_run import DeviatedError
 from corotui.rollout.reboot.health import HealthKind, HealthProblem, ring_problems
@@ -31,6 +30,7 @@ from corotui.rollout.reboot.record import NodeProgress, RebootRecord, StepTime, 
 from corotui.rollout.reboot.report import check_reboot_report_path, write_reboot_report
 from corotui.rollout.reboot.result import RebootEnd, describe_causes, describe_end
 from corotui.rollout.reboot.system import BootState, PackageChange
+from corotui.rollout.status import RolloutStatus
 from corotui.workflow.unfinished import find_unfinished
 from tests.support.changing_rings import healthy_ring, linked, ring
 

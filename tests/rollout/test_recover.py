@@ -14,9 +14,10 @@ from corotui.rollout.execute.forget import plan_forget
 from corotui.rollout.execute.recovery import plan_recovery
 from corotui.rollout.execute.rollback import ALL_RESTORED
 from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.model import PlanOptions, RolloutStatus, ServiceRequest
 from corotui.rollout.overrides import Override
 from corotui.rollout.plan.services import plan_service_change
+from corotui.rollout.requests import PlanOptions, ServiceRequest
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest
 from tests.support.rollout.approved import forget, recover
 from tests.support.rollout.crashing_rollout import DEAD

@@ -14,9 +14,9 @@ from corotui.errors import WorkError
 from corotui.rollout.execute import daemons as daemons_reload
 from corotui.rollout.execute.daemons import wait_until_applied
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.model import RolloutStatus
 from corotui.rollout.node import service
 from corotui.rollout.plan.inputs import has_outdated_pings, unapplied_settings
+from corotui.rollout.status import RolloutStatus
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import CONF

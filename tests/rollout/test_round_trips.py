@@ -10,7 +10,7 @@ import pytest
 from corotui.cluster.events import Event, Note
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
-from corotui.rollout.model import RolloutStatus
+from corotui.rollout.status import RolloutStatus
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.machines import ring_of
 from tests.support.rollout.plan_builder import RELOADED

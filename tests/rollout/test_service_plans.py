@@ -15,8 +15,8 @@ from corotui.rollout.impact_text import describe_outages, impact_lines
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.rollout.plan.resets import ChangeContext
+from corotui.stack.consequences import Reset, ResetReason
 from corotui.stack.model import NodeStack
-from corotui.stack.resets import Reset, ResetReason
 from tests.support.rollout.plan_builder import NAMES
 from tests.support.stacks import POWER, cluster, service
 

@@ -20,9 +20,11 @@ from corotui.rollout.execute import halting, waits
 from corotui.rollout.execute.recovery import plan_recovery
 from corotui.rollout.execute.run import Callbacks
 from corotui.rollout.history.journal import STAGE, START
-from corotui.rollout.model import Plan, RolloutStatus, ServiceRequest
+from corotui.rollout.model import Plan
 from corotui.rollout.plan.planner import plan_rollout
 from corotui.rollout.plan.services import plan_service_change
+from corotui.rollout.requests import ServiceRequest
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest
 from tests.support.rollout.approved import recover
 from tests.support.rollout.fake_pacemaker import FakePacemaker, start_fake_pacemaker

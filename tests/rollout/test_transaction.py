@@ -21,9 +21,10 @@ from corotui.ring.model import Ring
 from corotui.rollout.execute.rollback import UNCHANGED
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.model import PlanOptions, RolloutStatus
 from corotui.rollout.node.service import reload
 from corotui.rollout.overrides import Override
+from corotui.rollout.requests import PlanOptions
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import StopRequest
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.machines import ring_of, view

@@ -14,8 +14,9 @@ from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
 from corotui.rollout.history.journal import describe_interrupted
-from corotui.rollout.model import PlanOptions, RolloutStatus
 from corotui.rollout.overrides import Override
+from corotui.rollout.requests import PlanOptions
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.machines import Machine, ring_of, view

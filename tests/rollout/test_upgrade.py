@@ -17,10 +17,11 @@ from corotui.errors import CommandTimeoutError, RefusedError, WorkError
 from corotui.facts.model import NodeFacts, Os
 from corotui.rollout.execute.run import plan_from_json, plan_to_json
 from corotui.rollout.impact import Rollback
-from corotui.rollout.model import Plan, RolloutStatus
+from corotui.rollout.model import Plan
 from corotui.rollout.plan.recovery import plan_rollback
 from corotui.rollout.plan.situation import take_situation
 from corotui.rollout.plan.upgrade import choose_version, make_build_upgrade_plan, make_upgrade_plan
+from corotui.rollout.status import RolloutStatus
 from corotui.source.build_plan import upstream_version
 from corotui.source.package_store import Package, PackageStore
 from corotui.source.trial import check_new_corosync

@@ -22,16 +22,16 @@ from corotui.errors import RefusedError
 from corotui.ring.model import NodeView
 from corotui.ring.node_report import make_view, parse_report
 from corotui.rollout.approval import approve
-from corotui.rollout.model import Repair, ServiceRequest
 from corotui.rollout.plan.planner import make_plan
 from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.rollout.plan.recovery import finishing_impact, rollback_impact
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.unknowns import is_unread
+from corotui.rollout.requests import Repair, ServiceRequest
 from corotui.ssh.remote_script import split_sections
+from corotui.stack.consequences import IMPACT_UNKNOWN
 from corotui.stack.model import StackQuery
-from corotui.stack.unknowns import IMPACT_UNKNOWN
 from tests.support import stacks
 from tests.support.fake_dependencies import FakeConnections, restore_dependencies, use
 from tests.support.fake_shell import FakeShell

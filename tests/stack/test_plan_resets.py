@@ -10,9 +10,9 @@ from corotui.cluster.finding import Remedy
 from corotui.pacemaker.cib import FenceDevice
 from corotui.pacemaker.resource import Resource
 from corotui.rollout.approval import required_flags
-from corotui.rollout.model import Repair, ServiceRequest, StartOrder
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation
+from corotui.rollout.requests import Repair, ServiceRequest, StartOrder
 from corotui.stack.dlm import Dlm
 from corotui.stack.model import StackQuery
 from corotui.stack.sbd import Sbd

@@ -19,11 +19,12 @@ from corotui.facts.model import IpNetwork
 from corotui.failover.model import FailoverPlan, FailoverRequest
 from corotui.fencing.matrix import PowerMatrix
 from corotui.pacemaker.fence_edit import FenceEdit
-from corotui.pacemaker.inspection import Inspection
 from corotui.pacemaker.resource_config import AgentAction
 from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.scheduler_output import Inspection
 from corotui.ring.model import LoggedLine
-from corotui.rollout.actions.model import CHANGE, ActionPlan, ActionRequest, ActionStep
+from corotui.rollout.actions.model import CHANGE, ActionPlan, ActionStep
+from corotui.rollout.actions.requests import ActionRequest
 from corotui.rollout.approval import Approved
 from corotui.rollout.execute.forget import ForgetPlan
 from corotui.rollout.fencing.addition import power_refusals
@@ -31,19 +32,14 @@ from corotui.rollout.fencing.agents import AgentChoices
 from corotui.rollout.fencing.form import FenceForm
 from corotui.rollout.fencing.model import DEVICES, FencingPlan, FencingStep
 from corotui.rollout.fencing.requests import FencingRequest, InstallAgentRequest
-from corotui.rollout.model import (
-    DEFAULT_OPTIONS,
-    ConfRequest,
-    Outcome,
-    Plan,
-    PlanOptions,
-    Request,
-    RolloutStatus,
-)
+from corotui.rollout.model import Outcome, Plan
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
-from corotui.rollout.qdevice.plan import DeviceRequest, QdevicePlan, QdeviceStep
+from corotui.rollout.qdevice.plan import QdevicePlan, QdeviceStep
+from corotui.rollout.qdevice.request import DeviceRequest
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.plan_text import plan_sentences
+from corotui.rollout.requests import DEFAULT_OPTIONS, ConfRequest, PlanOptions, Request
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.earlier_files import Files
 from corotui.workflow.edit import Edit

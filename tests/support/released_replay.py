@@ -27,7 +27,7 @@ from corotui.network import findings as network
 from corotui.network.probe_report import report_probe
 from corotui.network.probing.observations import Observations, PairObservation
 from corotui.pacemaker.cib import Cib
-from corotui.pacemaker.scheduler import SchedulerOutput
+from corotui.pacemaker.scheduler_output import SchedulerOutput
 from corotui.prerequisites import checks as prerequisites
 from corotui.ring.history.legacy import with_error_reason
 from corotui.ring.membership import merge_views

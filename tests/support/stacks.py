@@ -9,11 +9,11 @@ from corotui.pacemaker.cib import Cib, FenceDevice
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus
 from corotui.ring.model import NodeView, Ring
-from corotui.rollout.model import ServiceRequest
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation
+from corotui.rollout.requests import ServiceRequest
 from corotui.stack.model import NodeStack
 from tests.support.rollout.plan_builder import CONF, inputs_of, on_node, ring_conf
 

@@ -30,12 +30,12 @@ from corotui.rollout.impact import (
     ServiceEffect,
     ServiceImpact,
 )
-from corotui.rollout.model import RolloutStatus, ServiceRequest
 from corotui.rollout.node import service, snapshot
 from corotui.rollout.plan.prediction import Prediction, Predictor
-from corotui.stack.model import Layer, StackQuery
-from corotui.stack.resets import Reset, ResetReason
-from corotui.stack.risks import StackRisk
+from corotui.rollout.requests import ServiceRequest
+from corotui.rollout.status import RolloutStatus
+from corotui.stack.consequences import Layer, Reset, ResetReason, StackRisk
+from corotui.stack.model import StackQuery
 from corotui.stack.sbd import Sbd
 from corotui.workflow import fix_impact
 from corotui.workflow.failed_fixes import read_failed_fixes

@@ -12,9 +12,9 @@ from corotui.directory.directory import Directory
 from corotui.errors import PlanChangedError, UsageError
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.members import MemberRegistry, MemberState
-from corotui.rollout.model import RolloutStatus
 from corotui.rollout.new_nodes import ManualStepKind
 from corotui.rollout.overrides import Override
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.workflow import earlier_files
 from corotui.workflow.earlier_files import read_files

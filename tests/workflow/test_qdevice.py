@@ -12,10 +12,11 @@ from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
 from corotui.facts.model import NodeFacts
 from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.model import ConfRequest
 from corotui.rollout.qdevice import execute
 from corotui.rollout.qdevice.execute import QnetdHost
-from corotui.rollout.qdevice.plan import CERTIFICATES, Algorithm, DeviceRequest, QdevicePlan, kept_algorithm
+from corotui.rollout.qdevice.plan import CERTIFICATES, QdevicePlan, kept_algorithm
+from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
+from corotui.rollout.requests import ConfRequest
 from corotui.workflow import qdevice
 from corotui.workflow.workflow import Workflow
 from tests.support.open_workflow import changed_device, opened, rolled_out

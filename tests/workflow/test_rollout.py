@@ -25,10 +25,12 @@ from corotui.errors import LockedError, NodeUnreachableError, PlanChangedError, 
 from corotui.facts.model import Address, Corosync, Interface, NodeFacts
 from corotui.rollout.approval import approve
 from corotui.rollout.history.journal import Journal, RunState, RunSubject
-from corotui.rollout.model import KeyChoice, Outcome, PlanOptions, RolloutStatus, ServiceRequest
+from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Overrides
 from corotui.rollout.qdevice.execute import DeviceChange
-from corotui.rollout.qdevice.plan import DeviceRequest
+from corotui.rollout.qdevice.request import DeviceRequest
+from corotui.rollout.requests import KeyChoice, PlanOptions, ServiceRequest
+from corotui.rollout.status import RolloutStatus
 from corotui.source.oldest_release import release_for
 from corotui.ssh.fanout import Shells
 from corotui.workflow.findings import conf_findings

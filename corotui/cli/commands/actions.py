@@ -12,8 +12,8 @@ from corotui.cli.plan_output import print_summary
 from corotui.cli.session import take_directory
 from corotui.cluster.model import Cluster
 from corotui.errors import UsageError
-from corotui.rollout.actions.model import (
-    ActionPlan,
+from corotui.rollout.actions.model import ActionPlan
+from corotui.rollout.actions.requests import (
     ActionRequest,
     CleanupRequest,
     MaintenanceRequest,

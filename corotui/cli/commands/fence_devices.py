@@ -22,7 +22,8 @@ from corotui.rollout.fencing.requests import (
     RemoveDevicesRequest,
     full_agent_name,
 )
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
+from corotui.rollout.status import RolloutStatus
 from corotui.workflow.workflow import Workflow
 
 

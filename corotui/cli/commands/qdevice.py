@@ -19,9 +19,10 @@ from corotui.ring.model import Ring
 from corotui.ring.qdevice import QdeviceReport, day, find_qdevice_faults
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.qdevice.execute import DeviceChange, interrupted_change
-from corotui.rollout.qdevice.plan import Algorithm, DeviceRequest, QdevicePlan
+from corotui.rollout.qdevice.plan import QdevicePlan
+from corotui.rollout.qdevice.request import Algorithm, DeviceRequest, require_outside
 from corotui.workflow.members import with_ssh_defaults
-from corotui.workflow.qdevice import describe_device, require_outside
+from corotui.workflow.qdevice import describe_device
 from corotui.workflow.ring import describe_votes, voting_view
 from corotui.workflow.workflow import Workflow
 

@@ -16,7 +16,8 @@ from corotui.cluster.commands import command
 from corotui.directory.known_clusters import known_clusters
 from corotui.errors import UsageError
 from corotui.ring.ready import Need
-from corotui.rollout.model import ConfRequest, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.requests import ConfRequest
 from corotui.workflow.clusters import survey
 from corotui.workflow.workflow import Workflow
 

@@ -14,7 +14,8 @@ from corotui.rollout.execute.forget import ForgetPlan
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
-from corotui.rollout.qdevice.plan import DeviceRequest, QdevicePlan
+from corotui.rollout.qdevice.plan import QdevicePlan
+from corotui.rollout.qdevice.request import DeviceRequest
 from corotui.workflow.workflow import Workflow
 
 

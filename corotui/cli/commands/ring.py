@@ -21,7 +21,7 @@ from corotui.cli import exit_codes
 from corotui.cli.host import open_cluster, reject_login_options
 from corotui.cli.output import Output, print_note
 from corotui.cli.session import open_workflow
-from corotui.cluster.finding import Severity
+from corotui.cluster.finding import SEPARATE_RINGS, SPLIT_BRAIN, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_count, format_datetime
 from corotui.cluster.redaction import redact, redact_json
 from corotui.cluster.text import lines_of
@@ -38,7 +38,6 @@ from corotui.ring.event_kinds import EventFields, EventKind
 from corotui.ring.health_text import describe_health, describe_problems
 from corotui.ring.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history
 from corotui.ring.hooks import hooked, read_hooks
-from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
 from corotui.ring.model import Ring, RingEvent
 from corotui.ring.overview.model import make_overview
 from corotui.rollout.history.journal import Journal

@@ -10,7 +10,8 @@ from corotui.cli.gate import PROCEED, Change, run_command
 from corotui.cli.output import Output
 from corotui.cli.plan_output import print_summary
 from corotui.cli.session import take_directory
-from corotui.rollout.model import KeyRotationRequest, Plan, Request, ServiceRequest, StartOrder, UpgradeRequest
+from corotui.rollout.model import Plan
+from corotui.rollout.requests import KeyRotationRequest, Request, ServiceRequest, StartOrder, UpgradeRequest
 from corotui.workflow.workflow import Workflow
 
 

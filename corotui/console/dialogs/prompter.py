@@ -21,8 +21,7 @@ from corotui.console.render.layout import (
     faint,
     sections,
 )
-from corotui.ssh.openssh import key_command
-from corotui.ssh.prompts import Secret, SudoAnswer
+from corotui.ssh.prompts import Secret, SudoAnswer, key_command
 
 T = TypeVar("T")
 

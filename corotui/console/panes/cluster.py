@@ -11,9 +11,8 @@ from corotui.console.dialogs.node_form import NodeForm
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import RenderContext, Row, mark
-from corotui.rollout.model import KeyRotationRequest, Request, ServiceRequest, UpgradeRequest
-from corotui.rollout.qdevice.plan import DeviceRequest
-from corotui.workflow.qdevice import require_outside
+from corotui.rollout.qdevice.request import DeviceRequest, require_outside
+from corotui.rollout.requests import KeyRotationRequest, Request, ServiceRequest, UpgradeRequest
 from corotui.workflow.state import Step, WorkflowState
 
 

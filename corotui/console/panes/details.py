@@ -14,8 +14,8 @@ from corotui.console.render.grid import GridItem
 from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.session import Session
 from corotui.errors import CorotuiError
-from corotui.pacemaker.inspection import Inspection
 from corotui.pacemaker.resource_config import AgentAction
+from corotui.pacemaker.scheduler_output import Inspection
 from corotui.ring.overview.model import Overview
 from corotui.workflow.state import WorkflowState
 

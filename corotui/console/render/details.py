@@ -12,8 +12,8 @@ from corotui.console.render.overview import render_condition
 from corotui.console.render.table import Column, render_table
 from corotui.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.pacemaker.fencing import Coverage, CoverageGap, CoverageKind
-from corotui.pacemaker.inspection import Inspection
 from corotui.pacemaker.resource_config import ActionOrder, Dependency, DependencyKind, Location, LocationRule
+from corotui.pacemaker.scheduler_output import Inspection
 from corotui.pacemaker.values import format_score
 from corotui.ring.model import Ring
 from corotui.ring.overview.details import CandidateNode, NodeDetails, ServiceDetails, node_details, service_details

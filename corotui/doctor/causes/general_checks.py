@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from corotui.cluster.finding import NAMES_ALIKE, OUTPUT_TOO_LARGE, TOOL_HUNG, Finding, Remedy, Severity
+from corotui.cluster.finding import NAMES_ALIKE, OUTPUT_TOO_LARGE, SPLIT_BRAIN, TOOL_HUNG, Finding, Remedy, Severity
 from corotui.cluster.limits import beyond_limits, hung_tools
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import BASE_PORT
@@ -21,7 +21,6 @@ from corotui.facts.model import NodeFacts
 from corotui.network.findings import findings as network_findings
 from corotui.prerequisites import checks as prerequisites
 from corotui.prerequisites.corosync import conf_diagnostics
-from corotui.ring.membership import SPLIT_BRAIN
 
 # Findings that the doctor checks itself with more evidence, or that are not faults in a running cluster.
 _EXCLUDED = frozenset(

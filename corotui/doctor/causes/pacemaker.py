@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from corotui.cluster.finding import Evidence, Finding, Severity
+from corotui.cluster.finding import SEPARATE_RINGS, SPLIT_BRAIN, Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.causes import fencing, placement, services
@@ -19,7 +19,6 @@ from corotui.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.pacemaker.commands import cleanup_remedy
 from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import PacemakerStatus
-from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
 from corotui.ring.resources import STOPPED, pacemaker_findings
 from corotui.ring.unfinished import MAINTENANCE
 

@@ -10,7 +10,9 @@ from corotui.cluster.finding import (
     NODE_UNREACHABLE,
     OUTPUT_TOO_LARGE,
     OUTPUT_UNUSABLE,
+    SEPARATE_RINGS,
     SETTLING,
+    SPLIT_BRAIN,
     TOOL_HUNG,
     TRANSIENT_CODES,
     UNEXPLAINED,
@@ -33,15 +35,7 @@ from corotui.logs.kinds import LogKind
 from corotui.logs.recognize import diagnostic_event, line_event, lines_of_kind
 from corotui.messages import last_line, matches_entry
 from corotui.ring import pmxcfs
-from corotui.ring.membership import (
-    DEVICE_NOT_VOTING,
-    MAJORITY_LOST,
-    QUORUM_UNKNOWN,
-    SEPARATE_RINGS,
-    SPLIT_BRAIN,
-    SURPLUS_MEMBER,
-    VOTES_DIFFER,
-)
+from corotui.ring.membership import DEVICE_NOT_VOTING, MAJORITY_LOST, QUORUM_UNKNOWN, SURPLUS_MEMBER, VOTES_DIFFER
 from corotui.ring.qdevice import find_qdevice_faults
 
 MANY_LOSSES = 3

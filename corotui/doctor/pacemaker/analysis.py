@@ -11,7 +11,8 @@ from corotui.doctor.pacemaker.view import PacemakerView
 from corotui.errors import CorotuiError
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.scenario import Scenario
-from corotui.pacemaker.scheduler import SchedulerOutput, ask_scheduler
+from corotui.pacemaker.scheduler import ask_scheduler
+from corotui.pacemaker.scheduler_output import SchedulerOutput
 from corotui.pacemaker.simulation import simulate
 from corotui.pacemaker.status import Pacemaker
 from corotui.ssh.shell import Shell

@@ -26,7 +26,8 @@ from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.query import fetch_cib, fetch_state_and_cib
 from corotui.pacemaker.resource_config import systemd_unit
-from corotui.pacemaker.scheduler import SchedulerOutput, parse_scheduler
+from corotui.pacemaker.scheduler import parse_scheduler
+from corotui.pacemaker.scheduler_output import SchedulerOutput
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem
 from corotui.pacemaker.values import listed_devices
 from corotui.ring.query import query_pacemaker_and_cib

@@ -13,7 +13,7 @@ from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.fencing import Coverage, fence_coverage
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.resource_config import AgentAction, Dependency, Location, ResourceConfig
-from corotui.pacemaker.scheduler import SchedulerOutput
+from corotui.pacemaker.scheduler_output import SchedulerOutput
 from corotui.pacemaker.services import is_connection, is_container
 from corotui.pacemaker.status import Ban, Pacemaker, PacemakerNode
 

@@ -10,10 +10,9 @@ from corotui.pacemaker.agents import connectivity_attribute
 from corotui.pacemaker.cib import Cib, FencingLevel
 from corotui.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.pacemaker.fencing import Coverage, device_coverage, failing_devices, fence_coverage, levels_for
-from corotui.pacemaker.inspection import Inspection
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.resource_config import ActionOrder, Dependency, DependencyKind, Location, Setting
-from corotui.pacemaker.scheduler import SchedulerOutput
+from corotui.pacemaker.scheduler_output import Inspection, SchedulerOutput
 from corotui.pacemaker.status import Failure, Pacemaker
 from corotui.pacemaker.values import PROMOTION_SCORE
 from corotui.ring.overview.grid import GridCell, GridRow

@@ -16,7 +16,7 @@ from corotui.ring.model import Ring
 from corotui.ring.overview.nodes import NodeCondition, OverviewNode
 
 if TYPE_CHECKING:  # these imports would slow down the console's startup
-    from corotui.pacemaker.scheduler import PlannedAction, SchedulerOutput
+    from corotui.pacemaker.scheduler_output import PlannedAction, SchedulerOutput
     from corotui.ring.proxmox_ha import HaGuest, HaStatus
 
 

@@ -6,10 +6,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from corotui.cluster.finding import Severity
+from corotui.cluster.finding import SEPARATE_RINGS, SPLIT_BRAIN, Severity
 from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import PacemakerStatus
-from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
 from corotui.ring.model import Ring
 from corotui.ring.overview.grid import GridRow, InstanceState, RowKind, grid_rows
 from corotui.ring.overview.nodes import NodeCondition, OverviewNode, overview_nodes

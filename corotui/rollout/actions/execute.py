@@ -13,7 +13,8 @@ from corotui.rollout.approval import Approved, verify
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.transaction import raise_if_interrupted
 from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest, run_to_safe_point
 from corotui.ssh.lock import lock_nodes
 

@@ -21,10 +21,11 @@ from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.services import PacemakerService
 from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.values import INFINITY, PROMOTION_SCORE
-from corotui.rollout.actions.model import CHANGE, RELEASE, ActionPlan, ActionStep, MoveRequest
+from corotui.rollout.actions.model import CHANGE, RELEASE, ActionPlan, ActionStep
+from corotui.rollout.actions.requests import MoveRequest
 from corotui.rollout.actions.subjects import Subjects, constraint_subject, hosts_of, instance_node, leading_resource
 from corotui.rollout.overrides import Refusal
-from corotui.stack.risks import StackRisk
+from corotui.stack.consequences import StackRisk
 
 MOVES_BACK = "moves-back"
 """The code of the risk that a service leaves its target again when the constraint is removed."""

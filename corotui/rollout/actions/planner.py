@@ -15,16 +15,7 @@ from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.expected import expected_ring
-from corotui.rollout.actions.model import (
-    RELEASE,
-    ActionPlan,
-    ActionRequest,
-    ActionStep,
-    CleanupRequest,
-    MaintenanceRequest,
-    MoveRequest,
-    StandbyRequest,
-)
+from corotui.rollout.actions.model import RELEASE, ActionPlan, ActionStep
 from corotui.rollout.actions.move import (
     Move,
     refuse_service,
@@ -32,6 +23,13 @@ from corotui.rollout.actions.move import (
     refuse_unreached,
     return_risk,
     settled_scores,
+)
+from corotui.rollout.actions.requests import (
+    ActionRequest,
+    CleanupRequest,
+    MaintenanceRequest,
+    MoveRequest,
+    StandbyRequest,
 )
 from corotui.rollout.actions.settings import plan_cleanup, plan_maintenance, plan_standby
 from corotui.rollout.actions.subjects import Subjects
@@ -47,7 +45,7 @@ from corotui.rollout.plan.stages import Stage
 from corotui.rollout.plan.takeovers import agent_warnings, has_election, registration_risks
 from corotui.rollout.proxmox.refusals import is_proxmox
 from corotui.ssh.fanout import Shells, attempts
-from corotui.stack.risks import StackRisk
+from corotui.stack.consequences import StackRisk
 
 _PAUSE = 1.0
 

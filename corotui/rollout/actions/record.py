@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from corotui.cluster.dataclass_json import decode, encode
-from corotui.rollout.actions.model import (
-    ActionPlan,
+from corotui.rollout.actions.model import ActionPlan
+from corotui.rollout.actions.requests import (
     ActionRequest,
     CleanupRequest,
     MaintenanceRequest,

@@ -24,10 +24,11 @@ from corotui.rollout.approval import Approved, verify
 from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.situation import Situation
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest
 
 _PATIENCE = 30.0

@@ -14,8 +14,8 @@ from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.switches import MAINTENANCE, STANDBY, is_switched_on
 from corotui.pacemaker.values import PROBE
-from corotui.rollout.actions.model import (
-    ActionPlan,
+from corotui.rollout.actions.model import ActionPlan
+from corotui.rollout.actions.requests import (
     ActionRequest,
     CleanupRequest,
     MaintenanceRequest,
@@ -28,7 +28,8 @@ from corotui.rollout.deviations import Deviation
 from corotui.rollout.downtime import ServiceDowntime
 from corotui.rollout.expectation import Difference, DifferenceKind
 from corotui.rollout.impact import ServiceEffect
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
+from corotui.rollout.status import RolloutStatus
 
 _MAX_SENTENCES = 6
 _RUN_DOCTOR = "Run `corotui doctor` to check the resources."

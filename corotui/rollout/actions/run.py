@@ -14,7 +14,8 @@ from corotui.errors import CommandError, CorotuiError, WorkError
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.commands import scenario_commands
 from corotui.pacemaker.scenario import Scenario
-from corotui.rollout.actions.model import APPLIED, RELEASE, ActionPlan, ActionStep, MaintenanceRequest
+from corotui.rollout.actions.model import APPLIED, RELEASE, ActionPlan, ActionStep
+from corotui.rollout.actions.requests import MaintenanceRequest
 from corotui.rollout.actions.result import ActionResult, describe_result, is_in_effect, repeated_failures
 from corotui.rollout.actions.subjects import constraint_subject
 from corotui.rollout.deviations import Deviation, DeviationKind

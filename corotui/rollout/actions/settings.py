@@ -9,14 +9,8 @@ from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.switches import MAINTENANCE, STANDBY, is_switched_on
-from corotui.rollout.actions.model import (
-    CHANGE,
-    ActionPlan,
-    ActionStep,
-    CleanupRequest,
-    MaintenanceRequest,
-    StandbyRequest,
-)
+from corotui.rollout.actions.model import CHANGE, ActionPlan, ActionStep
+from corotui.rollout.actions.requests import CleanupRequest, MaintenanceRequest, StandbyRequest
 from corotui.rollout.actions.subjects import Subjects
 from corotui.rollout.overrides import Refusal
 

@@ -21,14 +21,12 @@ from corotui.rollout.history.journal import (
 from corotui.rollout.history.plan_json import plan_from_json
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.members import REMOVED_SUFFIX
-from corotui.rollout.model import (
-    Outcome,
-    RolloutStatus,
-)
+from corotui.rollout.model import Outcome
 from corotui.rollout.node.snapshot import take_snapshot
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.reboot.record import read_reboot
 from corotui.rollout.reboot.result import describe_leftovers
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, on_each
 
 

@@ -30,10 +30,11 @@ from corotui.rollout.link_detour import (
     required_links,
     stage_conf,
 )
-from corotui.rollout.model import ConfAction, Outcome, Plan, RolloutStatus, ServiceAction
+from corotui.rollout.model import ConfAction, Outcome, Plan, ServiceAction
 from corotui.rollout.proxmox.health import wait_for_pmxcfs
 from corotui.rollout.proxmox.publishing import publish_anywhere
 from corotui.rollout.qdevice.vote import device_problems, with_device_problems
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, StopRequest, attempts
 from corotui.ssh.file_scripts import sha256_of
 

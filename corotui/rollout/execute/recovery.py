@@ -48,13 +48,7 @@ from corotui.rollout.history.journal import (
 )
 from corotui.rollout.history.plan_json import plan_from_json
 from corotui.rollout.members import MemberRegistry
-from corotui.rollout.model import (
-    ABSENT,
-    NodePlan,
-    Outcome,
-    Plan,
-    RolloutStatus,
-)
+from corotui.rollout.model import ABSENT, NodePlan, Outcome, Plan
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snapshots
 from corotui.rollout.plan.assumed import assumptions_of, with_placements
 from corotui.rollout.plan.members import describe_pending_changes, with_member_changes
@@ -70,6 +64,7 @@ from corotui.rollout.plan.recovery import (
 )
 from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.proxmox.completion import with_proxmox
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_nodes, run_to_safe_point
 from corotui.ssh.lock import lock_nodes
 

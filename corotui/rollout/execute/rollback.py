@@ -33,13 +33,11 @@ from corotui.rollout.history.journal import (
     UNDO,
     RunState,
 )
-from corotui.rollout.model import (
-    Outcome,
-    RolloutStatus,
-)
+from corotui.rollout.model import Outcome
 from corotui.rollout.proxmox.completion import complete_rollback
 from corotui.rollout.proxmox.publishing import is_restoring, restored_conf, restored_sums
 from corotui.rollout.qdevice.vote import device_problems, restart_device, with_device_problems
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, all_errors
 
 

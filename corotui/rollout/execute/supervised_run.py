@@ -20,7 +20,8 @@ from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import DifferenceKind
 from corotui.rollout.history.journal import RunState
 from corotui.rollout.impact import Rollback
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
+from corotui.rollout.status import RolloutStatus
 
 _MAX_SENTENCES = 8
 _LAST_QUERY_LIMIT = 45.0

@@ -78,22 +78,14 @@ from corotui.rollout.history.journal import (
 from corotui.rollout.impact import Rollback
 from corotui.rollout.link_detour import format_links
 from corotui.rollout.members import MemberRegistry
-from corotui.rollout.model import (
-    STARTS,
-    ConfAction,
-    LinkMove,
-    Outcome,
-    Plan,
-    RolloutStatus,
-    ServiceAction,
-    ServiceChange,
-)
+from corotui.rollout.model import STARTS, ConfAction, LinkMove, Outcome, Plan, ServiceAction, ServiceChange
 from corotui.rollout.node import service
 from corotui.rollout.plan.members import with_member_changes
 from corotui.rollout.plan.report import revert_sentence
 from corotui.rollout.proxmox.completion import with_proxmox
 from corotui.rollout.proxmox.ha import pause_ha
 from corotui.rollout.qdevice.vote import device_problems, failed_device_change, restart_device, with_device_problems
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each, run_to_safe_point
 from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.lock import lock_nodes

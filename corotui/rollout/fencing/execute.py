@@ -16,7 +16,8 @@ from corotui.rollout.fencing.record import fencing_record_json
 from corotui.rollout.fencing.requests import InstallAgentRequest
 from corotui.rollout.fencing.run import FencingRun
 from corotui.rollout.history.journal import Journal
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest, on_each, run_to_safe_point
 from corotui.ssh.lock import lock_nodes
 

@@ -20,10 +20,11 @@ from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, 
 from corotui.rollout.fencing.run import FencingRun
 from corotui.rollout.fencing.scene import FencingScene, with_simulation
 from corotui.rollout.history.journal import UNDO, Journal, RunState
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
 from corotui.rollout.node.fence_secrets import is_secret_path
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest, run_to_safe_point
 
 _CLOSE_INSTEAD = "To close the interrupted change without changing anything, run `corotui recover --forget`."

@@ -33,8 +33,9 @@ from corotui.rollout.fencing.addition import power_refusals, query_devices
 from corotui.rollout.fencing.model import CLEAN_UP, POWER, SECRETS, FencingPlan, FencingStep, fencing_basis
 from corotui.rollout.history.journal import UNDO, RunState
 from corotui.rollout.impact_text import describe_actions
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
 from corotui.rollout.node.fence_secrets import delete_unused_scripts, used_secret_paths, write_secret_script
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import StopRequest, attempts
 from corotui.ssh.shell import Shell
 

@@ -18,7 +18,8 @@ from corotui.directory.database import StateDatabase, newest_corrupt_database
 from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
 from corotui.errors import known_errors
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
+from corotui.rollout.status import RolloutStatus
 
 ALLOWS_REPAIRS: Final = "allows_repairs"
 HELD_NODES: Final = "held_nodes"

@@ -18,12 +18,13 @@ from corotui.rollout.impact import (
     Rollback,
     VoteCount,
 )
-from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, StartOrder
+from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.resets import plan_context, with_resets
 from corotui.rollout.plan.resource_impacts import resource_impacts
 from corotui.rollout.plan.votes import awaited_nodes, is_quorate_now, is_quorate_with, votes_in_file
 from corotui.rollout.proxmox.plan import with_ha_steps
+from corotui.rollout.requests import StartOrder
 
 _RESTART_SECONDS = 1.0
 """Seconds that a restarted corosync needs on a small machine before it starts to look for its peers."""

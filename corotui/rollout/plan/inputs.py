@@ -24,10 +24,11 @@ from corotui.facts.model import NodeFacts
 from corotui.prerequisites.corosync import conf_environment
 from corotui.ring import tools
 from corotui.ring.model import Ring
-from corotui.rollout.model import DEFAULT_OPTIONS, ConfAction, KeyAction, PlanOptions, ServiceAction, StartOrder
+from corotui.rollout.model import ConfAction, KeyAction, ServiceAction
 from corotui.rollout.new_nodes import NO_ADDITIONS, Additions
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions, StartOrder
 from corotui.source.oldest_release import release_for
 from corotui.ssh.file_scripts import sha256_of
 

@@ -8,11 +8,7 @@ from dataclasses import replace
 from corotui.cluster.model import Cluster
 from corotui.facts.model import NodeFacts
 from corotui.rollout.impact import Rollback
-from corotui.rollout.model import (
-    DEFAULT_OPTIONS,
-    Plan,
-    PlanOptions,
-)
+from corotui.rollout.model import Plan
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.forecast import (
     quorum_during_rollout,
@@ -30,6 +26,7 @@ from corotui.rollout.plan.report import (
 )
 from corotui.rollout.plan.resets import plan_context
 from corotui.rollout.plan.situation import refuse_stopped, take_situation
+from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions
 from corotui.ssh.fanout import Shells
 
 

@@ -7,9 +7,10 @@ from collections.abc import Sequence
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.status import Pacemaker
-from corotui.rollout.model import STOPS, NodePlan, ServiceAction, StartOrder
+from corotui.rollout.model import STOPS, NodePlan, ServiceAction
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.resets import stack_of
+from corotui.rollout.requests import StartOrder
 from corotui.stack.model import Stack, is_dlm_agent
 
 

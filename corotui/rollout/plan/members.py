@@ -22,7 +22,7 @@ from corotui.rollout.members import (
     MemberState,
     PendingChange,
 )
-from corotui.rollout.model import NodePlan, Outcome, Plan, PlanStep, StartOrder
+from corotui.rollout.model import NodePlan, Outcome, Plan, PlanStep
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.outside_changes import (
     NO_BASELINE,
@@ -40,6 +40,7 @@ from corotui.rollout.plan.resets import ChangeContext, plan_context, with_resets
 from corotui.rollout.plan.resource_impacts import resource_impacts
 from corotui.rollout.plan.votes import Votes, running_votes, votes_in_file
 from corotui.rollout.proxmox.refusals import absent_warnings
+from corotui.rollout.requests import StartOrder
 from corotui.ssh.fanout import NodeResults
 
 

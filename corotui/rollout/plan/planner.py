@@ -16,14 +16,12 @@ from corotui.rollout.impact import QuorumEffect, Rollback
 from corotui.rollout.link_detour import DetourStage
 from corotui.rollout.members import NO_MEMBER_REQUEST, MemberRequest
 from corotui.rollout.model import (
-    DEFAULT_OPTIONS,
     ROOT_READABLE,
     ConfAction,
     KeyAction,
     LinkMove,
     NodePlan,
     Plan,
-    PlanOptions,
     PlanReport,
     ServiceAction,
 )
@@ -61,6 +59,7 @@ from corotui.rollout.plan.report import (
 )
 from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.proxmox.plan import with_publisher
+from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions
 from corotui.source.oldest_release import release_for
 from corotui.ssh.fanout import Shells, on_nodes
 

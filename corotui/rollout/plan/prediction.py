@@ -42,8 +42,7 @@ from corotui.rollout.plan.takeovers import (
 )
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
-from corotui.stack.resets import Reset, ResetReason
-from corotui.stack.risks import StackRisk
+from corotui.stack.consequences import Reset, ResetReason, StackRisk
 from corotui.stack.unknowns import unknown_impact
 
 

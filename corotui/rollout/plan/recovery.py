@@ -15,14 +15,15 @@ from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.expectation import Expectation
 from corotui.rollout.fencing.model import FencingPlan
 from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact, Rollback
-from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, StartOrder
+from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
 from corotui.rollout.plan.forecast import quorum_during_stops, stop_groups
 from corotui.rollout.plan.resets import ChangeContext, with_resets
 from corotui.rollout.plan.resource_impacts import resource_impacts
 from corotui.rollout.reboot.model import RebootPlan
-from corotui.stack.unknowns import IMPACT_UNKNOWN
+from corotui.rollout.requests import StartOrder
+from corotui.stack.consequences import IMPACT_UNKNOWN
 
 
 class RecoveryAction(StrEnum):

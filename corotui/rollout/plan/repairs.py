@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from corotui.rollout.model import NodePlan, Plan, Repair, ServiceAction, ServiceRequest
+from corotui.rollout.model import NodePlan, Plan, ServiceAction
 from corotui.rollout.plan.situation import Situation
+from corotui.rollout.requests import Repair, ServiceRequest
 
 
 def with_repairs(plan: Plan, situation: Situation, request: ServiceRequest) -> Plan:

@@ -12,14 +12,16 @@ from corotui.ring import tools
 from corotui.ring.expected import names_from_conf
 from corotui.ring.model import Ring
 from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect, Rollback
-from corotui.rollout.model import STARTS, NodePlan, Plan, StartOrder
+from corotui.rollout.model import STARTS, NodePlan, Plan
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.unknowns import find_unknowns
 from corotui.rollout.plan.votes import is_quorate_now, is_quorate_with
+from corotui.rollout.requests import StartOrder
+from corotui.stack.consequences import Reset, StackRisk
 from corotui.stack.model import Stack
-from corotui.stack.resets import Reset, predict_resets
-from corotui.stack.risks import StackRisk, transition_risks
+from corotui.stack.resets import predict_resets
+from corotui.stack.risks import transition_risks
 from corotui.stack.transition import CorosyncSettings, Stop, Transition, corosync_settings, with_running_values
 
 _NO_QUORUM_BEFORE = (QuorumEffect.NOT_RUNNING, QuorumEffect.ABSENT, QuorumEffect.REGAINED, QuorumEffect.FORCED)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from corotui.rollout.impact import ResourceEffect, ResourceImpact
-from corotui.rollout.model import StartOrder
 from corotui.rollout.node.service import PacemakerState
+from corotui.rollout.requests import StartOrder
 
 
 def resource_impacts(

@@ -17,17 +17,7 @@ from corotui.ring.model import Ring
 from corotui.ring.quorum import forecast_stop
 from corotui.ring.ready import find_need
 from corotui.rollout.impact import QuorumEffect, QuorumImpact, Rollback
-from corotui.rollout.model import (
-    DEFAULT_OPTIONS,
-    STOPS,
-    ConfAction,
-    Plan,
-    PlanOptions,
-    ServiceAction,
-    ServiceChange,
-    ServiceRequest,
-    StartOrder,
-)
+from corotui.rollout.model import STOPS, ConfAction, Plan, ServiceAction, ServiceChange
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.forecast import (
     quorum_during_stops,
@@ -54,6 +44,7 @@ from corotui.rollout.plan.report import (
 from corotui.rollout.plan.resets import plan_context
 from corotui.rollout.plan.situation import Situation, refuse_stopped, take_situation
 from corotui.rollout.plan.votes import awaited_nodes, is_quorate_with
+from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions, ServiceRequest, StartOrder
 from corotui.ssh.fanout import Shells
 
 

@@ -14,16 +14,12 @@ from corotui.facts.model import NodeFacts
 from corotui.ring import query as ring_query
 from corotui.ring.expected import expected_ring
 from corotui.ring.model import Ring
-from corotui.rollout.model import (
-    DEFAULT_OPTIONS,
-    PlanOptions,
-    Repair,
-)
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshots
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.inputs import (
     PlanInputs,
 )
+from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions, Repair
 from corotui.source.oldest_release import release_for
 from corotui.ssh.fanout import Shells
 from corotui.ssh.file_scripts import sha256_of

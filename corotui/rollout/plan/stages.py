@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from corotui.rollout.impact import Impact, QuorumEffect
-from corotui.rollout.model import StartOrder
 from corotui.rollout.plan.forecast import stop_groups
+from corotui.rollout.requests import StartOrder
 
 _GAINS_QUORUM = (QuorumEffect.REGAINED, QuorumEffect.FORCED)
 

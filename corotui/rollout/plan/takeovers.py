@@ -12,7 +12,7 @@ from corotui.pacemaker.graph import ActionKind
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.simulation import Simulation
 from corotui.rollout.overrides import SHUTDOWN_BLOCKED
-from corotui.stack.risks import StackRisk
+from corotui.stack.consequences import StackRisk
 
 NEEDS_REGISTRATION = "needs-registration"
 """The code of the risk that a former primary stays out of the replication."""

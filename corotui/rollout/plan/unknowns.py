@@ -9,8 +9,8 @@ from corotui.ring import tools
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.node_report import NO_PROVIDER
 from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.stack.consequences import StackRisk
 from corotui.stack.model import Stack
-from corotui.stack.risks import StackRisk
 from corotui.stack.transition import Transition
 from corotui.stack.unknowns import stack_unknowns, unknown_impact
 

@@ -19,7 +19,7 @@ from corotui.rollout.execute.daemons import query_cluster
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.generations import GenerationNote
 from corotui.rollout.history.journal import COMMIT, HA, PROXMOX, RunState
-from corotui.rollout.model import STARTS, Outcome, RolloutStatus
+from corotui.rollout.model import STARTS, Outcome
 from corotui.rollout.proxmox import publishing
 from corotui.rollout.proxmox.conf_lock import release_abandoned_lock
 from corotui.rollout.proxmox.faults import DOWN_STATES
@@ -28,6 +28,7 @@ from corotui.rollout.proxmox.health import pmxcfs_error, supervised_nodes, wait_
 from corotui.rollout.proxmox.refusals import PVE_CONF
 from corotui.rollout.proxmox.shared_conf import read_published_sums
 from corotui.rollout.proxmox.steps import HaPause
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, all_errors, on_each
 from corotui.ssh.file_scripts import sha256_of
 

@@ -16,8 +16,8 @@ from corotui.rollout.execute.waits import cancel
 from corotui.rollout.history.journal import PROXMOX
 from corotui.rollout.proxmox.faults import DOWN_STATES, GRACE, describe_fault, fault_advice
 from corotui.ssh.fanout import NodeResults, attempts, on_each
-from corotui.ssh.remote_script import TIMEOUT_EXIT_CODE, RemoteScript
-from corotui.ssh.shell import Shell
+from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.shell import TIMEOUT_EXIT_CODE, Shell
 
 T = TypeVar("T")
 

@@ -13,8 +13,8 @@ from corotui.rollout.plan.votes import is_quorate_now
 from corotui.rollout.proxmox.faults import DOWN_STATES
 from corotui.rollout.proxmox.refusals import PVE_CONF, PVE_STAGED, is_proxmox, pmxcfs_of
 from corotui.rollout.proxmox.steps import HA_MANAGER, HaPause, PauseMethod, ProxmoxSteps
+from corotui.stack.consequences import ResetReason
 from corotui.stack.proxmox import ArmState
-from corotui.stack.resets import ResetReason
 
 PUBLISH_COMMAND = f"mv {PVE_STAGED} {PVE_CONF}"
 

@@ -6,12 +6,10 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from enum import StrEnum
 
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.limits import joined
-from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_count
 from corotui.conf import edit
 from corotui.conf.constants import QNETD_PORT
@@ -29,6 +27,7 @@ from corotui.rollout.impact import NO_IMPACT, Impact, Rollback
 from corotui.rollout.model import Plan
 from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.unknowns import is_unread
+from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
 
 PACKAGE = "corosync-qnetd"
 DEVICE_PACKAGE = "corosync-qdevice"
@@ -58,16 +57,6 @@ class QdeviceStep:
     """The possible effect on the cluster during the step."""
     undo: str
     """How the step is rolled back."""
-
-
-@dataclass(frozen=True, slots=True)
-class DeviceRequest:
-    """A request to add or remove the quorum device."""
-
-    host: Node | None = None
-    """The qnetd host to add, or None to remove the device."""
-    algorithm: Algorithm | None = None
-    """The qnetd voting algorithm, or None to choose one based on the number of nodes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +91,7 @@ class QdevicePlan:
     """True if corosync.conf already has this device, so that the plan only completes its setup."""
     previous_name: str = ""
     """The cluster's current name if the plan renames the cluster; otherwise empty."""
-    request: DeviceRequest = DeviceRequest()
+    request: DeviceRequest = field(default_factory=DeviceRequest)
     rollout: Plan | None = None
     """The plan of the step that rolls out `conf`, or None if nothing has to be done."""
 
@@ -276,15 +265,6 @@ def steps_to_remove(plan: QdevicePlan, after: QuorumConfig) -> Iterator[QdeviceS
         "none",
         "create new certificates with `corotui qdevice add`",
     )
-
-
-class Algorithm(StrEnum):
-    """The qnetd voting algorithms (corosync-qdevice(8), MODEL NET ALGORITHMS)."""
-
-    FFSPLIT = "ffsplit"
-    """The quorum device gives its one vote to the larger partition, or to the half that the tie breaker selects."""
-    LMS = "lms"
-    """The quorum device has one vote fewer than there are nodes, so the last node that reaches qnetd keeps quorum."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,7 +21,7 @@ from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.transaction import raise_if_interrupted
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Override
 from corotui.rollout.reboot import gates
 from corotui.rollout.reboot.cycle import NodeReboot
@@ -33,6 +33,7 @@ from corotui.rollout.reboot.refusals import DEGRADED
 from corotui.rollout.reboot.report import write_reboot_report
 from corotui.rollout.reboot.result import RebootEnd, describe_causes, describe_end
 from corotui.rollout.reboot.run import RebootRun
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import StopRequest, run_to_safe_point
 from corotui.ssh.lock import lock_nodes
 

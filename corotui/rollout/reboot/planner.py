@@ -15,7 +15,7 @@ from corotui.ring.expected import ExpectedRing
 from corotui.rollout.deviations import Sample
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import Rollback
-from corotui.rollout.model import NodePlan, Plan, ServiceRequest, StartOrder
+from corotui.rollout.model import NodePlan, Plan
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.prediction import Prediction, Predictor, failed_simulation
@@ -35,6 +35,7 @@ from corotui.rollout.reboot.plan_text import plan_sentences
 from corotui.rollout.reboot.proxmox_plan import plan_guests
 from corotui.rollout.reboot.system import needs_reboot, read_boot_state
 from corotui.rollout.reboot.versions import with_version_checks
+from corotui.rollout.requests import ServiceRequest, StartOrder
 from corotui.ssh.fanout import Shells, attempts, on_each
 
 _PATIENCE = 30.0

@@ -16,8 +16,8 @@ from corotui.rollout.impact import Impact
 from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.reboot.health import HealthKind, HealthProblem, describe_problems
 from corotui.rollout.reboot.model import NodeCycle, RebootRequest
+from corotui.stack.consequences import ResetReason
 from corotui.stack.reset_text import describe_resets, group_resets
-from corotui.stack.resets import ResetReason
 
 DEGRADED = "degraded"
 NO_SUCCESSOR = "no-successor"

@@ -16,13 +16,14 @@ from corotui.rollout.deviation_text import describe_deviations
 from corotui.rollout.deviations import Deviation
 from corotui.rollout.downtime import ServiceDowntime
 from corotui.rollout.execute.waits import HaltedError
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import Outcome
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod
 from corotui.rollout.reboot.cycle_run import DeviatedError
 from corotui.rollout.reboot.health import HealthProblem, describe_problems
 from corotui.rollout.reboot.job import HOLD_FILE, log_path
 from corotui.rollout.reboot.outages import MeasuredOutage
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord
+from corotui.rollout.status import RolloutStatus
 
 _MAX_NAMES = 8
 _MAX_SENTENCES = 6

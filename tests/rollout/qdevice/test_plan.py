@@ -19,7 +19,6 @@ from corotui.ring.model import Ring
 from corotui.ring.qdevice import QdeviceReport
 from corotui.rollout.qdevice.plan import (
     STEPS,
-    Algorithm,
     QdevicePlan,
     QnetdHost,
     choose_algorithm,
@@ -34,6 +33,7 @@ from corotui.rollout.qdevice.plan import (
     with_device,
     without_device,
 )
+from corotui.rollout.qdevice.request import Algorithm
 from tests.support.facts_builder import facts, interface
 from tests.support.ring_outputs import node_view
 

@@ -12,7 +12,7 @@ from corotui.directory.directory import Directory
 from corotui.doctor.examine import examine
 from corotui.practice import PracticeCluster
 from corotui.rollout.approval import approve
-from corotui.rollout.model import RolloutStatus
+from corotui.rollout.status import RolloutStatus
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import Shells
 from corotui.ssh.prompts import NonInteractive

@@ -12,7 +12,7 @@ import pytest
 
 from corotui.conf.document import config_version, parse
 from corotui.rollout.proxmox import health, publishing
-from corotui.ssh.remote_script import TIMEOUT_EXIT_CODE
+from corotui.ssh.shell import TIMEOUT_EXIT_CODE
 from tests.support.rollout.machines import Machine
 
 _MEMBERS = '{"cluster": {"name": "db", "quorate": 1}}'

@@ -1,0 +1,34 @@
+"""The request to add or remove the quorum device."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from corotui.cluster.model import Cluster, Node
+from corotui.errors import UsageError
+
+
+@dataclass(frozen=True, slots=True)
+class DeviceRequest:
+    """A request to add or remove the quorum device."""
+
+    host: Node | None = None
+    """The qnetd host to add, or None to remove the device."""
+    algorithm: Algorithm | None = None
+    """The qnetd voting algorithm, or None to choose one based on the number of nodes."""
+
+
+class Algorithm(StrEnum):
+    """The qnetd voting algorithms (corosync-qdevice(8), MODEL NET ALGORITHMS)."""
+
+    FFSPLIT = "ffsplit"
+    """The quorum device gives its one vote to the larger partition, or to the half that the tie breaker selects."""
+    LMS = "lms"
+    """The quorum device has one vote fewer than there are nodes, so the last node that reaches qnetd keeps quorum."""
+
+
+def require_outside(host: Node, cluster: Cluster) -> None:
+    """Raise UsageError if the qnetd host has the name or address of a cluster node."""
+    if any({host.host, host.name} & {node.host, node.name} for node in cluster.nodes):
+        raise UsageError(f"{host.host} is a node of this cluster, but qnetd must run outside the cluster.", changed="")
