@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import io
+import json
 import re
 from pathlib import Path
 from random import Random
@@ -12,6 +13,7 @@ from types import SimpleNamespace
 import pytest
 
 from corotui.conf.codes import CODES
+from corotui.messages.glossary import load_incident_kinds, load_refusal_codes, load_trigger_kinds
 from tests.support.command_line import CommandLine
 from tests.support.log_forms import CUTS, ENTRY_FORMS, TEXT_FORMS
 
@@ -148,3 +150,12 @@ def test_term_is_explained_even_if_a_file_has_its_name(run: CommandLine, tmp_pat
     monkeypatch.chdir(tmp_path)
     (tmp_path / "quorum").write_bytes(LOG)
     assert run.json("explain", "quorum")["word"] == "quorum"
+
+
+def test_explain_describes_codes_of_refusals_incidents_and_triggers(run: CommandLine) -> None:
+    for code, codes in (
+        ("quorum-taken", load_refusal_codes()),
+        ("watchdog-reset", load_incident_kinds()),
+        ("never-joined", load_trigger_kinds()),
+    ):
+        assert json.loads(run("explain", code, "--json").out)["means"] == codes[code]

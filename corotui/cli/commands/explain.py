@@ -24,7 +24,7 @@ from corotui.logs.sequence import as_outage
 from corotui.logs.summary import LoggedMessage, LogSummary, explain_log_line, summarize_blocks
 from corotui.messages import ExplainedMessage
 from corotui.messages.explain import message_for
-from corotui.messages.glossary import find_word
+from corotui.messages.glossary import find_other_code, find_word
 from corotui.ring.json_form import to_json_form
 from corotui.source.releases import read_manifest
 
@@ -54,17 +54,25 @@ def explain(args: argparse.Namespace, out: Output) -> int:
 
 def _explain_one(text: str, out: Output) -> bool:
     """Explain a term, code, option or log line. Return False if the text is unknown."""
-    if word := find_word(text) or _vulnerability(text):
-        out.document({"word": word[0], "means": word[1]})
-        out.data(f"{word[0]}: {word[1]}")
+    if _explain_word(find_word(text) or _vulnerability(text), out):
         return True
     found = _explanations(text)
     if not found:
         # The code of a corosync.conf finding is the diagnostic's code with the prefix "conf-".
         name = _option_of_line(text) or text.strip().removeprefix("conf-")
-        return explain_name(name, DEFAULT_RELEASE, out)
+        return explain_name(name, DEFAULT_RELEASE, out) or _explain_word(find_other_code(text), out)
     out.document({"explanations": [_document(explanation) for explanation in found]})
     out.lines(*(_lines(explanation, out) for explanation in found))
+    return True
+
+
+def _explain_word(found: tuple[str, str] | None, out: Output) -> bool:
+    """Print a word with its meaning. Return False if there is none."""
+    if found is None:
+        return False
+    word, meaning = found
+    out.document({"word": word, "means": meaning})
+    out.data(f"{word}: {meaning}")
     return True
 
 
