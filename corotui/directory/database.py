@@ -34,8 +34,12 @@ SCHEMA = 1
 BUSY_SECONDS = 5.0
 CHECK_UP_TO = 8 << 20  # bytes; an integrity check of a larger file would delay the first screen
 _CANNOT_WRITE = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_READONLY)
+_STRICT_SINCE = (3, 37)
 Tables = Mapping[str, Sequence[str]]
-"""The SQL migration scripts of each component, in order. Semicolons may appear only between statements."""
+"""The SQL migration scripts of each component, in order. Semicolons may appear only between statements.
+
+Apart from STRICT, all SQL must work with SQLite 3.26, which RHEL 8 has.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -356,12 +360,19 @@ def _run_scripts(
     database.
     """
     database.create_function("keep_file", 2, keep_file)
-    database.execute("CREATE TABLE IF NOT EXISTS room (name TEXT PRIMARY KEY, version INTEGER NOT NULL) STRICT")
+    database.execute(
+        _supported("CREATE TABLE IF NOT EXISTS room (name TEXT PRIMARY KEY, version INTEGER NOT NULL) STRICT")
+    )
     database.execute(f"PRAGMA user_version={SCHEMA}")
     for component, scripts in tables.items():
         for statement in ";".join(scripts[done.get(component, 0) :]).split(";"):
-            database.execute(statement).fetchall()  # `executescript` would commit the transaction
+            database.execute(_supported(statement)).fetchall()  # `executescript` would commit the transaction
         database.execute("INSERT OR REPLACE INTO room VALUES (?, ?)", (component, len(scripts)))
+
+
+def _supported(statement: str) -> str:
+    """Return the statement without the table option STRICT, if this system's SQLite does not know it."""
+    return statement if sqlite3.sqlite_version_info >= _STRICT_SINCE else statement.removesuffix(" STRICT")
 
 
 def _keep_file(folder: Path, name: str, data: bytes) -> None:
@@ -387,6 +398,12 @@ def newest_corrupt_database(state_dir: Path) -> Path | None:
 
 
 def _database_error(path: Path, error: sqlite3.Error) -> LocalWriteError:
+    if sqlite3.sqlite_version_info < _STRICT_SINCE and 'near "STRICT"' in str(error):
+        return LocalWriteError(
+            f"{path} was created on another machine and needs SQLite 3.37, but this one has {sqlite3.sqlite_version}",
+            changed="",
+            next_step="Use the directory on that machine, or create another one here with `corotui adopt`.",
+        )
     return LocalWriteError(
         f"{path} cannot be used: {error}",
         changed="",  # a change may be in progress

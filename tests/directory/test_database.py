@@ -189,3 +189,14 @@ def test_full_disk_raises_work_error_and_rolls_back(directory: Directory) -> Non
             database.executemany("INSERT INTO step VALUES (?)", [("x" * 1000,)] * 100)
         assert "Nothing was changed" not in str(raised.value), "a rollout may be in progress"
         assert database.execute("SELECT * FROM step").fetchall() == []
+
+
+@pytest.mark.parametrize(("version", "is_strict"), [((3, 26, 0), False), ((3, 37, 0), True)])
+def test_tables_are_strict_only_if_sqlite_supports_it(
+    path: Path, monkeypatch: pytest.MonkeyPatch, version: tuple[int, ...], is_strict: bool
+) -> None:
+    """RHEL 8 has SQLite 3.26, and RHEL 9 has 3.34. `tests.bench.old_system` runs the real SQLite 3.26."""
+    monkeypatch.setattr(sqlite3, "sqlite_version_info", version)
+    with closing(connect(path, state_database.STATE_TABLES)) as database:
+        tables = database.execute("SELECT sql FROM sqlite_master WHERE type = 'table'").fetchall()
+    assert {"STRICT" in sql for (sql,) in tables} == {is_strict}

@@ -224,8 +224,15 @@ _TABLES = {
         """,
         """
         DROP TABLE thinned;
-        ALTER TABLE watched DROP COLUMN recorder;
-        ALTER TABLE watched DROP COLUMN reached;
+        ALTER TABLE watched RENAME TO old_watched;
+        CREATE TABLE watched (
+            id INTEGER PRIMARY KEY,
+            began REAL NOT NULL,
+            ended REAL NOT NULL,
+            until REAL NOT NULL
+        ) STRICT;
+        INSERT INTO watched SELECT id, began, ended, until FROM old_watched;
+        DROP TABLE old_watched;
         """,
     ),
     # A separate part, because the previous release ignores parts that it does not know and so can still use the file.
