@@ -82,6 +82,7 @@ def test_old_python_exits_and_prints_required_version(
 ) -> None:
     source = Path(corotui.__file__).read_text(encoding="utf-8")
     ast.parse(source, feature_version=(3, 7))
+    assert not any(isinstance(node, ast.JoinedStr) for node in ast.walk(ast.parse(source))), "f-strings need 3.6"
     monkeypatch.setattr(sys, "version_info", (3, 9, 2))
     with pytest.raises(SystemExit) as ended:
         exec(compile(source, "corotui", "exec"), {})
