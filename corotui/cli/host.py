@@ -26,9 +26,15 @@ from corotui.directory.hosts import (
     may_be_host_name,
     unused_directory,
 )
-from corotui.directory.known_clusters import clusters_named, missing_directory, similar_directory
+from corotui.directory.known_clusters import (
+    clusters_named,
+    is_known_node,
+    missing_directory,
+    mistyped_directory,
+    similar_directory,
+)
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, UsageError
-from corotui.ssh.reachability import find_route
+from corotui.ssh.reachability import SshRoute, find_route, has_known_key, has_own_settings
 from corotui.workflow.discovery import with_local
 from corotui.workflow.unsaved import UnsavedWorkflow
 from corotui.workflow.workflow import Workflow
@@ -41,25 +47,44 @@ async def find_seed(args: argparse.Namespace) -> Node | None:
     """Return the node through which to discover the cluster, or None if `args.directory` means a directory.
 
     A file or a known cluster with the given name takes precedence. A plain name is a host only if it leads somewhere.
+    Raises FileError if the name is more likely a mistyped cluster directory.
     """
     word = args.directory
     if word is None:
         if os.path.lexists("cluster.toml") or not is_cluster_node():
             return None
         return with_login(Node(LOCALHOST, LOCALHOST, local=True), sudo=args.sudo, key=args.key)
-    if not is_destination(word) and not await _is_host_name(word):
+    if not is_destination(word) and not await _is_host_name(word, args):
         return None
     return await with_local(with_login(parse_destination(word).node, sudo=args.sudo, key=args.key))
 
 
-async def _is_host_name(word: str) -> bool:
+async def _is_host_name(word: str, args: argparse.Namespace) -> bool:
     if not may_be_host_name(word) or clusters_named(word):
         return False
     try:
         route = await find_route(word, Ssh())
     except CorotuiError:
         return word in (LOCALHOST, os.uname().nodename)  # a node needs no ssh client to query itself
-    return bool(route.addresses) or route.is_alias or route.is_proxied
+    if not (route.addresses or route.is_alias or route.is_proxied):
+        return False
+    similar = similar_directory(word)
+    if similar and not await _is_meant_as_host(route, args):
+        raise mistyped_directory(word, similar)
+    return True
+
+
+async def _is_meant_as_host(route: SshRoute, args: argparse.Namespace) -> bool:
+    """True if the operator has used the name as a host before, or gives an option for a login.
+
+    That the name resolves shows nothing, because of DNS wildcards. A login without a prompt needs a known host key or
+    --accept-new-host-keys, so a script's host always passes.
+    """
+    if args.sudo or args.key or args.accept_new_host_keys:
+        return True
+    if route.target.name == os.uname().nodename or is_known_node(route.target.name):
+        return True
+    return await has_known_key(route) or await has_own_settings(route)
 
 
 async def discover_cluster(

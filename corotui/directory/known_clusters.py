@@ -16,6 +16,7 @@ from pathlib import Path
 
 from corotui.cluster.cluster_toml import parse_cluster
 from corotui.cluster.commands import command
+from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.toml_input import MAX_TOML_SIZE
 from corotui.directory.files import make_folder, read_optional, replace_file
@@ -77,6 +78,20 @@ def missing_directory(name: str, ssh_failure: str = "") -> FileError:
     return FileError(file, f"no such file; {describe_missing(name)}{failure}")
 
 
+def mistyped_directory(name: str, similar: str) -> FileError:
+    """Return the error for a name that may be a host, but resembles the cluster directory `similar`."""
+    return FileError(
+        str(Path(name, "cluster.toml").absolute()),
+        f"no such file. Did you mean the cluster directory {similar}? To connect to the host {name}, write ssh://{name}.",
+    )
+
+
+def is_known_node(name: str) -> bool:
+    """True if a known cluster has a node with this name or host."""
+    clusters = (_read_cluster(path) for path in known_clusters(Path()))
+    return any(name in (node.name, node.host) for cluster in clusters if cluster for node in cluster.nodes)
+
+
 def similar_directory(name: str) -> str:
     """Return the path of the known cluster directory whose name is most like `name`, or "" if none is similar."""
     paths = {path.name: path for path in known_clusters(Path())}
@@ -95,7 +110,7 @@ def describe_missing(name: str) -> str:
         if name == ".":
             return f"name the cluster directory after the command, or change into it. {advice}"
         if similar := similar_directory(name):
-            advice += f", and the cluster directory {similar} has a similar name"
+            advice = f"the cluster directory {similar} has a similar name. {advice}"
         if may_be_host_name(name):
             save = adopt_command(directory_for_host(name), name)
             advice += f". If {name} is a node, `{save}` saves its cluster"
@@ -107,10 +122,15 @@ def describe_missing(name: str) -> str:
 
 def _name_of(path: Path) -> str:
     """Return the cluster name from cluster.toml, or "" if the file cannot be read."""
+    cluster = _read_cluster(path)
+    return cluster.name if cluster else ""
+
+
+def _read_cluster(path: Path) -> Cluster | None:
     file = path / "cluster.toml"
     with suppress(CorotuiError):
-        return parse_cluster(read_optional(file, limit=MAX_TOML_SIZE) or b"", str(file)).name
-    return ""
+        return parse_cluster(read_optional(file, limit=MAX_TOML_SIZE) or b"", str(file))
+    return None
 
 
 def _opened() -> Iterator[Path]:

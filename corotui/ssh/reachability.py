@@ -10,7 +10,9 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
 from corotui.cluster.model import Ssh, jump_fault
-from corotui.ssh.openssh import SSH_PORT, SshTarget, resolve_target
+from corotui.directory.known_clusters import user_known_hosts
+from corotui.errors import CorotuiError
+from corotui.ssh.openssh import SSH_PORT, SshTarget, known_keys, resolve_target
 
 _UNCONFIGURED_HOST = "corotui.invalid"  # no Host entry names it (RFC 2606); it is never resolved or contacted
 _RESOLVE_TIMEOUT = 3.0  # seconds
@@ -70,6 +72,21 @@ def _is_own_address(address: str) -> bool:
 async def default_target(ssh: Ssh) -> SshTarget:
     """Return the settings that apply to a host without its own entry in the ssh configuration."""
     return await resolve_target(_UNCONFIGURED_HOST, ssh, None)
+
+
+async def has_known_key(route: SshRoute) -> bool:
+    """True if ssh or corotui knows a host key for the route's host, regardless of any cluster directory."""
+    try:
+        return bool((await known_keys(route.target, user_known_hosts())).lines)
+    except CorotuiError:
+        return False
+
+
+async def has_own_settings(route: SshRoute) -> bool:
+    """True if the ssh configuration gives the host a name, user, port, key or jump host that other hosts lack."""
+    default = await default_target(Ssh())
+    keywords = ("user", "port", "identityfile", "proxyjump", "proxycommand")
+    return route.is_alias or any(route.target.setting(keyword) != default.setting(keyword) for keyword in keywords)
 
 
 def inherited_settings(ssh: Ssh, target: SshTarget, model: SshTarget, default: SshTarget) -> Ssh:

@@ -13,17 +13,17 @@ from corotui.conf.document import cluster_name, conf_nodes, names_to_resolve, pa
 from corotui.conf.host import parse_address
 from corotui.conf.size import MAX_CONF_SIZE
 from corotui.directory.hosts import is_cluster_node
-from corotui.directory.known_clusters import user_known_hosts
 from corotui.errors import CorotuiError, WorkError
 from corotui.facts.gather import gather_identity
 from corotui.facts.model import NodeFacts
 from corotui.ssh.connections import Connections
-from corotui.ssh.openssh import SshTarget, known_keys
+from corotui.ssh.openssh import SshTarget
 from corotui.ssh.reachability import (
     SshRoute,
     default_target,
     find_route,
     first_open,
+    has_known_key,
     inherited_settings,
     is_own_login,
 )
@@ -204,7 +204,7 @@ class _HostChooser:
         if len(routes) == 1:
             return nodes[routes[0]]
         if self.seed.local:  # root may have logged in to its peers on any of their networks
-            known = [route for route in routes if await _has_known_key(route)]
+            known = [route for route in routes if await has_known_key(route)]
             routes.sort(key=lambda route: route not in known)
         return nodes[await first_open(routes) or routes[0]]
 
@@ -227,10 +227,3 @@ class _HostChooser:
         if self.is_root and route.target.user != "root":
             node = replace(node, ssh=replace(node.ssh, sudo=True))
         return route, node
-
-
-async def _has_known_key(route: SshRoute) -> bool:
-    try:
-        return bool((await known_keys(route.target, user_known_hosts())).lines)
-    except CorotuiError:
-        return False
