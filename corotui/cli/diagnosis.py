@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
-from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
+from corotui.cluster.finding import NODE_UNREACHABLE, PEERS_NOT_CHECKED, Finding, Severity
 from corotui.cluster.phrasing import format_count
 from corotui.doctor.causes.services import DISABLED
 from corotui.doctor.diagnose import CAUSE_COUNT
@@ -24,7 +24,7 @@ def print_diagnosis(
     is_complete = not any(finding.code == "pacemaker-unknown" for finding in findings)
     out.document({"healthy": is_complete and not errors, **counts, "findings": findings, "limits": list(limits)})
     summary = f"Checked {source or format_count(CAUSE_COUNT, 'possible cause')} in {seconds:.1f} s."
-    if all(finding.code == DISABLED and finding.severity is Severity.INFO for finding in findings):
+    if all(finding.code in (DISABLED, PEERS_NOT_CHECKED) and finding.severity is Severity.INFO for finding in findings):
         out.data(f"{out.mark('ok')} No problems found. {summary}")
         out.findings(findings, title="")
         return

@@ -19,6 +19,6 @@ def print_review(result: Review, out: Output) -> int:
         out.info(sentence)
     if result.acknowledged:
         out.info(describe_acknowledged(result))
-    if result.unreachable:
+    if set(result.unreachable) - set(result.unchecked):
         return exit_codes.UNREACHABLE
     return exit_codes.DONE if result.is_resilient else exit_codes.FAILED

@@ -48,6 +48,8 @@ RemedyAction = CopyAuthkey | CopyConf | RollOut
 
 NODE_UNREACHABLE = "node-unreachable"
 """Finding code reported when a node is unreachable. `corotui doctor` exits with status 3 for this finding."""
+PEERS_NOT_CHECKED = "peers-not-checked"
+"""Code of the note that corotui runs on a node, and knows some members only from the view of that node."""
 COROSYNC_MISSING = "corosync-missing"
 """Finding code reported when corosync is not installed on a node."""
 RESPONSE_PENDING = "not-answered-yet"

@@ -183,15 +183,20 @@ class DiagnosisContext:
         return next((ip for other in names for ip in self.resolve(written, other) if not ip.is_loopback), None)
 
 
-def build_context(cluster: Cluster, nodes: Sequence[NodeEvidence], conf: bytes | None) -> DiagnosisContext:
-    """Compare the evidence from all nodes, once for all checks. `conf` is the cluster directory's corosync.conf."""
+def build_context(
+    cluster: Cluster, nodes: Sequence[NodeEvidence], conf: bytes | None, ssh_optional: Sequence[str] = ()
+) -> DiagnosisContext:
+    """Compare the evidence from all nodes, once for all checks. `conf` is the cluster directory's corosync.conf.
+
+    The nodes in `ssh_optional` need not be reachable while they are members.
+    """
     files = {node.name: node.conf for node in nodes if node.conf is not None}
     release = release_for({node.name: node.facts for node in nodes if node.facts.taken_at}, cluster.install)
     views = [node.view for node in nodes]
-    ring = merge_views(views, expected_ring(cluster.nodes, conf, release))
+    ring = merge_views(views, expected_ring(cluster.nodes, conf, release, ssh_optional=ssh_optional))
     reference, reference_nodes = choose_reference(conf or None, files, ring.members, release)
     if conf and reference and reference != conf:  # the daemons do not use the directory's votes and links
-        ring = merge_views(views, expected_ring(cluster.nodes, reference, release))
+        ring = merge_views(views, expected_ring(cluster.nodes, reference, release, ssh_optional=ssh_optional))
     changes = {data: differences(data, reference, release) for data in set(files.values())} if reference else {}
     reference_summary = summarize(reference, release) if reference is not None else ConfSummary()
     node_ids: dict[str, int] = {}

@@ -51,6 +51,7 @@ from corotui.doctor.traffic import has_recent_errors
 from corotui.messages import start_reasons
 from corotui.ring import pmxcfs
 from corotui.ring.links import LINK_DOWN, LINK_MISSING
+from corotui.ring.membership import unchecked_findings
 
 _MAX_EVIDENCE = 8
 _PACKET_CODES = frozenset({"silent-drop", LINK_DOWN, "path-mtu-small", PACKET_LOSS})
@@ -307,7 +308,7 @@ def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
         for finding in ranked
     ]
     causes = group_by_cause(with_errors_and_differences(context, ranked))
-    return tuple(quorum.with_quorum_loss(context, causes))
+    return (*quorum.with_quorum_loss(context, causes), *unchecked_findings(context.ring))
 
 
 def _is_duplicate(finding: Finding, found: Sequence[Finding]) -> bool:

@@ -7,7 +7,15 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 
-from corotui.cluster.finding import NODE_UNREACHABLE, PACKET_LOSS, RESPONSE_PENDING, SPLIT_BRAIN, Finding, Severity
+from corotui.cluster.finding import (
+    NODE_UNREACHABLE,
+    PACKET_LOSS,
+    PEERS_NOT_CHECKED,
+    RESPONSE_PENDING,
+    SPLIT_BRAIN,
+    Finding,
+    Severity,
+)
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.causes.packets import size_trials
@@ -61,6 +69,7 @@ async def examine(
     conf: bytes | None,
     baseline: Baseline | None = None,
     is_conf_from_node: bool = False,
+    ssh_optional: Sequence[str] = (),
     runs_agents: bool = False,
     query_qnetd: QnetdQuery | None = None,
     early: Callable[[Examination], None] = _ignore,
@@ -77,7 +86,8 @@ async def examine(
     while a slow node has not responded.
 
     `is_conf_from_node` means that `conf` is only one node's file, which may be the faulty one. The nodes are then
-    compared with the file that prevails among them.
+    compared with the file that prevails among them. The nodes in `ssh_optional` need not be reachable while they are
+    members.
 
     `runs_agents` allows the monitor actions of the resources that Pacemaker does not monitor. `query_qnetd` is
     called only if the quorum device has a fault, and after the preliminary result.
@@ -92,7 +102,7 @@ async def examine(
         wanted = conf
         if is_conf_from_node and any(node.conf not in (None, conf) for node in nodes):
             wanted = (await asyncio.to_thread(build_context, cluster, nodes, None)).reference_conf or conf
-        context = await asyncio.to_thread(build_context, cluster, nodes, wanted)
+        context = await asyncio.to_thread(build_context, cluster, nodes, wanted, ssh_optional)
         return context, await asyncio.to_thread(diagnose_against, context, baseline)
 
     async def resample(context: DiagnosisContext, after: float) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
@@ -175,8 +185,8 @@ def _summarize_pending(findings: Sequence[Finding], nodes: Sequence[NodeEvidence
 
 
 def _is_only_pending(finding: Finding, pending: Sequence[str]) -> bool:
-    """True if this is a `node-unreachable` finding only about nodes that have neither responded nor failed yet."""
-    if finding.code != NODE_UNREACHABLE:
+    """True if this is a finding about missing SSH access, only for nodes that have neither responded nor failed yet."""
+    if finding.code not in (NODE_UNREACHABLE, PEERS_NOT_CHECKED):
         return False
     if finding.node is not None:
         return finding.node in pending

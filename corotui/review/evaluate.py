@@ -46,6 +46,7 @@ def make_review(
         findings=tuple(finding for finding in findings if not is_acknowledged(finding)),
         acknowledged=tuple(filter(is_acknowledged, findings)),
         unreachable=tuple(view.name for view in evidence.ring.nodes if not view.reachable),
+        unchecked=evidence.ring.unchecked,
     )
 
 

@@ -9,6 +9,7 @@ from corotui.conf.platforms import CloudPlatform, platform_for
 from corotui.facts.model import NodeFacts
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.status import PacemakerNode
 from corotui.ring.model import NodeView, Ring
 from corotui.stack.model import Stack, StackQuery
 from corotui.stack.transition import CorosyncSettings
@@ -80,4 +81,24 @@ class ReviewEvidence:
 
     def pacemaker_name(self, node: str) -> str:
         """Return a node's name in Pacemaker."""
-        return self.stack.of(node).pacemaker_name or node
+        listed = self._as_listed(node)
+        return self.stack.of(node).pacemaker_name or (listed.name if listed else node)
+
+    def is_unread(self, node: str) -> bool:
+        """True for a member whose own settings were not read."""
+        return node in self.ring.members and node not in self.stack.nodes
+
+    def runs_pacemaker(self, node: str) -> bool:
+        """True if the node reports that it runs Pacemaker. For an unread node, the other nodes report that."""
+        listed = self._as_listed(node)
+        return self.stack.of(node).runs_pacemaker or (listed is not None and listed.online)
+
+    def _as_listed(self, node: str) -> PacemakerNode | None:
+        """Return Pacemaker's entry for an unread node, or None."""
+        if not self.is_unread(node) or self.stack.status is None:
+            return None
+        node_id = next((view.node_id for view in self.ring.nodes if view.name == node), None)
+        for listed in self.stack.status.members:
+            if listed.name == node or (node_id is not None and listed.node_id == node_id):
+                return listed
+        return None

@@ -33,10 +33,12 @@ def predict_fencing(
             node, FencingMethod.WATCHDOG, earliest=PROXMOX_FENCING_SECONDS, latest=PROXMOX_FENCING_SECONDS
         )
     is_remote = node in evidence.remote_nodes
-    if cib is None and evidence.stack.of(node).runs_pacemaker:
+    if cib is None and (evidence.runs_pacemaker(node) or evidence.is_unread(node)):
         return PredictedFencing(node, FencingMethod.UNKNOWN)
     has_resources = cib is not None and bool(cib.agents or cib.devices)  # a fence device is a resource too
-    if cib is None or not has_resources or not (is_remote or evidence.stack.of(node).runs_pacemaker):
+    if has_resources and evidence.is_unread(node) and evidence.stack.status is None:
+        return PredictedFencing(node, FencingMethod.UNKNOWN)
+    if cib is None or not has_resources or not (is_remote or evidence.runs_pacemaker(node)):
         return PredictedFencing(node, FencingMethod.NOT_USED)
     # The loss of a remote node is noticed by the next monitor action of its connection.
     earliest = 0 if is_remote else detection_seconds(evidence)
@@ -50,7 +52,7 @@ def predict_fencing(
 
     survivors = {}
     for survivor in failure.survivors:
-        if evidence.stack.of(survivor).runs_pacemaker:
+        if evidence.runs_pacemaker(survivor):
             survivors[evidence.pacemaker_name(survivor)] = survivor
     name = evidence.pacemaker_name(node)
     status = evidence.stack.status
@@ -73,6 +75,8 @@ def predict_fencing(
         if wait < 0:
             wait = 2 * (sbd.watchdog_timeout if sbd else _SBD_DEFAULT_TIMEOUT)
         return PredictedFencing(node, FencingMethod.WATCHDOG, earliest=earliest + wait, latest=latest + wait)
+    if coverage.kind is CoverageKind.WATCHDOG and evidence.is_unread(node):
+        return PredictedFencing(node, FencingMethod.UNKNOWN)  # only the node knows whether it runs SBD
     return PredictedFencing(node, FencingMethod.NO_DEVICE)
 
 
@@ -119,6 +123,8 @@ def _delay(evidence: ReviewEvidence, device: FenceDevice, node: str) -> tuple[in
     longest = max(base, parse_seconds(device.options.get("pcmk_delay_max")) or 0)
     own = ceil(agent_delay(device))
     sbd = evidence.stack.of(node).sbd
+    if evidence.is_unread(node):
+        sbd = next(iter(evidence.stack.sbd.values()), None)  # msgwait is stored on the shared disk
     message = (sbd.msgwait or 0) if sbd is not None and device.is_sbd else 0
     return ceil(base) + own + message, ceil(longest) + own + message
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.model import Node
@@ -59,9 +60,11 @@ async def gather_review(
     release: Version,
     facts: Mapping[str, NodeFacts],
     report: EventSink = ignore_event,
+    *,
+    ssh_optional: Sequence[str] = (),
 ) -> tuple[ReviewEvidence, dict[SingleFailure, Simulation | None]]:
     """Return the evidence, and each single failure with Pacemaker's reaction. Nodes that fail are left out."""
-    expected = expected_ring(nodes, conf, release)
+    expected = expected_ring(nodes, conf, release, ssh_optional=ssh_optional)
     ring = await query_ring(shells, expected)
     # Without root, the scripts would see no layer at all, which must not look like a cluster without fencing.
     stack = await fetch_stack(shells.for_nodes(name for name in facts if facts[name].root))
@@ -79,9 +82,7 @@ async def gather_review(
         live_cib=None if cib is None else cib.config,
         configuration=configuration_digest(summary.cmap, cib, stack, len(nodes)),
     )
-    fencing = await on_nodes(
-        shells.for_nodes(stack.nodes), lambda shell: _fetch_fencing(shell, stack, evidence.remote_nodes)
-    )
+    fencing = await on_nodes(shells.for_nodes(stack.nodes), partial(_fetch_fencing, evidence=evidence))
     evidence = replace(evidence, fencing=fencing.ok)
     workers = [shells.shell(name) for name in _pacemaker_nodes(stack)]
     failures = (*list_failures(evidence), *remote_node_failures(evidence))
@@ -101,13 +102,13 @@ async def _fetch_cib(shells: Shells, stack: Stack) -> CibCopy | None:
     return None
 
 
-async def _fetch_fencing(shell: Shell, stack: Stack, remote_nodes: Sequence[str]) -> NodeFencing:
+async def _fetch_fencing(shell: Shell, evidence: ReviewEvidence) -> NodeFencing:
+    stack = evidence.stack
     peers = []
     if stack.of(shell.node).runs_pacemaker and stack.cib is not None and stack.cib.devices:
-        peers = [
-            node.pacemaker_name for name, node in stack.nodes.items() if name != shell.node and node.pacemaker_name
-        ]
-        peers += remote_nodes
+        others = [view.name for view in evidence.ring.nodes if view.name != shell.node]
+        peers = [evidence.pacemaker_name(name) for name in others if evidence.runs_pacemaker(name)]
+        peers += evidence.remote_nodes
     return parse_fencing(await _SCRIPT.run(shell, *peers), peers)
 
 

@@ -54,7 +54,7 @@ class FencingMethod(StrEnum):
     NOT_USED = "not-used"
     """Nothing runs above corosync that would fence the node."""
     UNKNOWN = "unknown"
-    """Pacemaker's configuration could not be read."""
+    """Pacemaker's configuration, or the settings of the node, could not be read."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,7 +155,7 @@ class FailureOutcome:
     """The nodes that reset themselves although they did not fail."""
     services: tuple[ServiceOutcome, ...] = ()
     recovery_seconds: int | None = None
-    """The estimated time from the failure until the services that recover run again, or None if none recovers."""
+    """The estimated time from the failure until the services that recover run again, or None if there is none."""
     last_test: LastTest | None = None
     """None without a cluster directory, whose journal has the tests."""
 
@@ -176,6 +176,8 @@ class Review:
     unreachable: tuple[str, ...] = ()
     limits: tuple[str, ...] = ()
     """Sentences about what the review could not see or has assumed."""
+    unchecked: tuple[str, ...] = ()
+    """The unreachable nodes for which that is not a fault."""
 
     @property
     def is_resilient(self) -> bool:

@@ -52,7 +52,8 @@ def evaluate_failure(evidence: ReviewEvidence, failure: SingleFailure, simulatio
     elif evidence.has_unread_resources and (failure.lost or not failure.keeps_quorum):
         services.append(ServiceOutcome(UNREAD_RESOURCES, Fate.UNKNOWN, part_of=UNREAD_RESOURCES))
     seconds = None
-    if any(service.node for service in services):
+    is_timed = all(lost.method is not FencingMethod.UNKNOWN for lost in fencing)
+    if is_timed and any(service.node for service in services):
         seconds = max((lost.latest for lost in fencing), default=0) + ceil(_recovery_seconds(evidence, services))
     return FailureOutcome(failure, fencing, resets, tuple(services), seconds)
 

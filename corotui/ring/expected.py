@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from ipaddress import AddressValueError, IPv4Address
 
 from corotui.cluster.model import Node
@@ -59,16 +59,24 @@ class ExpectedRing:
     """Nodes in corosync.conf that the operator chose to skip. Links to these nodes are ignored."""
     is_proxmox: bool = False
     """Whether corosync.conf looks like the file of a Proxmox VE cluster."""
+    ssh_optional: tuple[str, ...] = ()
+    """Nodes that need not be reachable over SSH while they are members."""
 
 
 def expected_ring(
-    nodes: Sequence[Node], conf: bytes | None, release: Version, *, absent: Sequence[str] = ()
+    nodes: Sequence[Node],
+    conf: bytes | None,
+    release: Version,
+    *,
+    absent: Sequence[str] = (),
+    ssh_optional: Sequence[str] = (),
 ) -> ExpectedRing:
     """Return the expected state of a cluster with these nodes and this corosync.conf.
 
     `release` is the corosync version that reads the file. `absent` lists nodes that the operator chose to skip.
     """
-    return ring_from_conf([node.name for node in nodes], names_from_conf(conf, nodes), conf, release, absent=absent)
+    expected = ring_from_conf([node.name for node in nodes], names_from_conf(conf, nodes), conf, release, absent=absent)
+    return replace(expected, ssh_optional=tuple(ssh_optional))
 
 
 def ring_from_conf(

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from corotui.cluster.finding import (
     NODE_UNREACHABLE,
+    PEERS_NOT_CHECKED,
     SEPARATE_RINGS,
     SPLIT_BRAIN,
     VIEWS_DISAGREE,
@@ -21,7 +22,7 @@ from corotui.cluster.finding import (
     by_severity,
 )
 from corotui.cluster.limits import beyond_limits, joined
-from corotui.cluster.phrasing import format_count
+from corotui.cluster.phrasing import format_count, format_list
 from corotui.conf.document import running_nodes
 from corotui.conf.summary import is_alone_on_loopback
 from corotui.conf.version import version_or_none
@@ -59,16 +60,22 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
     unheard = () if main else unreachable_majority(views, responding_views(views))
     members = tuple(sorted(main.members, key=place)) if main else ()
     ordered = tuple(sorted(views, key=lambda view: place(view.name)))
+    without_ssh = [view.name for view in ordered if not view.reachable and view.name in expected_ring.ssh_optional]
+    visible = main or next(iter(parts), None)
+    unchecked = tuple(name for name in without_ssh if visible is not None and name in visible.members)
+    ordered = tuple(_as_unchecked(view, expected_ring) if view.name in unchecked else view for view in ordered)
     wrong_votes = vote_findings(ordered, main, expected_ring)
     silent_device = device_findings(ordered, main, expected_ring)
     pmxcfs = pmxcfs_findings(ordered, is_proxmox=expected_ring.is_proxmox)
     findings = (
         *pmxcfs,
-        *node_findings(ordered, expected),
+        *_absent_peers(without_ssh, main),
+        *node_findings(ordered, expected, unchecked),
         *membership_findings(ordered, parts, main, expected, unheard),
         *wrong_votes,
         *silent_device,
         *link_findings(ordered, members),
+        *_note_unchecked(ordered, unchecked),
     )
     return Ring(
         healthy=main is not None
@@ -76,7 +83,7 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
         and set(expected) == set(members)
         and not wrong_votes
         and not (silent_device and expected_ring.needs_device)
-        and set(expected) <= set(main.reporters)
+        and set(expected) <= {*main.reporters, *unchecked}
         and all(link.connected for view in ordered for link in view.links)
         and not any(view.hung for view in ordered),
         quorate=main is not None,
@@ -86,7 +93,51 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
         findings=by_severity(findings),
         unheard=unheard,
         pmxcfs_severity=next((item.severity for item in pmxcfs if item.severity is not Severity.INFO), Severity.OK),
+        unchecked=unchecked,
     )
+
+
+def _as_unchecked(view: NodeView, expected: ExpectedRing) -> NodeView:
+    """Return the view without the data of an earlier response. A failed login is expected, so it is not a symptom.
+
+    The node ID identifies the node in Pacemaker, which may know it by another name.
+    """
+    node_id = next((number for number, name in expected.names.items() if name == view.name), view.node_id)
+    return NodeView(
+        view.name,
+        reachable=False,
+        taken_at=view.taken_at,
+        node_id=node_id,
+        error=view.error,
+        error_reason=view.error_reason,
+    )
+
+
+def _absent_peers(without_ssh: Sequence[str], main: Partition | None) -> list[Finding]:
+    """Return a finding for each of these nodes that is not a member, because a failed login does not show that."""
+    if main is None:
+        return []
+    absent = [name for name in without_ssh if name not in main.members]
+    return [_error("member-missing", name, f"{name} is not a cluster member.") for name in absent]
+
+
+def unchecked_findings(ring: Ring) -> list[Finding]:
+    """Return one note about the members that are known only from the views of others, if there are any."""
+    return _note_unchecked(ring.nodes, ring.unchecked)
+
+
+def _note_unchecked(views: Sequence[NodeView], unchecked: Sequence[str]) -> list[Finding]:
+    if not unchecked:
+        return []
+    note = Finding(
+        Severity.INFO,
+        PEERS_NOT_CHECKED,
+        f"There is no SSH access to {format_list(unchecked, most=6)}, so the result is partial.",
+        why="The settings and logs of a node without SSH access, and the links between such nodes, were not checked. "
+        "To check them, run corotui on each node.",
+        evidence=tuple(Evidence(view.error, view.name, "ssh") for view in views if view.name in unchecked)[:3],
+    )
+    return [note]
 
 
 def _is_unconfigured(view: NodeView) -> bool:
@@ -189,11 +240,13 @@ def describe_membership_problem(
     return f"is not connected to {joined(sorted(lost))}" if lost else ""
 
 
-def node_findings(views: Sequence[NodeView], expected: Sequence[str]) -> list[Finding]:
+def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked: Sequence[str] = ()) -> list[Finding]:
     """Return a finding for each node that was not queried, did not respond, or returned unparsable output."""
     not_queried = sorted(set(expected) - {view.name for view in views})
     findings = [_error(NODE_UNREACHABLE, name, f"{name} was not queried.") for name in not_queried]
     for view in views:
+        if view.name in unchecked:
+            continue
         findings += beyond_limits(view.name, view.left_out)
         if not view.reachable:
             findings.append(_error(NODE_UNREACHABLE, view.name, f"{view.name} is unreachable: {view.error}"))

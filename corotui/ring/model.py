@@ -206,8 +206,8 @@ class Ring:
     healthy: bool
     """Whether corosync is fully operational.
 
-    All nodes respond, have quorum, and report the same ring ID and exactly the expected members and votes (including
-    those of a quorum device). Every link is connected at both ends.
+    All nodes except `unchecked` respond, have quorum, and report the same ring ID and exactly the expected members and
+    votes (including those of a quorum device). Every link is connected at both ends.
     """
     quorate: bool
     """Whether the cluster has quorum."""
@@ -235,6 +235,13 @@ class Ring:
     """Pacemaker's next transition. It is queried only while an action may be blocked."""
     ha: HaStatus | None = None
     """The guests of Proxmox VE's HA manager; None if they were not queried."""
+    unchecked: tuple[str, ...] = ()
+    """The members that are unreachable over SSH without that being a fault. See `ExpectedRing.ssh_optional`."""
+
+    @property
+    def unreachable(self) -> tuple[str, ...]:
+        """The nodes that are unreachable over SSH, except `unchecked`."""
+        return tuple(view.name for view in self.nodes if not view.reachable and view.name not in self.unchecked)
 
     @property
     def is_proxmox(self) -> bool:
@@ -284,12 +291,17 @@ class Ring:
         if state is None or state.standing not in (PacemakerStatus.KNOWN, PacemakerStatus.STOPPED):
             return []
         online = [node for node in state.members if node.online]
-        return [
-            view.name
-            for view in self.nodes
-            if view.has_pacemaker and view.is_responding and view.name in self.members
-            if not any(node.name == view.name or (node.node_id and node.node_id == view.node_id) for node in online)
-        ]
+        offline = []
+        for view in self.nodes:
+            needs_pacemaker = view.has_pacemaker and view.is_responding
+            if view.name in self.unchecked:
+                needs_pacemaker = state.standing is PacemakerStatus.KNOWN  # a stopped Pacemaker knows no other node
+            is_online = any(
+                node.name == view.name or (node.node_id and node.node_id == view.node_id) for node in online
+            )
+            if needs_pacemaker and view.name in self.members and not is_online:
+                offline.append(view.name)
+        return offline
 
     @property
     def is_critical(self) -> bool:

@@ -12,7 +12,7 @@ from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.pacemaker.commands import command_remedy
 from corotui.pacemaker.query import OUTPUT_LIMIT
 from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus, QueryProblem
-from corotui.ring.model import Ring
+from corotui.ring.model import NodeView, Ring
 from corotui.ring.resource_findings import failure_evidence, failures_of, resource_findings
 from corotui.ring.unfinished import MAINTENANCE
 
@@ -197,7 +197,7 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
             yield _unclean(state, node)
         elif view is None and node.state == "offline":
             yield remembered_node(node.name, state.asked)
-        elif view is not None and view.is_responding and view.name in ring.members and node.state == "offline":
+        elif view is not None and _is_running_member(ring, view) and node.state == "offline":
             stopped = _stopped(Severity.WARNING, [view.name], _effect_of_stop(state, node))
             yield stopped if node.name == view.name else _renamed(stopped, node.name)
         elif node.standby:
@@ -226,6 +226,10 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                     ),
                 ),
             )
+
+
+def _is_running_member(ring: Ring, view: NodeView) -> bool:
+    return view.name in ring.members and (view.is_responding or view.name in ring.unchecked)
 
 
 def _unclean(state: Pacemaker, node: PacemakerNode) -> Finding:

@@ -11,7 +11,7 @@ from functools import partial
 
 from corotui import __version__
 from corotui.cluster.events import Note, ProgressState
-from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.directory.directory import Directory
 from corotui.doctor.diagnose import with_probe
@@ -121,7 +121,8 @@ class Doctor(Operations):
                 has_result.set()
                 findings = self.state.doctor or ()
                 if not reading.done():
-                    first = findings[0].what if findings else "No current problem. Searching the logs for incidents."
+                    problems = [finding for finding in findings if finding.code != PEERS_NOT_CHECKED]
+                    first = problems[0].what if problems else "No current problem. Searching the logs for incidents."
                     self._report_preliminary(first)
                 has_error = any(finding.severity is Severity.ERROR for finding in findings)
                 await asyncio.wait([reading], timeout=_LOG_GRACE if is_urgent and has_error else _LOG_TIMEOUT)
@@ -207,6 +208,7 @@ class Doctor(Operations):
             conf=state.conf,
             baseline=baseline,
             is_conf_from_node=not self.directory.is_saved,
+            ssh_optional=state.ssh_optional,
             runs_agents=self.runs_agents,
             query_qnetd=partial(examine_qnetd, self.directory, state.cluster),
             early=show_early,

@@ -31,4 +31,6 @@ class Operations:
     def expected_ring(self) -> ExpectedRing:
         """The membership and links that cluster.toml and corosync.conf describe."""
         state = self.state
-        return expected_ring(state.cluster.nodes, state.conf, self.release, absent=state.without)
+        return expected_ring(
+            state.cluster.nodes, state.conf, self.release, absent=state.without, ssh_optional=state.ssh_optional
+        )

@@ -76,7 +76,13 @@ class Resilience(Operations):
             conf = running_conf(facts)
             shells = await self.shells.opening()
             evidence, simulations = await gather_review(
-                shells, state.cluster.nodes, conf, self.release, facts, self.store.report
+                shells,
+                state.cluster.nodes,
+                conf,
+                self.release,
+                facts,
+                self.store.report,
+                ssh_optional=state.ssh_optional,
             )
             checked: list[Finding] = []
             for findings in collect_findings(facts, state.cluster.install, conf).values():

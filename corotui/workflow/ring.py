@@ -279,4 +279,4 @@ def describe_votes(ring: Ring) -> list[str]:
 
 def _expectation_inputs(state: WorkflowState) -> object:
     """Return the fields of the state that determine the expected membership."""
-    return state.cluster.nodes, state.conf, state.without
+    return state.cluster.nodes, state.conf, state.without, state.ssh_optional

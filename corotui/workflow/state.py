@@ -331,6 +331,8 @@ class WorkflowState:
     """The proposed membership change, if any. `cluster` and `conf` then already include the change."""
     without: tuple[str, ...] = ()
     """The nodes in cluster.toml that the operator chose to skip. They are omitted from `cluster`."""
+    ssh_optional: tuple[str, ...] = ()
+    """The other nodes, if corotui runs on a node without a cluster directory. SSH between nodes is often not set up."""
     pending_changes: tuple[PendingChange, ...] = ()
     """The configuration changes that skipped nodes have not received, as of the last plan."""
 
@@ -513,6 +515,7 @@ class StateChanges(TypedDict, total=False):
     no_earlier_conf: str
     member_edit: MemberEdit | None
     without: tuple[str, ...]
+    ssh_optional: tuple[str, ...]
     pending_changes: tuple[PendingChange, ...]
 
 

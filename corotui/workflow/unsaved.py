@@ -77,7 +77,8 @@ class UnsavedWorkflow(Workflow):
         self.directory.use_cluster(found.cluster)
         self.directory.use_conf(found.conf)
         self.load(evaluate=False)
-        self.update(step=Step.RING)
+        peers = tuple(node.name for node in found.cluster.nodes if not node.local)
+        self.update(step=Step.RING, ssh_optional=peers if seed.local else ())
         prompts = self.prompts
         names_other_user = seed.local and not is_own_login(seed.ssh.user)
         prompts.prompts_for_passwords = prompts.has_prompted_for_password or names_other_user
@@ -93,7 +94,7 @@ class UnsavedWorkflow(Workflow):
         self.directory.move_to(saved.path)
         self.saved.save_step(self.state.step)
         self.saved.save_facts(self.state.facts)
-        self.update(directory=str(saved.path))
+        self.update(directory=str(saved.path), ssh_optional=())
         self.prompts.prompts_for_host_keys = True
         self.prompts.prompts_for_passwords = True
         self.shells.forget_failures()

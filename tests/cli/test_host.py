@@ -15,8 +15,10 @@ from corotui.directory.known_clusters import remember_cluster
 from corotui.doctor.examine import Examination
 from corotui.errors import NodeUnreachableError
 from corotui.facts.model import NodeFacts
+from corotui.ssh.prompts import NonInteractive
+from corotui.workflow.unsaved import UnsavedWorkflow
 from tests.support.command_line import CommandLine
-from tests.support.discovery import fake_network, nodelist_conf
+from tests.support.discovery import answering, fake_network, nodelist_conf
 from tests.support.states import facts
 
 CONF = nodelist_conf(("node1", "10.77.0.1"), ("node2", "10.77.0.2"))
@@ -98,9 +100,53 @@ def test_unreachable_host_is_a_usage_error_only_if_it_looks_mistyped(
     monkeypatch.setattr("corotui.cli.console.has_terminal", lambda: True)
     Directory.create("db", "db")
     assert "`corotui status`" in run("stauts", code=2).err
-    assert run.json("status", "dbb", code=2)["error"] == "FileError"
+    assert run.json("status", "dbb", "--accept-new-host-keys", code=2)["error"] == "FileError"
     assert run.json("status", "down", code=3)["stage"] == "connect"
     run("down", code=3)
+
+
+@pytest.mark.parametrize("command", [["status"], ["doctor"], []])
+def test_mistyped_directory_is_reported_before_any_ssh_attempt(
+    command: list[str], run: CommandLine, seeds: list[Node], tmp_path: Path
+) -> None:
+    remember_cluster(Directory.create(tmp_path / "elsewhere/webs", "shop").path)
+    message = run(*command, "web", code=2).err
+    assert "elsewhere/webs" in message
+    assert seeds == []
+    (spelling,) = re.findall(r"ssh://\w+", message)
+    run("status", spelling, code=3)
+    assert [seed.host for seed in seeds] == ["web"]
+
+
+@pytest.mark.parametrize(
+    ("ssh_config", "known_host", "node", "options", "is_host"),
+    [
+        ("Host web\n User admin", "", "a", "", True),
+        ("Host web\n HostName 192.0.2.7", "", "a", "", True),
+        ("", "web", "a", "", True),
+        ("", "", "web", "", True),
+        ("", "", "a", "--sudo", True),
+        ("", "", "a", "--accept-new-host-keys", True),
+        ("Host *\n User admin\n ProxyCommand false", "other", "a", "", False),
+    ],
+)
+def test_host_that_resembles_a_directory_works_if_it_is_known(
+    run: CommandLine,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    ssh_config: str,
+    known_host: str,
+    node: str,
+    options: str,
+    is_host: bool,
+) -> None:
+    key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" * 43
+    (tmp_path / "known").write_text(f"{known_host} {key}\n" if known_host else "")
+    (tmp_path / "config").write_text(f"UserKnownHostsFile {tmp_path}/known\n{ssh_config}\n")
+    seed_facts = answering(facts("node1", conf=CONF))
+    fake_network(monkeypatch, seed_facts, names={"web": "192.0.2.1"}, ssh_config=str(tmp_path / "config"))
+    Directory.create("webs", "shop", [Node(node, node)])
+    run("status", "web", *options.split(), code=3 if is_host else 2)
 
 
 @pytest.mark.parametrize(("conf", "is_node"), [(CONF, True), (nodelist_conf(("node1", "127.0.0.1")), False)])
@@ -110,6 +156,18 @@ def test_no_argument_uses_the_local_cluster_only_on_a_node(
     (tmp_path / "corosync.conf").write_text(conf)
     run("doctor", code=1 if is_node else 2)
     assert [seed.local for seed in seeds] == [True] * is_node
+
+
+@pytest.mark.parametrize(("is_local", "optional"), [(True, ("node2",)), (False, ())])
+async def test_ssh_to_peers_is_optional_only_on_a_node_without_a_directory(
+    is_local: bool, optional: tuple[str, ...], tmp_path: Path
+) -> None:
+    workflow = UnsavedWorkflow(Node("node1", "node1", local=is_local), prompter=NonInteractive())
+    await workflow.discover()
+    assert workflow.ring.expected_ring.ssh_optional == optional
+    workflow.save(tmp_path / "saved")
+    assert workflow.ring.expected_ring.ssh_optional == ()
+    await workflow.close()
 
 
 def test_current_directory_takes_precedence_over_the_local_cluster(

@@ -96,7 +96,7 @@ async def _list_clusters(args: argparse.Namespace, out: Output) -> int:
 
 def ring_exit_code(ring: Ring) -> int:
     """Return the exit code for a cluster state. An unreachable node takes precedence over all other problems."""
-    if not all(node.reachable for node in ring.nodes):
+    if ring.unreachable:
         return exit_codes.UNREACHABLE
     return exit_codes.FAILED if ring.has_fault else exit_codes.DONE
 
@@ -355,7 +355,7 @@ def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     """Print a summary line, followed by the overview, the links and the quorum device as the console shows them."""
     state = ""
-    lacks_login = not all(node.reachable for node in ring.nodes) and not shows_fault(ring)
+    lacks_login = bool(ring.unreachable) and not shows_fault(ring)
     if lacks_login and not describe_problems(ring):
         state = "not fully checked, "
     elif ring.any_reachable:

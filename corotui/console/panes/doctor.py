@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
+from corotui.cluster.finding import NODE_UNREACHABLE, PEERS_NOT_CHECKED, Finding, Severity
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.query import QueryPane
 from corotui.console.panes.ring import render_logs
@@ -26,9 +26,10 @@ def render_doctor(state: WorkflowState, context: RenderContext, gone: Finding | 
             "Examining the nodes." if state.busy else "Press r to examine the nodes. This changes nothing."
         )
     causes = [finding for finding in state.doctor if finding.severity is not Severity.OK]
+    has_problem = any(finding.code != PEERS_NOT_CHECKED for finding in causes)
     return sections(
         [] if gone is None else context.text(f"Fixed: {gone.what}", first=mark("done")),
-        [] if causes else context.text("The doctor found no problems."),
+        [] if has_problem else context.text("The doctor found no problems."),
         *(render_cause(finding, context) for finding in causes),
     )
 

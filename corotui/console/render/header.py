@@ -47,7 +47,7 @@ def render_header(
     members = _describe_members(ring)
     stale = _describe_age(ring, context.now)
     if not stale and not overview.troubles and state.reboot is None and state.running_test is None:
-        left = StyledLine(branded, "   ", mark("up"), "healthy")
+        left = StyledLine(branded, "   ", mark("up"), "healthy", faint(_describe_unchecked(ring)))
         right = StyledLine(_describe_services(overview), f"{members} ")
         return spread(left, right if left.width + right.width < context.width else f"{members} ", context.width)
     troubles: Sequence[Trouble] = overview.troubles
@@ -119,6 +119,10 @@ def _describe_members(ring: Ring) -> str:
         return ""
     members = f"{ring.member_count} members"
     return f"quorate, {members}" if ring.quorate else members
+
+
+def _describe_unchecked(ring: Ring) -> str:
+    return f", no SSH to {format_count(len(ring.unchecked), 'node')}" if ring.unchecked else ""
 
 
 def _describe_services(overview: Overview) -> str:

@@ -104,7 +104,7 @@ def _render_remarks(node: OverviewNode, *, is_proxmox: bool) -> StyledLine:
         role = "guest" if node.pacemaker.host_resource else "remote"
     if not node.is_unreachable:
         return faint(role)
-    return StyledLine(faint(f"{role}, " if role else ""), ("no SSH", "needs"))
+    return StyledLine(faint(f"{role}, " if role else ""), ("no SSH", "needs" if node.has_ssh_fault else "context"))
 
 
 def render_nodes(

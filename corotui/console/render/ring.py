@@ -170,6 +170,8 @@ def render_matrix(ring: Ring, context: RenderContext) -> list[Row]:
 
 def _health(node: NodeView, ring: Ring) -> int:
     """Return a sort key: 0 if the node is not a working member, 1 if it has a link down, otherwise 2."""
+    if node.name in ring.unchecked:
+        return 2
     if not (node.reachable and node.running and node.quorate and not node.hung and node.name in ring.members):
         return 0
     return 2 if all(link.connected for link in ring.links_of(node)) else 1
@@ -222,6 +224,8 @@ def _render_age(node: NodeView, context: RenderContext) -> StyledLine:
 
 def _render_problem(node: NodeView, ring: Ring, context: RenderContext) -> list[Row]:
     state = "failed"
+    if node.name in ring.unchecked:
+        return []  # one finding covers all such nodes
     if not node.reachable:
         text = node.error or "unreachable over ssh"
     elif node.hung:

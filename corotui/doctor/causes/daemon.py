@@ -72,6 +72,8 @@ CONF_REASONS = (start_reasons.CONF, start_reasons.NODELIST, start_reasons.VERSIO
 
 def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     """`node-unreachable`: SSH fails. The node's cluster membership distinguishes a dead host from a stopped sshd."""
+    if node.name in context.ring.unchecked:
+        return
     links = [
         (peer.name, link)
         for peer in context.nodes
@@ -96,7 +98,8 @@ def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
                 f"Log in from another node, using the address of {node.name} on link {working}."
             )
     else:
-        what = f"{node.name} is unreachable over SSH: {reason}."
+        absent = "is not a cluster member, and " if context.ring.quorate else ""
+        what = f"{node.name} {absent}is unreachable over SSH: {reason}."
         why = "The node cannot be diagnosed without a connection."
         if down and not up:
             evidence.append(Evidence(f"all links to {node.name} are down", seen_by, STATS))

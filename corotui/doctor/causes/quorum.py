@@ -10,6 +10,7 @@ from corotui.cluster.finding import (
     NODE_UNREACHABLE,
     OUTPUT_TOO_LARGE,
     OUTPUT_UNUSABLE,
+    PEERS_NOT_CHECKED,
     SEPARATE_RINGS,
     SETTLING,
     SPLIT_BRAIN,
@@ -154,7 +155,8 @@ def unhealthy_without_cause(context: DiagnosisContext) -> Iterator[Finding]:
     ring = context.ring
     if ring.healthy or not ring.quorate or context.has_error:
         return
-    findings = [finding for finding in ring.findings if finding.code not in pmxcfs.CODES]  # see proxmox.py
+    reported_elsewhere = (*pmxcfs.CODES, PEERS_NOT_CHECKED)  # by proxmox.py and diagnose.py
+    findings = [finding for finding in ring.findings if finding.code not in reported_elsewhere]
     errors = [finding for finding in findings if finding.severity is Severity.ERROR and finding.code != "daemon-hung"]
     incomplete = (TOOL_HUNG, OUTPUT_TOO_LARGE)  # these report missing data, not a cause
     if errors or any(

@@ -11,6 +11,7 @@ from corotui.network.shared_interfaces import shared_interface_findings
 from corotui.pacemaker.services import ServiceState
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import detection_seconds
+from corotui.ring.membership import unchecked_findings
 
 _LAN_LATENCY_MS = 5.0
 """The highest latency that Proxmox VE's guide recommends (pve-docs, 2026). Other vendors give no general limit."""
@@ -23,6 +24,7 @@ _MAX_TOKEN_MS = 300_000
 def cluster_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
     """Yield the findings about corosync and the network."""
     yield from _current_state(evidence)
+    yield from _unchecked_members(evidence)
     yield from _forced_quorum(evidence)
     yield from _quorum_device(evidence)
     yield from _token(evidence)
@@ -59,7 +61,7 @@ def _current_state(evidence: ReviewEvidence) -> Iterator[Finding]:
         yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor)
     for name in evidence.ring.members:
         failed = [f"`{query}`" for query in evidence.stack.of(name).unreadable]
-        if failed or name not in evidence.stack.nodes:
+        if failed or (evidence.is_unread(name) and name not in evidence.ring.unchecked):
             what = f"The fencing settings of {name} could not be read."
             why = f"{format_list(failed)} failed or timed out." if failed else "The review needs root on each node."
             yield Finding(Severity.ERROR, "review-incomplete", what, name, why=why, remedies=doctor)
@@ -67,6 +69,20 @@ def _current_state(evidence: ReviewEvidence) -> Iterator[Finding]:
         what = f"{format_list(cib.undecided_options)} depends on a rule that corotui cannot evaluate."
         yield Finding(
             Severity.WARNING, "review-incomplete", what, why="The review assumes that the rule does not apply."
+        )
+
+
+def _unchecked_members(evidence: ReviewEvidence) -> Iterator[Finding]:
+    yield from unchecked_findings(evidence.ring)
+    stack = evidence.stack
+    has_own_settings = bool(stack.sbd) or stack.uses_dlm or evidence.ring.is_proxmox
+    if evidence.ring.unchecked and has_own_settings:
+        yield Finding(
+            Severity.WARNING,
+            "review-incomplete",
+            f"The fencing settings of {format_list(evidence.ring.unchecked, most=6)} were not read.",
+            why="With SBD, DLM or Proxmox HA, a node's own settings decide whether it is reset.",
+            remedies=(Remedy("review the other nodes", manual="Run `corotui review` on each node."),),
         )
 
 

@@ -155,7 +155,7 @@ def _node_troubles(ring: Ring, nodes: Sequence[OverviewNode]) -> Iterator[Troubl
     members = [node for node in nodes if node.name in ring.members]
     if down := {link.link for node in members for link in node.links if link.connected < link.peers}:
         yield Trouble(TroubleKind.LINK_DOWN, tuple(map(str, sorted(down))))
-    if unreachable := tuple(node.name for node in members if node.is_unreachable):
+    if unreachable := tuple(node.name for node in members if node.has_ssh_fault):
         yield Trouble(TroubleKind.NO_SSH, unreachable)
 
 

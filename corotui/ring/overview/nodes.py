@@ -65,6 +65,13 @@ class OverviewNode:
     """True for Pacemaker's designated controller, or the master of Proxmox HA."""
     is_unreachable: bool = False
     """True if SSH fails."""
+    is_unchecked: bool = False
+    """True if SSH fails, but that is not a fault."""
+
+    @property
+    def has_ssh_fault(self) -> bool:
+        """True if SSH should work, but fails."""
+        return self.is_unreachable and not self.is_unchecked
 
     @property
     def pacemaker_name(self) -> str:
@@ -80,7 +87,7 @@ class OverviewNode:
     def is_healthy(self) -> bool:
         """True if the node needs no attention."""
         has_all_links = all(link.connected == link.peers for link in self.links)
-        return self.condition.severity is Severity.OK and has_all_links and not self.is_unreachable
+        return self.condition.severity is Severity.OK and has_all_links and not self.has_ssh_fault
 
 
 def overview_nodes(ring: Ring) -> tuple[OverviewNode, ...]:
@@ -98,7 +105,9 @@ def overview_nodes(ring: Ring) -> tuple[OverviewNode, ...]:
         peer = by_id.get(view.node_id or 0) or by_name.get(view.name)
         condition = _condition(ring, view, peer, lacks_pacemaker=view.name in without_pacemaker)
         is_dc = leader == (peer.name if peer else view.name) and view.name in ring.members
-        nodes.append(OverviewNode(view.name, condition, peer, _links(ring, view), is_dc, not view.reachable))
+        is_unchecked = view.name in ring.unchecked
+        links = _links(ring, view)
+        nodes.append(OverviewNode(view.name, condition, peer, links, is_dc, not view.reachable, is_unchecked))
     if state is not None:
         nodes += _other_nodes(state, {node.pacemaker_name for node in nodes})
     return tuple(nodes)
