@@ -227,7 +227,7 @@ def test_fix_offers_to_save_the_cluster(answer: str, run: CommandLine, monkeypat
 
     for module in ("host", "prompts"):
         monkeypatch.setattr(f"corotui.cli.{module}.has_terminal", lambda: True)
-    monkeypatch.setattr("corotui.cli.output.Output.prompt", prompt)
+    monkeypatch.setattr("corotui.cli.prompts.prompt_text", prompt)
     Path("db").write_text("another file")
     run("doctor", "node1", "--fix", "daemon-stopped", code=4)
     assert answers == ([] if answer == "y" else ["n"]), "the plan is offered only after saving"
