@@ -8,8 +8,11 @@ import sys
 from corotui import __version__
 
 _PR_SET_DUMPABLE = 4  # prctl(2)
-_GC_THRESHOLD = 50_000
-"""Allocations between garbage collections. With Python's default, collections take a fifth of the import time."""
+_GC_THRESHOLD = 150_000
+"""Allocations between garbage collections. The console's first frame needs fewer.
+
+With Python's default, collections take a fifth of the import time.
+"""
 
 
 def main() -> int:

@@ -169,8 +169,8 @@ class MainScreen(ConsolePart, Screen[None]):
     def on_mount(self) -> None:
         self._apply_breakpoints()  # before the first frame, so that its layout is final
         self.pane.row_list.focus()
-        self.pane.activate()
         self.console.start()
+        self.app.call_after_refresh(lambda: self.pane.activate())  # its imports would delay the first frame
         self._keymap_notice.failure = self.style_context.keymap.start_message
 
     # Rendering

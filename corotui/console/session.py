@@ -413,7 +413,8 @@ class Session:
 
     def watch_ring(self) -> None:
         """Start monitoring the cluster, unless it is already monitored."""
-        self.background.start_watch("ring", self.workflow.ring.watch)
+        # The first use of `workflow.ring` imports its modules, which the task does in a thread.
+        self.background.start_watch("ring", lambda: self.workflow.ring.watch())
 
     def stop(self) -> None:
         """Request that the running operation stop at its next safe point."""
