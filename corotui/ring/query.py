@@ -25,6 +25,7 @@ from corotui.ssh.shell import Shell
 #
 # The script sends only the statistics that corotui uses, because the full map has 40 lines per link and peer. Each
 # corosync tool costs the node 20 ms of CPU, so corosync-cfgtool runs only if the statistics have no knet links.
+# With 16 nodes, reading the statistics takes more CPU time than the rest of the script.
 SCRIPT = FramedScript(
     r"""
 section version limit 2 corosync -v
@@ -39,8 +40,10 @@ statistics() {
         -e '^stats\.srp\.(mcast_retx|operational_token_lost|gather_entered|operational_entered) ' \
         -e '^stats\.schedmiss\.'
 }
-section stats statistics
-[ -n "$links" ] || section cfgtool ask corosync-cfgtool -s
+if [ "$2" != without-links ]; then
+    section stats statistics
+    [ -n "$links" ] || section cfgtool ask corosync-cfgtool -s
+fi
 section quorumtool ask corosync-quorumtool -s -i
 ! command -v pacemakerd >/dev/null || section pacemaker true
 ! is_proxmox || section pmxcfs pmxcfs_state
@@ -57,9 +60,13 @@ async def query_ring(
     expected: ExpectedRing,
     *,
     purpose: Purpose = Purpose.WORK,
+    with_links: bool = True,
 ) -> Ring:
-    """Return the current cluster state from all nodes in `shells`. The view of a failed node contains its error."""
-    results = await on_nodes(shells, lambda shell: fetch_report(shell, purpose))
+    """Return the current cluster state from all nodes in `shells`. The view of a failed node contains its error.
+
+    Without `with_links`, only the membership and quorum are valid, and not the links or the findings.
+    """
+    results = await on_nodes(shells, lambda shell: fetch_report(shell, purpose, with_links=with_links))
     reports = [
         unreachable_view(node, result) if isinstance(result, CorotuiError) else result
         for node, result in results.by_node.items()
@@ -67,13 +74,14 @@ async def query_ring(
     return merge_views(named_views(reports, expected.names), expected)
 
 
-async def fetch_report(shell: Shell, purpose: Purpose = Purpose.WORK) -> NodeReport:
+async def fetch_report(shell: Shell, purpose: Purpose = Purpose.WORK, *, with_links: bool = True) -> NodeReport:
     """Return the report of one node.
 
     Raises the errors of `Shell.run` (NodeUnreachableError, CommandTimeoutError, AuthenticationError), and WorkError if
     the node's shell did not run the script.
     """
-    sections = await SCRIPT.run(shell, purpose=purpose)
+    words = () if with_links else ("without-links",)
+    sections = await SCRIPT.run(shell, *words, purpose=purpose)
     return parse_report(shell.node, sections, time.time())
 
 

@@ -72,6 +72,8 @@ class Members(Operations):
 
     def skip_nodes(self, names: Sequence[str]) -> None:
         """Skip these nodes in later operations. Raises UsageError for an unknown name, or if no node would remain."""
+        if not names and not self.state.without:
+            return
         left_out = [self.local.node(name) for name in names]
         if left_out and set(left_out) == set(self.directory.read_cluster().nodes):
             raise UsageError("At least one node must remain; you cannot skip all of them.", changed="")

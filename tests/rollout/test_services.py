@@ -10,7 +10,6 @@ from unittest.mock import AsyncMock, patch
 import pytest
 
 from corotui.cluster.commands import ServiceCommand
-from corotui.cluster.events import Purpose
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.summary import summarize
 from corotui.directory.directory import Directory
@@ -96,8 +95,8 @@ async def test_start_waits_until_votes_are_counted(running: Machines, monkeypatc
     query = ring_query.query_ring
     forming = [2, 2]
 
-    async def query_ring(shells: Shells, expected: ExpectedRing, *, purpose: Purpose = Purpose.WORK) -> Ring:
-        current = await query(shells, expected, purpose=purpose)
+    async def query_ring(shells: Shells, expected: ExpectedRing, **options) -> Ring:
+        current = await query(shells, expected, **options)
         return replace(current, healthy=False) if len(current.members) == 3 and forming and forming.pop() else current
 
     monkeypatch.setattr(ring_query, "query_ring", query_ring)

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.cli.session import exit_code
-from corotui.cluster.events import Event, ProgressState, Purpose, StepChanged
+from corotui.cluster.events import Event, ProgressState, StepChanged
 from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.ring import query as ring_query
@@ -106,8 +106,8 @@ async def test_rollback_does_not_restart_node_that_was_never_stopped(
 
     lose = at(lambda: setattr(running["node3"], "lost", True), "commit", state="done", node=None)
 
-    async def query_ring(shells: Shells, expected: ExpectedRing, *, purpose: Purpose = Purpose.WORK) -> Ring:
-        ring = await query(shells, expected, purpose=purpose)
+    async def query_ring(shells: Shells, expected: ExpectedRing, **options) -> Ring:
+        ring = await query(shells, expected, **options)
         views = (node if node.reachable else replace(node, running=False, votes=None) for node in ring.nodes)
         return replace(ring, healthy=ring.healthy and not running["node3"].lost, nodes=tuple(views))
 

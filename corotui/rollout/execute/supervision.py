@@ -192,7 +192,7 @@ class Supervisor:
         async for _ in attempts(CHECK_LIMIT, _CHECK_PAUSE):
             # All queries run together, so that no result is old when the node stops.
             is_probed, _, _ = await gather_or_raise(
-                [self._sample_is_probed(), self._check_instances(), self.query_ring()]
+                [self._sample_is_probed(), self._check_instances(), self._query_members()]
             )
             is_clear = not self._suspects and not self._ring_suspects and not self._checks.has_suspects
             if self.deviations or (is_probed and is_clear):
@@ -237,9 +237,9 @@ class Supervisor:
     async def check_members(self) -> bool:
         """Query only corosync. True if no deviation has been recorded."""
         if not self.deviations and self.assumed.members:
-            await self.query_ring()
+            await self._query_members()
         if not self.deviations and self._ring_suspects:
-            await self.query_ring()
+            await self._query_members()
         return await self.check_latest()
 
     async def check_services(self) -> Sample | None:
@@ -251,11 +251,16 @@ class Supervisor:
             sample = await self._sample()
         return sample
 
-    async def query_ring(self, expected: ExpectedRing | None = None) -> Ring:
+    async def _query_members(self) -> Ring:
+        """Query the membership and quorum. Only the complete query confirms a suspected deviation."""
+        return await self.query_ring(with_links=bool(self._ring_suspects))
+
+    async def query_ring(self, expected: ExpectedRing | None = None, *, with_links: bool = True) -> Ring:
         """Query corosync on the nodes of the plan or of `expected`, compare the result, and return it."""
         phase = self._phase
         expected = expected or self._expected_ring
-        ring = await ring_query.query_ring(self.shells.for_nodes(expected.nodes), expected, purpose=Purpose.POLL)
+        shells = self.shells.for_nodes(expected.nodes)
+        ring = await ring_query.query_ring(shells, expected, purpose=Purpose.POLL, with_links=with_links)
         if phase == self._phase:
             found = ring_deviations(self.assumed, ring, self.away)
             self.record(found & self._ring_suspects)
