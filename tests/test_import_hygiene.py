@@ -1,15 +1,48 @@
-"""Tests, in fresh interpreters, that simple commands do not import large libraries."""
+"""Tests, in fresh interpreters, that commands and the first screen import only what they use."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
 CHECKOUT = Path(__file__).parents[1]
 HEAVY = frozenset({"textual", "rich", "asyncssh", "cryptography", "netifaces"})
+LOG = CHECKOUT / "tests/fixtures/incidents/postgresql-2.1/node1.log.gz"
+
+COMMON = ("cli", "cluster", "conf", "console.render", "directory.files", "errors")
+"""The packages and modules that every command may import."""
+LOGS = ("logs", "messages")
+LOCAL_TOOLS = ("ssh.commands", "ssh.fanout", "ssh.local", "ssh.prompts", "ssh.remote_script", "ssh.shell")
+"""The modules that run Pacemaker's tools on this machine."""
+CIB = (*LOCAL_TOOLS, "directory.lock", "facts", "pacemaker", "review", "ring", "stack")
+OFFLINE_COMMANDS = {
+    "--help": (),
+    "apply --help": (),
+    "apply --unknown-flag": ("directory.hosts",),
+    "man apply": (),
+    "completion bash": (),
+    "conf check CONF": (),
+    "conf set CONF totem.token 5000": ("directory",),
+    "explain LOG": (*LOGS, "doctor", "ring.json_form", "ring.tools", "source.releases"),
+    "why --from LOG": (*LOGS, "incidents", "pacemaker.agents", "pacemaker.values", "ring.json_form"),
+    "review --from CONF": (*CIB, "logs", "network.shared_interfaces"),
+    "doctor --from LOG": (
+        *CIB,
+        *LOGS,
+        "directory",
+        "doctor",
+        "failover.marks",
+        "incidents",
+        "network",
+        "prerequisites",
+        "source",
+    ),
+}
+"""Command lines that contact no node, and what each may import in addition to COMMON."""
 
 
 def modules_after(code: str) -> set[str]:
@@ -29,21 +62,44 @@ def command_line(*arguments: str) -> str:
     )
 
 
-@pytest.mark.parametrize(
-    "arguments", [("--help",), ("--version",), ("apply", "--help"), ("practice", "--help"), ("check", "--help")]
-)
-def test_help_loads_no_large_library(arguments: tuple[str, ...]) -> None:
-    assert modules_after(command_line(*arguments)) & HEAVY == set()
+def outside(loaded: set[str], allowed: Sequence[str]) -> set[str]:
+    """Return corotui's loaded modules that are neither in an allowed package nor a package above an allowed module."""
+    found = set()
+    for module in loaded:
+        name = module.removeprefix("corotui.")
+        is_allowed = any(f"{name}.".startswith(f"{other}.") or other.startswith(f"{name}.") for other in allowed)
+        if name != module and not is_allowed:
+            found.add(name)
+    return found
+
+
+@pytest.mark.parametrize("line", OFFLINE_COMMANDS)
+def test_offline_command_imports_only_its_packages(line: str, tmp_path: Path) -> None:
+    conf = tmp_path / "corosync.conf"
+    conf.write_text("totem {\n    version: 2\n}\n")
+    files = {"CONF": str(conf), "LOG": str(LOG)}
+    loaded = modules_after(command_line(*(files.get(word, word) for word in line.split())))
+    allowed = OFFLINE_COMMANDS[line]
+    assert outside(loaded, (*COMMON, *allowed)) == set()
+    assert [name for name in allowed if f"corotui.{name}" not in loaded] == []
+    assert loaded & HEAVY == set()
+    assert ("asyncio" in loaded) == ("ssh.local" in allowed)
+
+
+def test_completion_imports_only_the_common_packages() -> None:
+    loaded = modules_after("from corotui.cli.completion import print_candidates\nprint_candidates(['conf', 'ch'])")
+    assert outside(loaded, COMMON) == set()
+
+
+@pytest.mark.parametrize("pane", ["overview", "nodes"])
+def test_first_screen_imports_no_planner_or_connection(pane: str) -> None:
+    loaded = modules_after(f"import corotui.cli.console, corotui.console.app, corotui.console.panes.{pane}")
+    later = ("conf.check", "doctor", "incidents", "network", "pacemaker.query", "rollout.model", "ssh.connections")
+    assert [name for name in later if f"corotui.{name}" in loaded] == []
+    assert "asyncssh" not in loaded
 
 
 def test_version_is_printed_without_importing_other_modules() -> None:
     loaded = modules_after("import sys\nfrom corotui.__main__ import main\nsys.argv = ['corotui', '--version']\nmain()")
     assert {name for name in loaded if name.startswith("corotui")} == {"corotui", "corotui.__main__"}
     assert loaded & {"argparse", "ctypes", "logging"} == set()
-
-
-def test_conf_check_loads_no_large_library(tmp_path: Path) -> None:
-    (tmp_path / "corosync.conf").write_text("totem {\n    version: 2\n}\n")
-    loaded = modules_after(command_line("conf", "check", str(tmp_path / "corosync.conf")))
-    assert "corotui.conf.document" in loaded
-    assert loaded & HEAVY == set()

@@ -38,10 +38,9 @@ def _call_error_handler(arguments: Sequence[str], what: str, out: Output) -> int
     Return None if the module has no such function or does not handle the error.
     """
     command = COMMANDS.get(arguments[0]) if arguments else None
-    on_error = getattr(command.load(), "on_error", None) if command else None
-    if on_error is None:
+    if command is None or not command.handles_errors:
         return None
-    code: int | None = on_error(arguments, what, out)
+    code: int | None = command.load().on_error(arguments, what, out)
     out.flush()
     return code
 

@@ -26,7 +26,7 @@ from corotui.facts.model import File, Interface, IpAddress
 from corotui.ring.expected import expected_ring
 from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring
-from corotui.rollout.plan.inputs import has_complete_cmap
+from corotui.ring.running_conf import has_complete_cmap
 from corotui.source.oldest_release import release_for
 
 

@@ -9,9 +9,9 @@ from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, Risk
 from corotui.conf.semantic_diff import SettingChange
 from corotui.doctor.context import DiagnosisContext, find_own_node_id, is_older
 from corotui.doctor.evidence import NodeEvidence
+from corotui.ring.commands import HAS_REJOINED, RELOAD
 from corotui.ring.quorum import forecast_stop
-from corotui.rollout.node.service import HAS_REJOINED, RELOAD
-from corotui.rollout.plan.inputs import has_full_reload
+from corotui.ring.running_conf import has_full_reload
 
 WAIT_FOR_QUORUM = (
     "i=0; until timeout 5 corosync-quorumtool -s 2>/dev/null | grep -q '^Quorate:  *Yes'; "

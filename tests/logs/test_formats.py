@@ -138,3 +138,6 @@ def test_phrase_search_finds_the_same_lines_as_a_plain_search(phrases: list[str]
     data = "".join(f"{line}\n" for line in lines).encode()
     found = [data[:start].count(b"\n") for start in PhraseSearch(phrases).line_starts(data)]
     assert found == [number for number, line in enumerate(lines) if any(phrase in line for phrase in phrases)]
+    encoded = [line.encode() for line in lines]
+    for padding in ([], [b"\0" * (1 << 17)]):  # a large input is searched with a compiled pattern
+        assert PhraseSearch(phrases).select(encoded + padding) - set(padding) == {encoded[number] for number in found}

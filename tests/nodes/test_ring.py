@@ -70,6 +70,10 @@ async def until_healthy(events: AsyncIterator[object]) -> None:
 async def test_query_returns_full_membership_and_links(ring: PracticeCluster) -> None:
     async with connected(ring) as connections:
         seen = await query_ring(await connections.open(), ExpectedRing(NAMES))
+        without_links = await query_ring(await connections.open(), ExpectedRing(NAMES), with_links=False)
+    assert [(node.is_responding, node.quorate, node.members) for node in without_links.nodes] == [
+        (True, True, NAMES)
+    ] * 3
     assert seen.healthy, seen.findings
     assert seen.members == NAMES
     version = inside(ring, "node1", "dpkg-query -W -f '${source:Upstream-Version}' corosync")

@@ -12,7 +12,7 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 import pytest
 
-from corotui.cli.commands.reference import command_schema
+from corotui.cli.commands.schema import command_schema
 from corotui.directory.directory import Directory
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history import store

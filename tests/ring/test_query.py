@@ -14,7 +14,7 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import DeviceView, ErrorReason, LinkView, NodeView
 from corotui.ring.node_report import make_view, parse_report
-from corotui.ring.query import SCRIPT, query_ring
+from corotui.ring.query import SCRIPT, fetch_report, query_ring
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection, sentinel_line, split_sections
 from tests.support.fake_shell import FakeShell, local_processes
@@ -52,6 +52,13 @@ async def test_script_runs_in_plain_sh_without_corosync() -> None:
     assert done.stderr == b""
     assert {"version", "cfgtool", "quorumtool"} <= set(found)
     assert all(section.exit_code is not None for section in found.values())
+
+
+async def test_query_without_links_runs_only_the_tools_for_the_membership() -> None:
+    shell = FakeShell(local_processes(environ={"PATH": "/usr/bin:/bin"}, inherit=False))
+    report = await fetch_report(shell, with_links=False)
+    assert "quorumtool" in report.sections
+    assert {"stats", "cfgtool"}.isdisjoint(report.sections)
 
 
 def view_of(sections: dict[str, OutputSection]) -> NodeView:

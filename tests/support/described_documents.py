@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from corotui.cli import main
-from corotui.cli.commands.reference import command_schema
+from corotui.cli.commands.schema import command_schema
 from corotui.cli.output import Output, encode
 
 _TYPES: Mapping[str, tuple[type, ...]] = {

@@ -18,7 +18,7 @@ from typing import Any
 
 from corotui import errors
 from corotui.cli.commands.metrics import ring_metrics
-from corotui.cli.commands.reference import command_schema
+from corotui.cli.commands.schema import command_schema
 from corotui.cli.definitions import COMMANDS, console_parser
 from corotui.cli.parser import subcommands
 from corotui.conf.codes import CODES

@@ -33,6 +33,8 @@ class Command:
     add_arguments: AddArguments
     other_modules: Mapping[str, Condition]
     """The modules that replace `module` if the arguments meet a condition. Each has a function of the same name too."""
+    handles_errors: bool
+    """True if `module` has a function `on_error`, which may print an error in its own format."""
 
     def load(self, args: argparse.Namespace | None = None) -> ModuleType:
         """Import the module that implements the command for these arguments."""
@@ -79,6 +81,7 @@ class Group:
         description: str,
         examples: dict[str, str],
         other_modules: Mapping[str, Condition] | None = None,
+        handles_errors: bool = False,
     ) -> Callable[[AddArguments], AddArguments]:
         """Return a decorator that registers a command.
 
@@ -88,7 +91,7 @@ class Group:
         def register(add_arguments: AddArguments) -> AddArguments:
             name = add_arguments.__name__.replace("_", "-")
             help_text = Help(summary, description, examples)
-            self.commands.append(Command(name, module, help_text, add_arguments, other_modules or {}))
+            self.commands.append(Command(name, module, help_text, add_arguments, other_modules or {}, handles_errors))
             return add_arguments
 
         return register

@@ -43,7 +43,7 @@ def man(parser: Parser) -> None:
 
 
 @GROUP.command(
-    module="reference",
+    module="schema",
     summary="Print the JSON Schema of a command's --json output",
     description="""Every JSON document has a "schema" key with the schema version. New keys may be added within a
 version. The version increases if a key is removed or changes its meaning.

@@ -24,9 +24,9 @@ from corotui.doctor.context import (
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.traffic import are_disconnected, describe_redundancy
 from corotui.messages import last_line
+from corotui.ring.commands import RELOAD
 from corotui.ring.ready import find_need
-from corotui.rollout.node.service import RELOAD
-from corotui.rollout.plan.inputs import has_outdated_pings
+from corotui.ring.running_conf import has_outdated_pings
 
 NOT_APPLIED = "conf-not-applied"
 """Finding code reported when the cluster directory's corosync.conf differs from the file on the nodes."""

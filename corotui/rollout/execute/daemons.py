@@ -22,6 +22,7 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import describe_membership_problem
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.quorum import forecast_stop
+from corotui.ring.running_conf import has_outdated_pings
 from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.phases import (
     change_in_phases,
@@ -38,7 +39,7 @@ from corotui.rollout.history.journal import LEAVE, RING, SET_UP, START, TEST, UN
 from corotui.rollout.members import REMOVED_SUFFIX, LeavingNode
 from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node import service, snapshot
-from corotui.rollout.plan.inputs import has_outdated_pings, unapplied_settings
+from corotui.rollout.plan.inputs import unapplied_settings
 from corotui.rollout.proxmox.supervision import halt_if_pmxcfs_fails, raise_if_pmxcfs_is_down, wait_until_reconnected
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, attempts, on_each

@@ -8,13 +8,13 @@ from contextlib import suppress
 from corotui.cluster.events import ProgressState
 from corotui.conf.constants import CONF_PATH, DEFAULT_RELEASE
 from corotui.errors import CorotuiError, WorkError
+from corotui.ring.running_conf import has_full_reload
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.journal import LEAVE, UNDO
 from corotui.rollout.members import LeavingNode
 from corotui.rollout.model import ABSENT, NodePlan
 from corotui.rollout.node import service
 from corotui.rollout.node.snapshot import take_snapshot
-from corotui.rollout.plan.inputs import has_full_reload
 from corotui.rollout.restoration import Leftover, LeftoverKind, find_leftover
 from corotui.ssh.fanout import NodeResults, attempts
 from corotui.ssh.shell import Shell

@@ -15,6 +15,7 @@ from corotui.logs.failure_logs import daemon_errors
 from corotui.logs.kinds import LogKind
 from corotui.logs.recognize import lines_of_kind
 from corotui.ring import tools
+from corotui.ring.commands import HAS_REJOINED, RELOAD
 from corotui.rollout.model import STARTS, STOPS, NodePlan, ServiceAction
 from corotui.ssh.fanout import attempts
 from corotui.ssh.remote_script import JOURNAL_RESPONDS, RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript, text_of
@@ -55,12 +56,6 @@ if [ -d /run/systemd/system ]; then systemctl stop pacemaker; else service pacem
 )
 """Script that stops Pacemaker, which first moves or stops its resources. Exits with 0 only if Pacemaker stopped."""
 
-HAS_REJOINED = (
-    "timeout 10 crm_mon -1 -n 2>/dev/null | "
-    'grep -Eq "Node $(timeout 5 crm_node -n)( \\(.*\\))?: (online|standby|maintenance)"'
-)
-"""A command that exits with 0 if the local node is a Pacemaker member. Standby counts, because an operator may have put
-the node in standby beforehand."""
 
 _START_PACEMAKER = RemoteScript(
     f"""\
@@ -185,8 +180,6 @@ LIMIT = 120.0
 """The timeout for starting or restarting corosync, in seconds. systemd's own timeout is 90 s."""
 RELOAD_LIMIT = 20.0
 """The timeout for a reload and for all daemons to apply the new values, in seconds."""
-RELOAD = "corosync-cfgtool -R"
-"""The command that reloads corosync.conf on all members. Running it on any one member is enough."""
 _TRY_AGAIN = "CS_ERR_TRY_AGAIN"
 _TRY_AGAIN_CODE = 6  # the exit code of corosync-cfgtool for this error before 3.1.9
 # After a node leaves, corosync does not respond until the quorum device has voted again. That takes at most

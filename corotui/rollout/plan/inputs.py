@@ -9,14 +9,13 @@ from enum import IntEnum, auto
 from functools import cached_property
 
 from corotui.cluster.model import Cluster
-from corotui.cluster.text import parse_int
 from corotui.conf import summary
 from corotui.conf.check import check
 from corotui.conf.cmap import Cmap
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.diagnostic import Diagnostic
 from corotui.conf.document import ConfNode, parse, running_nodes
-from corotui.conf.effects import ConfEffects, compute_effects, default_pings, is_encrypted
+from corotui.conf.effects import ConfEffects, compute_effects, is_encrypted
 from corotui.conf.semantic_diff import ConfDiff, SettingChange, diff_documents, diff_running
 from corotui.conf.summary import ConfSummary, summarize
 from corotui.conf.version import Version
@@ -24,6 +23,7 @@ from corotui.facts.model import NodeFacts
 from corotui.prerequisites.corosync import conf_environment
 from corotui.ring import tools
 from corotui.ring.model import Ring
+from corotui.ring.running_conf import has_complete_cmap, has_full_reload, running_links
 from corotui.rollout.model import ConfAction, KeyAction, ServiceAction
 from corotui.rollout.new_nodes import NO_ADDITIONS, Additions
 from corotui.rollout.node.service import PacemakerState
@@ -31,22 +31,6 @@ from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions, StartOrder
 from corotui.source.oldest_release import release_for
 from corotui.ssh.file_scripts import sha256_of
-
-
-def has_complete_cmap(running: Mapping[str, str], release: Version) -> bool:
-    """True if this corosync release stores all settings of corosync.conf in cmap, as 2.x and 3.x do but not 1.x."""
-    return release.grammar > 1 and "totem.version" in running
-
-
-def has_full_reload(release: Version) -> bool:
-    """True if this corosync release can apply nearly all configuration changes with a reload."""
-    return release.major >= 3
-
-
-def running_links(running: Mapping[str, str]) -> set[int]:
-    """Return the links for which the daemon's cmap has an address for every node."""
-    nodes = running_nodes(running, ())
-    return set.intersection(*(set(node.addresses) for node in nodes)) if nodes else set()
 
 
 def running_diff(old: bytes | None, running: Mapping[str, str], new: bytes, release: Version) -> ConfDiff | None:
@@ -74,27 +58,6 @@ def unapplied_settings(conf: bytes, running: Mapping[str, str], release: Version
     # In 1.x, sections with the same name overwrite each other, so a missing key does not indicate a difference.
     written = summarize(conf, release).cmap
     return tuple(key for key, value in written.items() if key.startswith("totem.") and running.get(key, value) != value)
-
-
-def has_outdated_pings(running: Mapping[str, str]) -> bool:
-    """True if the cmap shows knet ping timers that were derived from a previous token timeout.
-
-    The timers follow the token timeout unless the file sets them. In 3.1.0 to 3.1.10, a reload that changes the token
-    computes them from the old value (exec/cfg.c). A second reload corrects them.
-    """
-    token = parse_int(running.get("runtime.config.totem.token"))
-    if not token or running.get("totem.transport", "knet") != "knet":
-        return False  # with udp and udpu, the cmap has these timers but they are unused
-    for link in running_links(running):
-        interface = f"totem.interface.{link}"
-        pongs = parse_int(running.get(f"{interface}.knet_pong_count")) or 2  # corosync's default
-        timeout, interval = default_pings(token, pongs)
-        for name, expected in (("knet_ping_timeout", timeout), ("knet_ping_interval", interval)):
-            active = parse_int(running.get(f"runtime.config.{interface}.{name}"))
-            configured = parse_int(running.get(f"{interface}.{name}"))
-            if active is not None and active != expected and not configured:
-                return True
-    return False
 
 
 @dataclass(frozen=True)

@@ -8,10 +8,11 @@ from dataclasses import replace
 from corotui.conf.constants import MAX_LINKS
 from corotui.conf.document import conf_nodes, parse
 from corotui.errors import UsageError
+from corotui.ring.commands import RELOAD
+from corotui.ring.running_conf import has_full_reload
 from corotui.rollout.link_detour import DetourStage, LinkDetour, describe_stage, format_links, stage_conf
 from corotui.rollout.model import Plan, PlanStep, ServiceAction
-from corotui.rollout.node.service import RELOAD
-from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, has_full_reload, is_unmanaged, running_diff
+from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, is_unmanaged, running_diff
 from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.plan.votes import is_quorate_now
 from corotui.rollout.proxmox.refusals import is_proxmox

@@ -16,6 +16,7 @@ from corotui.conf.options import APPLY_METHODS
 from corotui.conf.semantic_diff import SettingChange, diff_documents
 from corotui.pacemaker.status import MAINTENANCE_ON
 from corotui.ring import tools
+from corotui.ring.commands import RELOAD
 from corotui.rollout.history.generations import describe_difference
 from corotui.rollout.impact import QuorumImpact
 from corotui.rollout.impact_text import describe_quorum
@@ -30,7 +31,6 @@ from corotui.rollout.model import (
     PlanStep,
     ServiceAction,
 )
-from corotui.rollout.node.service import RELOAD
 from corotui.rollout.plan.forecast import stop_groups
 from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, running_diff
 from corotui.rollout.plan.link_detour import detour_steps

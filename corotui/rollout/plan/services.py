@@ -16,6 +16,7 @@ from corotui.facts.model import NodeFacts
 from corotui.ring.model import Ring
 from corotui.ring.quorum import forecast_stop
 from corotui.ring.ready import find_need
+from corotui.ring.running_conf import has_complete_cmap, running_links
 from corotui.rollout.impact import QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import STOPS, ConfAction, Plan, ServiceAction, ServiceChange
 from corotui.rollout.overrides import Refusal
@@ -25,13 +26,7 @@ from corotui.rollout.plan.forecast import (
     stop_groups,
     with_impact,
 )
-from corotui.rollout.plan.inputs import (
-    PlanInputs,
-    ServiceActions,
-    has_complete_cmap,
-    running_diff,
-    running_links,
-)
+from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, running_diff
 from corotui.rollout.plan.pacemaker_start import with_pacemaker_starts
 from corotui.rollout.plan.planner import build_plan
 from corotui.rollout.plan.prediction import with_prediction
