@@ -111,7 +111,7 @@ class BackgroundQueries:
         try:
             review = await self._workflow.resilience.review()
         except (CorotuiError, ExceptionGroup) as error:
-            self._warn("The review failed.", error)
+            self._warn("The review failed", error)
         self.results = replace(self.results, review=review, reviewed_at=time.time())
         schedule.end(time.monotonic())
 
@@ -120,7 +120,7 @@ class BackgroundQueries:
         try:
             found = await self._workflow.ring.log_events.read(time.time() - _LOOK_BACK, nodes)
         except (CorotuiError, ExceptionGroup) as error:
-            self._warn("Cannot read the nodes' logs, so fencings may be missed.", error)
+            self._warn("Fencings may be missed, because the logs cannot be read", error)
             self._logs_due = min(self._logs_due, now + SHORTEST_PAUSE)
             self.results = replace(self.results, can_read_logs=False)
             return
@@ -131,4 +131,4 @@ class BackgroundQueries:
     def _warn(self, what: str, error: Exception) -> None:
         if not is_known_error(error):
             raise error
-        self._report(Note(text=f"{what} {known_errors(error)[0].what}", is_warning=True))
+        self._report(Note(text=f"{what}: {known_errors(error)[0].what}", is_warning=True))
