@@ -97,12 +97,14 @@ def from_node(root: Path, practice: PracticeCluster) -> Iterator[Result]:
     (record,) = (record for record in readable_records() if record.name == practice.name)
     run("cp", "-a", root / PYTHON.lstrip("/"), root / "opt/dist", Path(record.resources_of("node1").root, "opt"))
 
-    def on_node(*words: str) -> subprocess.CompletedProcess[bytes]:
-        line = [f"{PYTHON}/bin/python3.11", "/opt/dist/corotui.pyz", *words, "--json"]
+    def on_node(*words: str, user: str = "root") -> subprocess.CompletedProcess[bytes]:
+        line = ["runuser", "-u", user, "--", f"{PYTHON}/bin/python3.11", "/opt/dist/corotui.pyz", *words, "--json"]
         return execute(practice.name, "node1", line, timeout=600)
 
     for command in ("status", "status --check", "doctor"):
         yield result(f"on a node, healthy: {command}", on_node(*command.split()), 0, ["peers-not-checked"])
+    as_user = on_node("status", "--check", user=practice.nodes[0].user)
+    yield result("on a node, healthy: status --check with sudo", as_user, 0, ["peers-not-checked"])
     yield result("on a node, healthy: review", on_node("review"), 0)
     practice_clusters.inject("daemon-stopped", "node3", name=practice.name)
     yield result("on a node, fault: status --check", on_node("status", "--check"), 1, ["member-missing"])

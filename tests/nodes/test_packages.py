@@ -25,7 +25,7 @@ cp -L /etc/resolv.conf "$1/root/etc/resolv.conf"
 cp "$3"/corotui* "$1/root/root"
 chroot "$1/root" sh -ec '
     export HOME=/root DEBIAN_FRONTEND=noninteractive
-    cd; { apt-get update; apt-get install -y ./corotui_*.deb; } >&2
+    cd; { apt-get update; apt-get install -y --no-install-recommends python3; dpkg -i corotui_*.deb; } >&2
     corotui --version
     corotui explain host-firewall
     corotui conf new a=10.0.0.1 b=10.0.0.2 | corotui conf check - >&2
