@@ -48,14 +48,14 @@ def copy_directory(directory: Path, to: Path) -> None:
             old.backup(new)
 
 
-def rename_kernel(out: Path) -> None:
-    """Replace the host's kernel version, which the nodes report, with a Debian kernel version."""
+def make_neutral(out: Path) -> None:
+    """Replace the host's kernel version, which the nodes report, and the path of the recording with neutral values."""
     here, debian = platform.release(), "6.1.0-18-amd64"
     for path in out.rglob("state.db"):
         with closing(sqlite3.connect(path)) as database, database:
             database.execute("UPDATE facts SET facts = replace(facts, ?, ?)", (here, debian))
     for path in (*out.glob("report.*"), *out.glob("printed/*")):
-        path.write_text(path.read_text().replace(here, debian))
+        path.write_text(path.read_text().replace(here, debian).replace(str(out), "/srv"))
 
 
 def edit(directory: Path, line: str, *, save: bool = True) -> None:
@@ -136,7 +136,7 @@ def main(name: str, out: Path) -> None:
         (out / "printed" / f"{words.replace(' --', '-').replace(' ', '-')}.json").write_text(
             "".join(f"{line}\n" for line in lines)
         )
-    rename_kernel(out)
+    make_neutral(out)
 
 
 if __name__ == "__main__":

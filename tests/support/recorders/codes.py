@@ -27,9 +27,6 @@ from typing import Any
 
 import pytest
 
-from corotui.cluster.finding import Finding
-from corotui.rollout.model import Refusal
-
 Call = tuple[str, dict[str, Any]]
 """A function as "module:name" below corotui, and its arguments."""
 
@@ -48,13 +45,26 @@ CHECKS = {
     "rollout.plan.members:complete": "member plan",
     "rollout.links.removal:find_link_refusals": "link plan",
     "rollout.plan.refusals:find_link_refusals": "link plan",
+    "rollout.plan.link_refusals:find_link_refusals": "link plan",
     "rollout.lifecycle.plan:make_service_plan": "service plan",
+    "rollout.plan.services:make_service_plan": "service plan",
     "rollout.plan.planner:make_service_plan": "service plan",
     "rollout.lifecycle.upgrade:make_upgrade_plan": "upgrade plan",
     "rollout.plan.planner:make_upgrade_plan": "upgrade plan",
+    "rollout.plan.upgrade:make_upgrade_plan": "upgrade plan",
     "rollout.lifecycle.key_rotation:make_key_plan": "key plan",
+    "review.evaluate:make_review": "review",
+    "stack.risks:transition_risks": "risks",
 }
 """Function of a release -> name of the check in the recording."""
+
+CLASSES = (
+    "cluster.finding:Finding",
+    "rollout.model:Refusal",
+    "rollout.overrides:Refusal",
+    "stack.risks:StackRisk",
+)
+"""The classes that have a code. A release has only some of them."""
 
 NO_SPACE = "corosync cannot answer, /dev/shm is full (CS_ERR_NO_SPACE)"
 LOST = {"arrived": 0, "milliseconds": None, "round_trips": None, "largest": None}
@@ -94,13 +104,21 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure() -> None:
     counts: Counter[tuple[str, str]] = Counter()
-    for kind in (Finding, Refusal):
-        kind("", "", "")  # fba7141e generates __init__ on first use
+    for kind in set(filter(None, map(_find_class, CLASSES))):
+        kind("", "", "", "")  # fba7141e generates __init__ on first use
         kind.__init__ = _capturing(kind.__init__, counts)
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
     record(_calls, session.config.getoption("--record-to"))
+
+
+def _find_class(name: str) -> type | None:
+    module, _, class_name = name.partition(":")
+    try:
+        return getattr(import_module(f"corotui.{module}"), class_name, None)
+    except ModuleNotFoundError:
+        return None
 
 
 def _capturing(initialize: Callable[..., None], counts: Counter[tuple[str, str]]) -> Callable[..., None]:

@@ -46,6 +46,9 @@ FILES = {
     "old.conf": EXAMPLES["multicast"].bad,
 }
 
+REFUSED = ("file-too-large",)
+"""Codes of files that `conf check` refuses with an error instead of a diagnostic. LIMITS has their inputs."""
+
 CHECK = "conf check corosync.conf"
 FACTS = "facts . --node absent"  # reads cluster.toml, then fails before it connects
 CLUSTER = '[cluster]\nname = "db"\n[[node]]\nname = "node1"\nhost = "127.0.0.1"\n'
@@ -114,7 +117,8 @@ def limit_cases() -> Iterator[dict[str, object]]:
 
 
 def record(out: Path) -> None:
-    cases = [conf_case(code, example) for code, example in sorted(EXAMPLES.items())]
+    examples = {code: example for code, example in EXAMPLES.items() if code not in REFUSED}
+    cases = [conf_case(code, example) for code, example in sorted(examples.items())]
     (out / "conf-codes.jsonl").write_text("".join(f"{json.dumps(case)}\n" for case in cases))
     (out / "limits.jsonl").write_text("".join(f"{json.dumps(case)}\n" for case in limit_cases()))
     files = {name: data.decode("latin-1") for name, data in FILES.items()}
