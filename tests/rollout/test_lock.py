@@ -3,23 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import os
-import signal
 import subprocess
 import time
 from pathlib import Path
 
 import pytest
 
-from corotui.cluster.events import Event, Note, StepChanged
+from corotui.cluster.events import Event, Note
 from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.errors import NOTHING_CHANGED, LockedError, RefusedError, WorkError
+from corotui.rollout.execute import files, transaction
+from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.journal import interrupted_rollout
 from corotui.rollout.status import RolloutStatus
-from corotui.ssh.fanout import Shells
-from corotui.ssh.lock import LEASE, ClusterLock, hold_command, lock_nodes
+from corotui.ssh.fanout import NodeResults, Shells
+from corotui.ssh.lock import LEASE, hold_command, lock_nodes
 from corotui.ssh.remote_script import with_functions
 from tests.support.rollout.approved import apply
 from tests.support.rollout.fixtures import Machines, at
@@ -38,26 +37,6 @@ def other(directory: Directory, tmp_path: Path) -> Directory:
 def has_lock(machine: Machine, token: str) -> bool:
     script = with_functions('is_held "$1"').replace("/run/corotui", f"{machine.root}/run/corotui")
     return subprocess.run(["sh", "-c", script, "sh", token], check=False).returncode == 0
-
-
-def kill_holder(machine: Machine) -> None:
-    """Kill the process that holds the machine's lock, as an administrator on the node might."""
-    lock = (machine.root / "run/corotui/lock").resolve()
-    holders = set()
-    for folder in Path("/proc").glob("[0-9]*/fd"):
-        with contextlib.suppress(OSError):  # a process may exit during the scan
-            if lock in [link.resolve() for link in folder.iterdir()]:
-                holders.add(int(folder.parts[2]))
-    assert holders
-    for pid in holders:
-        os.kill(pid, signal.SIGKILL)
-
-
-async def until_lost(lock: ClusterLock, node: str) -> None:
-    with contextlib.suppress(WorkError):
-        while True:
-            lock.raise_if_lost(node)
-            await asyncio.sleep(0.02)
 
 
 async def test_lock_conflict_error_shows_lock_holder_and_its_directory_and_step(machines: Machines) -> None:
@@ -135,9 +114,8 @@ async def test_current_rollout_step_is_written_to_lock_holder_file(machines: Mac
 
 async def test_killed_lock_process_is_detected_and_lock_reacquired(machines: Machines) -> None:
     async with lock_nodes(Shells(machines), HOLDER) as lock:
-        kill_holder(machines["node3"])
-        async with asyncio.timeout(10):
-            await until_lost(lock, "node3")
+        machines["node3"].kill_session()
+        await machines["node3"].session_closed.wait()
         with pytest.raises(WorkError, check=lambda error: error.node == "node3"):
             lock.raise_if_lost("node3")
         lock.raise_if_lost("node1")
@@ -223,17 +201,16 @@ async def test_file_modified_between_staging_and_commit_aborts_rollout(machines:
     assert not machines.interrupted
 
 
-async def test_lock_lost_after_commit_is_reacquired(machines: Machines) -> None:
-    notes: list[str] = []
+async def test_lock_lost_after_commit_is_reacquired(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def commit_and_lose_lock(run: RolloutRun) -> NodeResults[str]:
+        results = await files.commit(run)
+        machines["node2"].kill_session()
+        await machines["node2"].session_closed.wait()  # the next heartbeat fails
+        return results
 
-    def kill(event: Event) -> None:
-        if isinstance(event, Note):
-            notes.append(f"{event.node}: {event.text}")
-        if isinstance(event, StepChanged) and (event.step, event.state, event.node) == ("commit", "done", None):
-            kill_holder(machines["node2"])
-            machines["node1"].slow = 1.5
-
-    outcome = await machines.apply(CONF, kill)
+    monkeypatch.setattr(transaction, "commit", commit_and_lose_lock)
+    events: list[Event] = []
+    outcome = await machines.apply(CONF, events.append)
     assert outcome.status is RolloutStatus.DONE
-    assert any(note.startswith("node2: ") and "lock" in note for note in notes)
+    assert [event.node for event in events if isinstance(event, Note) and "lock" in event.text] == ["node2"]
     assert machines.confs == {CONF}

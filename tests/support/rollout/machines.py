@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import signal
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
@@ -119,6 +120,7 @@ class Machine(FakeShell):
         self.lost_at = ""
         self.lost_after = ""
         self.slow = 0.0
+        self.session_closed = asyncio.Event()
         for folder in ("etc/corosync", "var/lib/corosync", "run/systemd/system", "bin"):
             (root / folder).mkdir(parents=True, exist_ok=True)
         for name, text in _PROGRAMS.items():
@@ -201,8 +203,16 @@ class Machine(FakeShell):
         """Run the command in its own process, like the lock on a real node."""
         self._raise_if_lost()
         local = LocalShell(Node(self.node, "localhost", local=True))
-        async with local.session(self._local(command)) as session:
-            yield _LocalLines(session, self._local)
+        self.session_closed.clear()
+        try:
+            async with local.session(f"echo $$ >{self.root}/session.pid; {self._local(command)}") as session:
+                yield _LocalLines(session, self._local)
+        finally:
+            self.session_closed.set()
+
+    def kill_session(self) -> None:
+        """Kill the process of the latest session, as an administrator on the node might."""
+        os.kill(int((self.root / "session.pid").read_text()), signal.SIGKILL)
 
     async def _handle(self, request: Request) -> Reply:
         if self.lost_at and self.lost_at in request.command:
