@@ -23,7 +23,7 @@ _OPTIONS = ("totem.", "quorum.", "logging.", "system.")
 # With a nodelist, the daemon sets these options itself (exec/totemconfig.c, 2.4 and 3.1). With knet it sets only the
 # first.
 _ADDED = ("bindnetaddr", "mcastaddr", "mcastport", "ttl", "broadcast")
-_CRYPTO = (
+CRYPTO_OPTIONS = (
     "totem.crypto_model",
     "totem.crypto_cipher",
     "totem.crypto_hash",
@@ -83,7 +83,7 @@ class SettingChange:
     def splits_cluster(self) -> bool:
         """True if nodes with the old value cannot communicate with nodes that have the new value."""
         needs_all = self.apply_method == "stop" and self.moved_link is None
-        return needs_all or (self.what in _CRYPTO and self.apply_method != "none")
+        return needs_all or (self.what in CRYPTO_OPTIONS and self.apply_method != "none")
 
     @property
     def sentence(self) -> str:
@@ -348,7 +348,7 @@ def _apply_method(key: str, option: Option | None, release: Version, transport: 
         return "none", "corosync ignores this option."
     if option.transports and transport not in option.transports:
         return "none", f"The {transport} transport does not use this option."
-    if key in _CRYPTO:
+    if key in CRYPTO_OPTIONS:
         if release < CRYPTO_RELOADS_SINCE:
             return "stop", "This release reads the option only at startup, and all nodes must use the same value."
         if option.key in ("totem.key", "totem.keyfile"):

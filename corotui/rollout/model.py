@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from corotui.cluster.commands import ServiceCommand, ServiceManager
 from corotui.cluster.dataclass_json import encode
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
+from corotui.conf.semantic_diff import CRYPTO_OPTIONS
 from corotui.conf.version import Version, version_or_none
 from corotui.pacemaker.graph import Action
 from corotui.ring.expected import ExpectedRing, ring_from_conf
@@ -361,6 +362,14 @@ class Plan:
     options: PlanOptions = DEFAULT_OPTIONS
     directory_files: Mapping[str, str] = field(default_factory=dict)
     """The sha256 of cluster.toml and corosync.conf in the cluster directory when the plan was made, by file name."""
+
+    @property
+    def reloads_encryption(self) -> bool:
+        """True if running daemons switch to other encryption settings with a reload."""
+        is_reload = any(node.service_action is ServiceAction.RELOAD for node in self.nodes)
+        return is_reload and any(
+            change["what"] in CRYPTO_OPTIONS and change["needs"] == "reload" for change in self.changes
+        )
 
     @property
     def refusals(self) -> tuple[Refusal, ...]:

@@ -8,6 +8,7 @@ from typing import cast
 
 import pytest
 
+from corotui.cluster.events import Event, StepChanged
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.summary import summarize
 from corotui.errors import WorkError
@@ -20,7 +21,7 @@ from corotui.rollout.plan.inputs import unapplied_settings
 from corotui.rollout.status import RolloutStatus
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.machines import Machine
-from tests.support.rollout.plan_builder import CONF
+from tests.support.rollout.plan_builder import CONF, RELOADED, actions, everywhere, planned
 
 
 async def test_reload_is_not_confirmed_if_cmap_is_unreadable(
@@ -114,6 +115,33 @@ END
     outcome = await formed.apply(plan)
     assert outcome.status is RolloutStatus.DONE
     assert formed["node1"].log.count("cfgtool -R") == reloads
+
+
+OTHER_CIPHER = RELOADED.replace(b"aes256", b"aes128")
+
+
+@pytest.mark.parametrize(("conf", "is_warned"), [(OTHER_CIPHER, True), (RELOADED, False)], ids=["cipher", "other"])
+def test_plan_warns_of_a_reload_that_changes_the_encryption(conf: bytes, is_warned: bool) -> None:
+    plan = planned(conf, everywhere())
+    assert actions(plan) == ["reload"] * 3
+    assert len(plan.warnings) - len(planned(CONF, everywhere()).warnings) == is_warned
+
+
+async def test_cluster_is_checked_one_token_timeout_after_a_reload_that_changes_the_encryption(
+    formed: Machines,
+) -> None:
+    """Until then, knet reports a link as connected even if its peer discards all packets."""
+    plan = await formed.plan(OTHER_CIPHER)
+    loaded = {**summarize(OTHER_CIPHER, DEFAULT_RELEASE).cmap, "runtime.config.totem.token": "1500"}
+    values = "\n".join(f"{key} (str) = {value}" for key, value in loaded.items())
+    formed["node1"].install("corosync-cmapctl", f"cat <<END\n{values}\nEND")
+    events: list[Event] = []
+    outcome = await formed.apply(plan, events.append)
+    assert outcome.status is RolloutStatus.DONE
+    steps = [event for event in events if isinstance(event, StepChanged)]
+    applied = max(event.at for event in steps if event.step == "start" and event.node)
+    checked = min(event.at for event in steps if event.step == "ring")
+    assert checked - applied >= 1.5
 
 
 def stub_reloads(machine: Machine, *answers: str) -> None:

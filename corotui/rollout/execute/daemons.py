@@ -14,6 +14,7 @@ from functools import partial
 from corotui.cluster.events import EventSink, ProgressState, Purpose, StepChanged
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_count
+from corotui.cluster.text import parse_int
 from corotui.conf.constants import CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.document import config_version, parse
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError
@@ -503,10 +504,23 @@ async def _reload(
         run.report_step(step, ProgressState.FAILED, [name], error.what)
         return NodeResults({name: error})
     results = await run.run_part_on_nodes(step, nodes, confirm, limit=service.RELOAD_LIMIT)
+    if run.plan.reloads_encryption and not results.failed:
+        await _wait_for_link_states(run)
     if run.has_outdated_pings and not results.failed:
         # A failure here needs no rollback: the daemons have the new values, and the cluster is checked next.
         await _reload_on_one(run, members)
     return results
+
+
+async def _wait_for_link_states(run: RolloutRun) -> None:
+    """Wait until knet's link states reflect new encryption settings.
+
+    Each node switches without waiting for the others, and then discards packets with the old settings (exec/cfg.c,
+    message_handler_req_exec_cfg_reconfig_crypto, 3.1.9). knet reports such a link as connected until its ping timeout
+    has passed (libknet/threads_heartbeat.c, 1.25). By default, the ping interval and timeout fit in the token timeout.
+    """
+    seconds = run.token_ms / 1000
+    await run.supervisor.waits.wait("the links to use the new encryption settings", seconds, run.stop.wait_for(seconds))
 
 
 async def _reload_on_one(run: RolloutRun, names: Sequence[str]) -> CorotuiError | None:
@@ -544,6 +558,7 @@ async def wait_until_applied(run: RolloutRun, node: NodePlan, shell: Shell, conf
             settings = ("the new file",)  # an empty cmap does not confirm the reload
         if not settings:
             run.has_outdated_pings |= has_outdated_pings(report.cmap)
+            run.token_ms = max(run.token_ms, parse_int(report.cmap.get("runtime.config.totem.token")) or 0)
             return
     raise WorkError(
         f"The reload did not apply {', '.join(settings[:5])}",

@@ -146,6 +146,8 @@ class RolloutRun(JournaledRun):
 
     A second reload corrects the timers.
     """
+    token_ms: int = 0
+    """The longest token timeout that a daemon reported after a reload, or 0 if none did."""
     pmxcfs_faults: tuple[CorotuiError, ...] = ()
     """The failures of pmxcfs that stopped the run before it took a node down."""
     start_began: float = 0.0

@@ -137,13 +137,13 @@ def make_plan(given: PlanInputs) -> Plan:
     revert = ""
     if inputs.current_conf is not None and any(node.gets_conf for node in plan.nodes):
         revert = revert_sentence(inputs.conf, inputs.current_conf, is_proxmox=plan.proxmox is not None)
+    plan = replace(plan, changes=tuple(change.to_json() for change in actions.changes))
     return replace(
         plan,
         summary=tuple(sentences),
-        changes=tuple(change.to_json() for change in actions.changes),
         report=PlanReport(find_drift(inputs), describe_needs(actions), steps, revert),
         failed_checks=(*find_refusals(inputs, plan), *find_key_refusals(inputs), *inputs.additions.refusals),
-        warnings=(*plan.warnings, *_warnings(inputs, plan.nodes)),
+        warnings=(*plan.warnings, *_warnings(inputs, plan)),
     )
 
 
@@ -232,8 +232,13 @@ def _plan_node(
     )
 
 
-def _warnings(inputs: PlanInputs, nodes: tuple[NodePlan, ...]) -> Iterator[str]:
-    for node in nodes:
+def _warnings(inputs: PlanInputs, plan: Plan) -> Iterator[str]:
+    if plan.reloads_encryption and len(inputs.main_ring) > 1:
+        yield (
+            "The nodes do not switch their encryption settings simultaneously. A node can leave the cluster for some "
+            "seconds, and would be fenced if fencing is active."
+        )
+    for node in plan.nodes:
         present = inputs.summary_on(node.name)
         if present is None or present.is_package_sample or not node.gets_conf or node.was_running:
             continue
@@ -244,7 +249,7 @@ def _warnings(inputs: PlanInputs, nodes: tuple[NodePlan, ...]) -> Iterator[str]:
             )
     for step in inputs.additions.manual_steps:
         yield f"Left to do afterwards: {step.sentence}"
-    refused = any(find_absent_addresses(inputs, nodes))
+    refused = any(find_absent_addresses(inputs, plan.nodes))
     for diagnostic in inputs.diagnostics:
         if refused and diagnostic.code == ELSEWHERE:
             continue  # already reported as a refusal
