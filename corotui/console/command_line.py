@@ -183,6 +183,10 @@ def _use_sudo(console: Session) -> None:
         console.discover()
 
 
+EXAMPLE_COMMANDS = ("doctor", "theme light", "save log")
+"""The commands that the help shows as examples."""
+
+
 def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
     """Return the commands by name, in the order in which they are suggested."""
     console = screen.console

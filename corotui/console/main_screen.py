@@ -18,7 +18,7 @@ from textual.screen import Screen
 
 from corotui.cluster.phrasing import format_node_names
 from corotui.console.activity_log import LogEntry, LogPane, render_entry_text
-from corotui.console.command_line import commands, palette_entries, run_command
+from corotui.console.command_line import EXAMPLE_COMMANDS, commands, palette_entries, run_command
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.help import HelpDialog
 from corotui.console.dialogs.palette import PaletteDialog
@@ -107,7 +107,7 @@ class MainScreen(ConsolePart, Screen[None]):
                 "colon",
                 "commands",
                 partial(self._open_command_input, ":"),
-                "type a screen name or a command, such as: doctor, theme light, save log",
+                f"type a screen name or a command, such as: {', '.join(EXAMPLE_COMMANDS)}",
             ),
             KeyBinding(
                 "slash",

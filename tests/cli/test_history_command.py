@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import json
+import re
 import time
 from pathlib import Path
 
@@ -49,12 +50,17 @@ def watched(tmp_path: Path) -> tuple[str, float]:
 
 
 def test_history_lists_events_and_gaps_chronologically(watched: tuple[str, float], run: CommandLine) -> None:
-    lines = [line for line in run("history", watched[0]).out.splitlines() if line[2] == ":"]
-    words = ("node3 joined", "not monitored", "=node3 left", "not monitored")
-    assert len(lines) == 4
-    assert all(word in line for word, line in zip(words, lines, strict=True))
-    assert " until 20" in lines[1]
-    assert lines[3].endswith("until now")
+    directory, now = watched
+    document = run.json("history", directory)
+    assert [event["kind"] for event in document["events"]] == ["node-joined", "node-left"]
+    joined, left = (event["at"] for event in document["events"])
+    assert (joined, left) == pytest.approx((now - 9 * HOUR + 60, now - 3 * HOUR + 60), abs=1)
+    between, since_then = document["gaps"]
+    assert (between["began"], between["ended"]) == pytest.approx((now - 8 * HOUR, now - 3 * HOUR), abs=1)
+    assert (since_then["began"], since_then["ended"]) == (pytest.approx(now - 2 * HOUR, abs=1), None)
+    printed = re.findall(r"^\d\d:\d\d:\d\d", run("history", directory).out, re.MULTILINE)
+    moments = (joined, between["began"], left, since_then["began"])
+    assert printed == [time.strftime("%H:%M:%S", time.localtime(moment)) for moment in moments]
 
 
 def test_history_lists_operation_with_operator(watched: tuple[str, float], run: CommandLine) -> None:

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from corotui.console.command_line import all_entries, commands, search
+from corotui.console.command_line import EXAMPLE_COMMANDS, all_entries, commands, search
 from corotui.console.dialogs.help import HelpDialog
 from corotui.console.keys import parse_key
 from corotui.console.terminal.clipboard import osc52_sequence
@@ -44,8 +44,8 @@ def test_search_returns_nothing_for_unknown_text_and_everything_for_blank() -> N
 async def test_commands_mentioned_in_help_exist() -> None:
     async with console(console_states.fresh()) as ui:
         text = next(key.help for key in ui.session.screen.global_keys if key.key == "colon")
-    names = text.partition(": ")[2].split(", ")
-    assert set(names) <= set(commands(ui.session.screen))
+        existing = commands(ui.session.screen)
+    assert [name for name in EXAMPLE_COMMANDS if name in text and name in existing] == list(EXAMPLE_COMMANDS)
 
 
 async def test_tab_completes_a_command_and_escape_cancels_it() -> None:

@@ -8,8 +8,8 @@ import pytest
 
 from corotui.doctor.causes.pacemaker_daemons import logged_reason
 from corotui.doctor.pacemaker.model import PacemakerHost
-from corotui.doctor.remedies import WAIT_FOR_PACEMAKER
 from tests.support.recorded_evidence import RecordedNode, findings, remove_from_ring
+from tests.support.rollout.machines import Machine
 
 Nodes = dict[str, RecordedNode]
 RECORDINGS = Path(__file__).parent.parent / "fixtures" / "pacemaker"
@@ -38,13 +38,22 @@ async def test_pacemaker_fault_in_healthy_cluster_is_reported(nodes: Nodes, answ
     assert [finding.code for finding in await findings(nodes)] == codes
 
 
-async def test_fix_for_stopped_pacemaker_starts_it_and_waits(nodes: Nodes) -> None:
+@pytest.mark.parametrize(("seconds", "exit_code"), [(0, 0), (3, 0), (1000, 1)])
+async def test_fix_for_stopped_pacemaker_starts_it_and_waits_until_the_node_has_joined(
+    nodes: Nodes, seconds: int, exit_code: int, tmp_path: Path
+) -> None:
     with_pacemaker(nodes, "stopped-on-one-3.0")
     [found] = await findings(nodes)
     assert found.code == "pacemaker-stopped"
     [remedy] = found.chosen_remedies
     assert (remedy.node, remedy.shown_commands) == (found.node, ("systemctl start pacemaker",))
-    assert remedy.verify == WAIT_FOR_PACEMAKER
+    machine = Machine("own", tmp_path)
+    machine.write("clock")
+    machine.install("sleep", 'printf . >>"$ROOT/clock"')
+    state = f'[ "$(wc -c <"$ROOT/clock")" -ge {seconds} ] && echo online || echo pending'
+    machine.install("crm_mon", f'echo "  * Node other: online:"; echo "  * Node own: $({state}):"')
+    assert (await machine.run(remedy.verify)).exit_code == exit_code
+    assert len((tmp_path / "clock").read_text()) == min(seconds, 59)
 
 
 async def test_stopped_resource_is_not_reported_if_corosync_has_a_fault(nodes: Nodes) -> None:

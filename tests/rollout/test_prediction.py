@@ -20,7 +20,7 @@ from corotui.rollout.approval import required_flags
 from corotui.rollout.execute.verification import History, newly_fenced
 from corotui.rollout.expectation import Expectation, Placement, placement_differences, unannounced_interruptions
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
-from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
+from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.overrides import impact_refusals
 from corotui.rollout.plan import prediction
@@ -83,6 +83,13 @@ def test_cluster_without_pacemaker_has_no_stage_to_simulate() -> None:
 def test_only_actions_that_interrupt_a_resource_need_the_flag(kind: str, flags: list[str]) -> None:
     impact = Impact(actions=(replace(MOVE, kind=ActionKind(kind)),))
     assert [refusal.flag for refusal in impact_refusals(impact)] == flags
+
+
+def test_live_migration_needs_the_flag_if_the_resource_leaves_a_node_that_stops() -> None:
+    migration = Action(ActionKind.MIGRATE, "vm", "node1", "node2")
+    leaving = ResourceImpact("node1", ("vm",), ResourceEffect.MOVED)
+    impact = Impact(stopped=("node1",), resources=(leaving,), actions=(migration,))
+    assert [(refusal.node, refusal.flag) for refusal in impact_refusals(impact)] == [("node1", "--allow-pacemaker")]
 
 
 @pytest.mark.parametrize(

@@ -220,5 +220,9 @@ async def test_keep_failed_option_skips_rollback(formed: Machines) -> None:
     formed["node3"].write("refuses", "sched_rr")
     events: list[Event] = []
     plan = await formed.plan(ROLLED, options=PlanOptions(keep_failed=True))
-    await formed.apply(plan, events.append)
+    outcome = await formed.apply(plan, events.append)
+    assert outcome.status is RolloutStatus.FAILED
     assert undo_steps(events) == []
+    assert formed.confs == {plan.conf}
+    assert [running_conf(formed[name]) for name in ("node1", "node2")] == [plan.conf] * 2
+    assert not formed["node3"].running
