@@ -14,7 +14,10 @@ from tests.support.open_console import Console, console
 from tests.support.snapshots import compare_snapshot, unknown_snapshots
 
 SIZES = [(80, 24), (160, 48)]
-GROUPS = [list(scenes) for _, scenes in groupby(SCENES, key=lambda scene: scene.name.partition("-")[0])]
+PASSIVE = [scene for scene in SCENES if scene.is_passive]
+PASSIVE_GROUPS = [list(scenes) for _, scenes in groupby(PASSIVE, key=lambda scene: scene.name.partition("-")[0])]
+INTERACTIVE = [[scene] for scene in SCENES if not scene.is_passive]
+"""Each of these scenes needs a new console. One test for all of them would reach its timeout on a busy machine."""
 
 
 @pytest.fixture(autouse=True)
@@ -37,17 +40,12 @@ async def _screen(ui: Console, scene: Scene) -> str:
 
 
 @pytest.mark.parametrize("size", SIZES, ids=lambda size: f"{size[0]}x{size[1]}")
-@pytest.mark.parametrize("scenes", GROUPS, ids=lambda scenes: scenes[0].name.partition("-")[0])
+@pytest.mark.parametrize("scenes", [*PASSIVE_GROUPS, *INTERACTIVE], ids=lambda scenes: scenes[0].name)
 async def test_screens_match_their_snapshots(scenes: list[Scene], size: tuple[int, int]) -> None:
     differences: list[str] = []
     async with console(console_states.fresh(), size) as ui:
         for scene in scenes:
-            if scene.is_passive:
-                differences += compare_snapshot(scene.name, size, await _screen(ui, scene))
-    for scene in scenes:
-        if not scene.is_passive:
-            async with console(console_states.fresh(), size) as ui:
-                differences += compare_snapshot(scene.name, size, await _screen(ui, scene))
+            differences += compare_snapshot(scene.name, size, await _screen(ui, scene))
     assert not differences, "\n".join(differences)
 
 
