@@ -90,8 +90,9 @@ _FENCING = """\
 
 # Debian's corosync package starts a single-node cluster on the loopback address, so wait for a real cluster before
 # starting Pacemaker. Add the resources only after a DC is elected, because the fencer permanently ignores a device that
-# is configured before the nodes are known. Stickiness, which distributions set for new clusters, keeps resources in
-# place when a node joins or leaves. The unit runs only once, so that an operator can disable Pacemaker at boot.
+# is configured before the nodes are known. Then give the other nodes a minute to join, because Pacemaker fences a node
+# that it has not seen as soon as it has a device. Stickiness, which distributions set for new clusters, keeps resources
+# in place when a node joins or leaves. The unit runs only once, so that an operator can disable Pacemaker at boot.
 _FIRST_START = """\
 [Unit]
 Description=Enable Pacemaker with its resources when the cluster is quorate
@@ -104,6 +105,7 @@ ExecStart=/bin/sh -c 'until first=$$(corosync-cmapctl nodelist.node.0.) && ! ech
     && corosync-quorumtool -s | grep -q "^Quorate: *Yes"; do sleep 1; done; \\
     systemctl enable --now pacemaker; \\
     until crm_mon -1 | grep -q "partition with quorum"; do sleep 1; done; \\
+    for second in $$(seq 60); do crm_mon -1 | grep -qE "UNCLEAN|pending" || break; sleep 1; done; \\
     {before_resources}; \\
     cibadmin --modify --allow-create --scope configuration --xml-file /usr/share/practice-resources.xml; \\
     crm_attribute -t rsc_defaults -n resource-stickiness -v 1; \\
