@@ -28,7 +28,12 @@ from corotui.network.probe_report import report_probe
 from corotui.network.probing.observations import Observations, PairObservation
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.scheduler_output import SchedulerOutput
+from corotui.pacemaker.simulation import Simulation
 from corotui.prerequisites import checks as prerequisites
+from corotui.prerequisites.bonds import bond_findings
+from corotui.review.evaluate import make_review
+from corotui.review.evidence import ReviewEvidence
+from corotui.review.model import SingleFailure
 from corotui.ring.history.legacy import with_error_reason
 from corotui.ring.membership import merge_views
 from corotui.ring.model import NodeView
@@ -37,14 +42,17 @@ from corotui.ring.qdevice import find_qdevice_faults
 from corotui.ring.resources import with_pacemaker
 from corotui.rollout.members import MemberRequest
 from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.rollout.overrides import impact_refusals
 from corotui.rollout.plan import key_rotation, planner
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.link_refusals import find_link_refusals
 from corotui.rollout.plan.members import MemberPlanner
+from corotui.rollout.plan.new_nodes import plan_additions
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.upgrade import make_upgrade_plan
 from corotui.ssh.fanout import NodeResults, Shells
+from corotui.stack.risks import transition_risks
 
 Json = dict[str, Any]
 
@@ -84,6 +92,13 @@ def _key_refusals(given: Json) -> Iterable[Any]:
         ).refusals
 
 
+def _review_findings(given: Json) -> Iterable[Any]:
+    simulations = {
+        _decode(SingleFailure, failure): _decode(Simulation, simulation) for failure, simulation in given["simulations"]
+    }
+    return make_review(_decode(ReviewEvidence, given["evidence"]), simulations).findings
+
+
 _CHECKS: dict[str, Callable[[Json], Iterable[Any]]] = {
     "prerequisites": lambda given: _call(prerequisites.findings, given),
     "network": lambda given: _call(network.findings, given),
@@ -95,6 +110,11 @@ _CHECKS: dict[str, Callable[[Json], Iterable[Any]]] = {
     "service plan": lambda given: _call(make_service_plan, given).refusals,
     "upgrade plan": lambda given: _call(make_upgrade_plan, given).refusals,
     "link plan": lambda given: _call(find_link_refusals, given),
+    "addition plan": lambda given: _call(plan_additions, given).refusals,
+    "impact plan": lambda given: _call(impact_refusals, given),
+    "bonds": lambda given: _call(bond_findings, given),
+    "risks": lambda given: _call(transition_risks, given),
+    "review": _review_findings,
     "member plan": _member_refusals,
     "key plan": _key_refusals,
 }

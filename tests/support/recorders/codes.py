@@ -3,7 +3,7 @@
     cd RELEASE_TREE
     export PYTHONPATH=.:CHECKOUT/tests/support/recorders
     python -m pytest -p codes --record-to CHECKOUT/tests/released/VERSION -m "not nodes and not slow" \\
-        tests/doctor tests/network tests/prerequisites tests/ring tests/rollout
+        tests/doctor tests/network tests/prerequisites tests/ring tests/review tests/rollout tests/stack
 
 Whenever the release creates a finding or a refusal, the plugin keeps the arguments of the checks on the call stack.
 At the end it runs the release's checks on them again, and writes the most specific input of each check and code to
@@ -53,6 +53,9 @@ CHECKS = {
     "rollout.plan.planner:make_upgrade_plan": "upgrade plan",
     "rollout.plan.upgrade:make_upgrade_plan": "upgrade plan",
     "rollout.lifecycle.key_rotation:make_key_plan": "key plan",
+    "rollout.plan.new_nodes:plan_additions": "addition plan",
+    "rollout.overrides:impact_refusals": "impact plan",
+    "prerequisites.bonds:bond_findings": "bonds",
     "review.evaluate:make_review": "review",
     "stack.risks:transition_risks": "risks",
 }
@@ -82,12 +85,19 @@ VARIATIONS: tuple[tuple[str, str, dict[str, Any]], ...] = (
     ("probe", "EndObservation", {"interface_up": False}),
     ("status", "NodeView", {"error": "unexpected output"}),
     ("status", "NodeView", {"error": NO_SPACE}),
+    ("status", "Pmxcfs", {"state": "local"}),
+    ("status", "Pmxcfs", {"state": "standalone"}),
     ("pacemaker", "Pacemaker", {"standing": "unused"}),
+    ("pacemaker", "Pacemaker", {"standing": "unknown"}),
     ("pacemaker", "Pacemaker", {"stops_all": True, "no_quorum_policy": "ignore"}),
     ("pacemaker", "Pacemaker", {"fences": False, "nodes": lambda nodes: nodes[:2]}),
     ("pacemaker", "Resource", {"failed": True}),
     ("pacemaker", "Resource", {"nodes": ("node1", "node2"), "is_clone": False}),
     ("qdevice", "QdeviceStatus", {"state": "Connect failed"}),
+    ("review", "Ring", {"healthy": False}),
+    ("review", "LinkView", {"latency": 50_000}),
+    ("review", "Sbd", {"is_enabled": False}),
+    ("risks", "CorosyncSettings", {"cluster_name": ""}),
     ("apply plan", "KeyChoice", {"source": "node9"}),
     ("key plan", "NodeSnapshot", {"conf": None}),
 )
@@ -184,6 +194,8 @@ def _evaluate(check: str, name: str, arguments: dict[str, Any]) -> tuple[set[str
     """Run the release's check. Return the codes that it emits, and its input as JSON."""
     if check == "doctor":
         return _evaluate_report(arguments["context"])
+    if check == "review":
+        arguments = arguments | {"other_findings": (), "acknowledged": ()}
     if check == "member plan":
         judgement = arguments["self"]
         result = judgement.complete(arguments["plan"])
@@ -194,6 +206,8 @@ def _evaluate(check: str, name: str, arguments: dict[str, Any]) -> tuple[set[str
         result = getattr(import_module(f"corotui.{module}"), function)(**arguments)
     if check == "apply plan":
         arguments = {"given": arguments.get("given", arguments)}  # fba7141e passes the fields one by one
+    if check == "review":
+        arguments = {"evidence": arguments["evidence"], "simulations": list(arguments["simulations"].items())}
     found = result.refusals if hasattr(result, "refusals") else getattr(result, "findings", result)
     return {item.code for item in found}, _encode(arguments)
 
