@@ -16,12 +16,13 @@ from corotui.ring.running_conf import has_outdated_pings
 from corotui.rollout.execute import daemons as daemons_reload
 from corotui.rollout.execute.daemons import wait_until_applied
 from corotui.rollout.execute.run import RolloutRun
+from corotui.rollout.requests import StartOrder
 from corotui.rollout.node import service
 from corotui.rollout.plan.inputs import unapplied_settings
 from corotui.rollout.status import RolloutStatus
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.machines import Machine
-from tests.support.rollout.plan_builder import CONF, RELOADED, actions, everywhere, planned
+from tests.support.rollout.plan_builder import CONF, NAMES, RELOADED, actions, everywhere, facts, planned, ring_conf
 
 
 async def test_reload_is_not_confirmed_if_cmap_is_unreadable(
@@ -115,6 +116,16 @@ END
     outcome = await formed.apply(plan)
     assert outcome.status is RolloutStatus.DONE
     assert formed["node1"].log.count("cfgtool -R") == reloads
+
+
+@pytest.mark.parametrize("count", [2, 3])
+def test_removal_without_a_reload_restarts_all_nodes_together(count: int) -> None:
+    """A node that restarts alone adopts the previous expected votes from the others."""
+    remaining = everywhere(ring_conf(count + 1), names=NAMES[:count])
+    assert actions(planned(ring_conf(count), remaining)) == ["reload"] * count
+    plan = planned(ring_conf(count), remaining, {"node2": facts("node2", version="3.1.9")})
+    assert (actions(plan), plan.order) == (["restart"] * count, StartOrder.TOGETHER)
+    assert [refusal.flag for refusal in plan.refusals] == ["--allow-quorum-loss"]
 
 
 OTHER_CIPHER = RELOADED.replace(b"aes256", b"aes128")

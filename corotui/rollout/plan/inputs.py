@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import IntEnum, auto
 from functools import cached_property
 
@@ -16,7 +16,7 @@ from corotui.conf.constants import CONF_PATH
 from corotui.conf.diagnostic import Diagnostic
 from corotui.conf.document import ConfNode, parse, running_nodes
 from corotui.conf.effects import ConfEffects, compute_effects, is_encrypted
-from corotui.conf.semantic_diff import ConfDiff, SettingChange, diff_documents, diff_running
+from corotui.conf.semantic_diff import ChangeKind, ConfDiff, SettingChange, diff_documents, diff_running
 from corotui.conf.summary import ConfSummary, summarize
 from corotui.conf.version import Version
 from corotui.facts.model import NodeFacts
@@ -301,10 +301,26 @@ def choose_service_actions(inputs: PlanInputs) -> ServiceActions:
         # corosync-cfgtool(8): a reload with mixed versions is not supported
         splits_cluster = any(change.splits_cluster for change in changes)
         strictest = RequiredRestart.STOP if splits_cluster else RequiredRestart.ROLLING
+    removes_node = any(change.kind is ChangeKind.NODE_REMOVED for change in changes)
+    if strictest is RequiredRestart.ROLLING and removes_node and inputs.target_release.grammar > 1:
+        strictest = RequiredRestart.STOP
+        changes = tuple(map(_without_rolling_removal, changes))
     by_node = {name: _service_action(inputs, name, required, strictest) for name in inputs.names}
     restarted = [name for name in required if by_node[name] is ServiceAction.RESTART]
     rolling = strictest is RequiredRestart.ROLLING and len(restarted) > 1
     return ServiceActions(by_node, StartOrder.ROLLING if rolling else StartOrder.TOGETHER, changes, moved)
+
+
+def _without_rolling_removal(change: SettingChange) -> SettingChange:
+    """Mark the removal of a node as a change that needs a full stop, for a cluster that cannot reload it.
+
+    A joining node adopts the expected votes of the quorate members (exec/votequorum.c,
+    message_handler_req_exec_votequorum_nodeinfo, 3.1.9), so a rolling restart never lowers them.
+    """
+    if change.kind is not ChangeKind.NODE_REMOVED:
+        return change
+    why = "A reload is not possible, and a rolling restart would keep the previous expected votes."
+    return replace(change, apply_method="stop", why=why)
 
 
 def _movable_links(inputs: PlanInputs, changes: Sequence[SettingChange]) -> tuple[int, ...]:

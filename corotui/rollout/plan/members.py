@@ -99,7 +99,7 @@ class MemberPlanner:
             removed_ids=self._removed_ids(impact.removed),
             impact=impact,
             summary=(
-                *leaving_sentences(changes.leaving, now, self._remaining, self._after),
+                *leaving_sentences(changes.leaving, now, self._remaining, self._after, quorum),
                 *(_pacemaker_sentence(node) for node in changes.leaving if pacemaker[node.name].follows),
                 *dead_sentences(changes.dead, now),
                 *absent_sentences(changes.absent, self._after, self.inputs),
@@ -351,7 +351,11 @@ def _dead_warning(name: str) -> str:
 
 
 def leaving_sentences(
-    leaving: Sequence[LeavingNode], now: Votes | None, remaining: Votes | None, after: Votes | None
+    leaving: Sequence[LeavingNode],
+    now: Votes | None,
+    remaining: Votes | None,
+    after: Votes | None,
+    quorum: QuorumImpact,
 ) -> Iterator[str]:
     """Yield the plan's sentences for removing nodes, followed by the vote counts before, during and after."""
     for node in leaving:
@@ -364,7 +368,8 @@ def leaving_sentences(
         )
     if not leaving or now is None or remaining is None:
         return
-    effect = "kept" if remaining.present >= remaining.needed else "lost temporarily"
+    is_kept = remaining.present >= remaining.needed and not quorum.is_lost
+    effect = "kept" if is_kept else "lost temporarily"
     names = format_list([node.name for node in leaving])
     final = f", then {after} ({after.needed} required)" if after is not None else ""
     yield (
