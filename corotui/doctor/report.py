@@ -26,7 +26,7 @@ from corotui.doctor.explanations import with_changes
 from corotui.doctor.incident_findings import with_incidents
 from corotui.errors import FileError
 from corotui.facts.model import PortUse
-from corotui.incidents.model import Incident, LoggedChange
+from corotui.incidents.model import DowntimeEnding, Incident, LoggedChange
 from corotui.incidents.text import headline, summary
 from corotui.logs.summary import summarize_log
 from corotui.review.model import Review
@@ -134,11 +134,34 @@ def read_document(data: bytes, path: str) -> Bundle:
 
 def _read_bundle(document: Mapping[str, Any]) -> Bundle:
     conf = document["conf"]
+    incidents = [_upgrade_incident(incident) for incident in document.get("incidents", ())]
     return replace(
-        decode(Bundle, {**document, "nodes": [], "conf": None, "review": None}),
+        decode(Bundle, {**document, "nodes": [], "conf": None, "review": None, "incidents": incidents}),
         nodes=tuple(_read_node(node) for node in document["nodes"]),
         conf=None if conf is None else conf.encode("latin-1", "replace"),
     )
+
+
+def _upgrade_incident(incident: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return an incident in today's form.
+
+    Reports of 0.1.0 do not link each statement to its lines. These statements rest on the incident's whole timeline.
+    """
+    if "silences" in incident["trigger"]:
+        return incident
+    events = [entry["event"] for entry in incident["timeline"]]
+    silences = [{"node": node, "start": incident["start"], "end": incident["end"]} for node in incident["nodes"]]
+
+    def upgrade(statement: Mapping[str, Any]) -> dict[str, Any]:
+        return {**statement, "evidence": statement.get("evidence") or events, "silences": silences}
+
+    upgraded = {**incident, "trigger": upgrade(incident["trigger"])}
+    for key in ("fencings", "downtimes", "promotions", "prevention"):
+        upgraded[key] = [upgrade(statement) for statement in incident[key]]
+    for downtime in upgraded["downtimes"]:
+        if downtime["end"] is None:
+            downtime["ending"] = DowntimeEnding.UNKNOWN
+    return upgraded
 
 
 def _write_node(node: NodeEvidence) -> dict[str, Any]:

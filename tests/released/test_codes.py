@@ -14,17 +14,35 @@ INPUTS = {
     for code, given in inputs.items()
 }
 
-# Refusals are not in the glossary, so interface.json lacks them. These are all codes in the releases' planners.
+# Refusals are not in the glossary, so interface.json lacks them. These are the codes in the releases' planners,
+# as far as the tests of a release trigger them in a pure function.
 REFUSALS = {
     *("absent-quorum", "absent-runs", "address-absent", "conf", "conf-differs", "config-version", "dead-runs"),
     *("key-file", "key-path", "key-source", "keys-differ", "leaving-half", "leaving-unknown", "leaving-unreached"),
     *("link-carries", "links-replaced", "no-key", "not-listed", "not-ready", "not-running", "pacemaker"),
     *("pacemaker-name", "proxmox", "quorum", "quorum-lost", "quorum-taken", "running-cluster", "series-apart"),
     *("slow-node", "unread-changes", "version-mix"),
+    *("dlm-multiple-links", "fencing-unknown", "new-node-dlm", "new-node-sbd", "new-node-sbd-disk"),
+    *("new-node-watchdog", "pmxcfs-unhealthy", "qdevice-cluster-name", "qdevice-left-running", "qdevice-not-set-up"),
+    *("qdevice-settings-unread", "qdevice-tie-breaker", "reset", "sbd-even-votes", "sbd-quorum-device", "sbd-two-node"),
 }
 
 WITHOUT_INPUT = {
-    "address-absent": "The glossary lists it, but it is only a refusal. As a refusal it has an input.",
+    **dict.fromkeys(
+        ("address-absent", "qdevice-left-running", "qdevice-not-set-up", "qdevice-tie-breaker"),
+        "The glossary lists it, but it is only a refusal. As a refusal it has an input.",
+    ),
+    **dict.fromkeys(
+        (
+            *("address-not-loaded", "bond-degraded", "cpu-limited", "dlm-cluster-name", "dlm-freezes", "link-latency"),
+            *("pacemaker-configuration-invalid", "resource-action-slow", "resource-not-monitored"),
+            "sbd-settings-differ",
+        ),
+        "The inputs come from the release's tests without nodes, and none of them triggers it.",
+    ),
+    "changed-on-nodes": "It needs a cluster directory with the last rolled-out nodelist. See tests/doctor/.",
+    "incident": "Its inputs are the reports and incidents in test_stored_data.py.",
+    "logs-missing": "It needs the collection of logs from nodes. See tests/doctor/.",
     "link-unusable": "It needs links that were chosen in a session.",
     "not-answered-yet": "It needs a node that answers late, during a diagnosis. See tests/doctor/.",
     "not-up-to-date": "It needs a cluster directory with a node that missed a change. See tests/workflow/.",

@@ -60,6 +60,7 @@ def test_conf_check_emits_released_code(name: str, run: Run) -> None:
 def test_every_released_conf_code_has_a_test_input(release: str) -> None:
     # fe718a0b lists codes that it never emitted. Their inputs are those of fba7141e.
     recorded = {case["code"] for case in CONF_CODES.values()}
+    recorded.add("file-too-large")  # an error without a diagnostic, whose inputs are in limits.jsonl
     assert set(document(release, "interface.json")["findings of conf check"]) <= recorded
 
 

@@ -10,6 +10,7 @@ import shutil
 import sqlite3
 from collections.abc import Callable
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -17,8 +18,12 @@ import pytest
 from corotui.cli.main import main
 from corotui.console.editor import read_draft
 from corotui.directory.directory import Directory
+from corotui.doctor.incident_findings import incident_finding
+from corotui.doctor.report import read_document
 from corotui.errors import RefusedError
+from corotui.ring import query as ring_query
 from corotui.ring.history.store import RingHistory, ring_of
+from corotui.ring.model import Ring
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal, describe_interrupted
 from corotui.rollout.status import RolloutStatus
@@ -27,9 +32,10 @@ from corotui.workflow.state import Step, StepState
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.open_workflow import recovered
-from tests.support.released_recordings import RECORDINGS, RELEASES
+from tests.support.released_recordings import RECORDINGS, RELEASES, document
 from tests.support.rollout.approved import with_flags
 from tests.support.rollout.machines import Machine
+from tests.support.rollout.machines import ring_of as ring_of_machines
 from tests.support.states import facts
 
 Machines = dict[str, Machine]
@@ -68,6 +74,18 @@ OPENED = {
         "draft": "window_size: 60, max_messages: 20, token: 5000",
         "undo": ["token: 5000", "-", "none"],
     },
+    "869c02f2/applied": {"generations": ["-"], "file": "-", "undo": ["none"]},
+    "869c02f2/edited": {
+        "generations": ["-"],
+        "file": "max_messages: 20, token: 5000",
+        "undo": ["token: 5000", "-", "none"],
+    },
+    "869c02f2/draft": {
+        "generations": ["-"],
+        "file": "max_messages: 20, token: 5000",
+        "draft": "window_size: 60, max_messages: 20, token: 5000",
+        "undo": ["token: 5000", "-", "none"],
+    },
 }
 KILLED = {
     "16498472/first-killed": ("start", "none", "-"),
@@ -87,14 +105,25 @@ KILLED = {
         "max_messages: 20, token: 5000",
         "join: 70, window_size: 60, max_messages: 20, token: 5000",
     ),
+    "869c02f2/first-killed": ("commit", "none", "-"),
+    "869c02f2/killed-commit": ("commit", "-", "max_messages: 20, token: 5000"),
+    "869c02f2/killed-start": (
+        "start",
+        "max_messages: 20, token: 5000",
+        "join: 70, window_size: 60, max_messages: 20, token: 5000",
+    ),
 }
 """For each directory: the step in which the rollout was killed, and corosync.conf before and after the rollout."""
 
 MEMBERS_AFTER_EVENTS = {
     "fba7141e": [("node1", "node2"), ("node1", "node2", "node3")],
     "fe718a0b": [("node1", "node2", "node3")],  # monitoring began after node3 had left
+    "869c02f2": [("node1", "node2"), ("node1", "node2", "node3")],
 }
 
+ON_DEBIAN_13 = ("fe718a0b", "869c02f2")
+
+PACKAGE_CONF = b"the package's\n"
 RELOAD = 'for node in "$ROOT"/../node?; do cp "$node/etc/corosync/corosync.conf" "$node/running"; done'
 
 
@@ -136,9 +165,10 @@ async def test_cluster_directory_written_by_earlier_release_opens_with_all_data(
     workflow = opened(directory)
     state = workflow.state
     versions = {node.name: node.facts.corosync.version for node in state.nodes if node.facts}
-    assert versions == dict.fromkeys(("node1", "node2", "node3"), "3.1.9" if "fe718a0b" in name else "3.1.7")
-    # fe718a0b saved the facts of node3 just before it started that node.
-    is_applied = expected["generations"][-1] == expected["file"] and name != "fe718a0b/applied"
+    assert versions == dict.fromkeys(("node1", "node2", "node3"), "3.1.9" if name.startswith(ON_DEBIAN_13) else "3.1.7")
+    # These releases saved the facts of node3 just before they started that node.
+    has_stopped_node = name in ("fe718a0b/applied", "869c02f2/applied")
+    is_applied = expected["generations"][-1] == expected["file"] and not has_stopped_node
     rollout = next(step for step in state.steps if step.step.value == "rollout")
     assert (rollout.state in (StepState.DONE, StepState.STALE)) == is_applied
     assert generations(directory) == expected["generations"]
@@ -164,7 +194,7 @@ async def restore_node_state(directory: Directory, machines: Machines, step: str
     }
     for node in plan["nodes"]:
         machine = machines[node["name"]]
-        old, key = before.get(node["conf_before"], b"the package's\n"), b"a key"
+        old, key = before.get(node["conf_before"], PACKAGE_CONF), b"a key"
         sums = {old: node["conf_before"], key: node["key_before"] if node["key"] == "keep" else plan["key_after"]}
         replaced = " ".join(f"-e s/{hashlib.sha256(data).hexdigest()}/{recorded}/" for data, recorded in sums.items())
         programs = {"sha256sum": f'{shutil.which("sha256sum")} "$@" | sed {replaced}', "corosync-cfgtool": RELOAD}
@@ -188,8 +218,16 @@ async def restore_node_state(directory: Directory, machines: Machines, step: str
 @pytest.mark.parametrize("undo", [False, True], ids=["finish", "undo"])
 @pytest.mark.parametrize("name", KILLED)
 async def test_interrupted_rollout_is_finished_or_rolled_back(
-    name: str, undo: bool, copied: Callable[[str], Directory], machines: Machines
+    name: str, undo: bool, copied: Callable[[str], Directory], machines: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    async def query_ring(*_: object, **__: object) -> Ring:
+        """Nodes that run the package's default file do not form a cluster."""
+        ring = ring_of_machines(machines)
+        loaded = [(machine.root / "running").read_bytes() for machine in machines.values() if machine.running]
+        return replace(ring, healthy=False, quorate=False, members=()) if PACKAGE_CONF in loaded else ring
+
+    if name == "869c02f2/first-killed":  # earlier releases recorded that a first rollout may lose quorum
+        monkeypatch.setattr(ring_query, "query_ring", query_ring)
     directory, (step, before, after) = copied(name), KILLED[name]
     await restore_node_state(directory, machines, step)
     assert "corotui recover" in describe_interrupted(directory)
@@ -270,10 +308,22 @@ def test_doctor_diagnoses_report_written_by_earlier_release(
     release: str, file: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["doctor", "--from", str(RECORDINGS / release / file), "--json"]) == 1
-    (finding,) = json.loads(capsys.readouterr().out)["findings"]
+    finding, *others = json.loads(capsys.readouterr().out)["findings"]
+    assert [other["code"] for other in others] == (["incident"] if release == "869c02f2" else [])
     assert (finding["code"], finding["node"]) == ("host-firewall", "node3")
     from_statistics = {item["node"] for item in finding["evidence"] if "corosync-cmapctl" in item["source"]}
     assert from_statistics == {"node1", "node2", "node3"}
+
+
+@pytest.mark.parametrize("release", [path.parent.name for path in RECORDINGS.glob("*/incidents.json.xz")])
+def test_incidents_in_report_written_by_earlier_release_are_readable(release: str) -> None:
+    stored = document(release, "incidents.json.xz")
+    report = document(release, "report.json") | {"incidents": stored}
+    incidents = read_document(json.dumps(report).encode(), "report.json").incidents
+    for incident, old in zip(incidents, stored, strict=True):
+        assert (incident.kind, incident.trigger.kind) == (old["kind"], old["trigger"]["kind"])
+        assert [item.at_least for item in incident.downtimes] == [item["at_least"] for item in old["downtimes"]]
+        assert incident_finding(incident).code == "incident"
 
 
 @pytest.mark.parametrize("release", RELEASES)

@@ -16,9 +16,9 @@ from corotui.ring.running_conf import has_outdated_pings
 from corotui.rollout.execute import daemons as daemons_reload
 from corotui.rollout.execute.daemons import wait_until_applied
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.requests import StartOrder
 from corotui.rollout.node import service
 from corotui.rollout.plan.inputs import unapplied_settings
+from corotui.rollout.requests import StartOrder
 from corotui.rollout.status import RolloutStatus
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.machines import Machine

@@ -52,7 +52,9 @@ from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.upgrade import make_upgrade_plan
 from corotui.ssh.fanout import NodeResults, Shells
+from corotui.stack.model import NodeStack, StackQuery
 from corotui.stack.risks import transition_risks
+from corotui.stack.unknowns import stack_unknowns
 
 Json = dict[str, Any]
 
@@ -113,7 +115,7 @@ _CHECKS: dict[str, Callable[[Json], Iterable[Any]]] = {
     "addition plan": lambda given: _call(plan_additions, given).refusals,
     "impact plan": lambda given: _call(impact_refusals, given),
     "bonds": lambda given: _call(bond_findings, given),
-    "risks": lambda given: _call(transition_risks, given),
+    "risks": lambda given: (*_call(stack_unknowns, given), *_call(transition_risks, given)),
     "review": _review_findings,
     "member plan": _member_refusals,
     "key plan": _key_refusals,
@@ -145,13 +147,32 @@ def _upgrade_observations(old: Json) -> Json:
 
 
 def _upgrade_plan_inputs(old: Json) -> Json:
+    if "options" in old:
+        return old
     return old | {"options": {"key": old["key_choice"], "move_resources": old.get("moves_resources", False)}}
+
+
+def _upgrade_node_stack(old: Json) -> Json:
+    return old | {"unreadable": [StackQuery[name.upper()] for name in old.get("unreadable", ())]}
+
+
+def _upgrade_review_evidence(old: Json) -> Json:
+    """Move the leftovers into each node's CIB."""
+    leftovers = old["leftovers"]
+    moved = {
+        "locations": [{"name": name, "resource": resource} for name, resource in leftovers["constraints"].items()],
+        "fail_counts": {resource: dict.fromkeys(nodes, 1) for resource, nodes in leftovers["failed_on"].items()},
+    }
+    nodes = {name: node | {"cib": node["cib"] and node["cib"] | moved} for name, node in old["stack"]["nodes"].items()}
+    return old | {"stack": {"nodes": nodes}}
 
 
 _UPGRADES: dict[type, Callable[[Json], Json]] = {
     PlanInputs: _upgrade_plan_inputs,
-    MemberRequest: lambda old: old | {"pending_changes": old.get("debts", [])},
+    MemberRequest: lambda old: {"pending_changes": old.get("debts", [])} | old,
     NodeSnapshot: _upgrade_snapshot,
+    NodeStack: _upgrade_node_stack,
+    ReviewEvidence: _upgrade_review_evidence,
     PairObservation: _upgrade_pair,
     Observations: _upgrade_observations,
 }

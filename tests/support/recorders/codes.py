@@ -95,9 +95,7 @@ VARIATIONS: tuple[tuple[str, str, dict[str, Any]], ...] = (
     ("pacemaker", "Resource", {"nodes": ("node1", "node2"), "is_clone": False}),
     ("qdevice", "QdeviceStatus", {"state": "Connect failed"}),
     ("review", "Ring", {"healthy": False}),
-    ("review", "LinkView", {"latency": 50_000}),
     ("review", "Sbd", {"is_enabled": False}),
-    ("risks", "CorosyncSettings", {"cluster_name": ""}),
     ("apply plan", "KeyChoice", {"source": "node9"}),
     ("key plan", "NodeSnapshot", {"conf": None}),
 )
