@@ -54,9 +54,11 @@ async def plan_failover(
     if survey.sample is not None:
         checks += refuse_unmanaged(emptied, survey.sample.state)
         warnings += move_warnings([replace(cycle, leaving=()) for cycle in emptied], survey.sample.state)
-    if survey.sample is not None and all(check.override is not None for check in checks):
+    # A device that has failed no longer covers its node, and only a query shows why it has failed.
+    may_run = all(check.override is not None for check in checks)
+    if survey.sample is not None and (may_run or refusals.has_failed_device(survey)):
         names = {name: survey.evidence.pacemaker_name(name) for name in survey.pacemaker_nodes}
-        checks += await refuse_power_problems(cases, names, survey.sample, shells)
+        checks = [*await refuse_power_problems(cases, names, survey.sample, shells), *checks]
     return FailoverPlan(
         request,
         tuple(cases),

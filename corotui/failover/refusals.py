@@ -74,8 +74,7 @@ def refuse_cases(cases: Sequence[CasePlan], survey: FailoverSurvey) -> Iterator[
             failing.setdefault(reason, []).append(case.title)
     for reason, titles in failing.items():
         what = f"{format_list(titles, most=_MAX_NAMES)} would fail, because {reason}."
-        advice = "Set up fencing with `corotui fencing add`." if reason in _FENCING_PROBLEMS.values() else ""
-        yield Refusal(PREDICTED_TO_FAIL, f"The case {what}", None, f"{advice or 'Run `corotui review`.'} {_SELECT}")
+        yield Refusal(PREDICTED_TO_FAIL, f"The case {what}", None, f"{_advice(reason, survey)} {_SELECT}")
     filtered = dict.fromkeys(node for case in cases if case.ports.cluster or case.ports.device for node in case.nodes)
     if missing := [node for node in filtered if node in survey.without_nft]:
         what = f"`nft` does not work on {format_list(missing, most=_MAX_NAMES)}, so corotui cannot block traffic there."
@@ -85,6 +84,22 @@ def refuse_cases(cases: Sequence[CasePlan], survey: FailoverSurvey) -> Iterator[
         what = "corotui runs on this node or connects through it, so it could not watch the fencing."
         yield Refusal(refusal.code, what, refusal.node, f"Run corotui from outside the cluster. {_SELECT}")
     yield from _refuse_data_loss(cases, survey)
+
+
+def has_failed_device(survey: FailoverSurvey) -> bool:
+    """True if Pacemaker has recorded a failure of a fence device."""
+    if survey.sample is None:
+        return False
+    devices = {device.name for device in survey.sample.state.fence_devices}
+    return any(failure.resource in devices for failure in survey.sample.state.failures)
+
+
+def _advice(reason: str, survey: FailoverSurvey) -> str:
+    if reason == _FENCING_PROBLEMS[FencingMethod.NO_DEVICE] and has_failed_device(survey):
+        return "A fence device has failed. Once `corotui fencing status` passes, run `corotui cleanup`."
+    if reason in _FENCING_PROBLEMS.values():
+        return "Set up fencing with `corotui fencing add`."
+    return "Run `corotui review`."
 
 
 def _why_failing(case: CasePlan, survey: FailoverSurvey) -> str:

@@ -12,6 +12,7 @@ from corotui.failover.model import BlockedPorts, CaseChoice, CasePlan, FailoverC
 from corotui.failover.survey import FailoverSurvey
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.status import Failure
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.deviations import Sample
 from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
@@ -170,3 +171,16 @@ def test_request_for_one_node_applies_to_each_case() -> None:
 def test_node_that_has_got_the_services_meanwhile_is_fenced_last() -> None:
     fencings = [CaseChoice(FailoverCase.FENCE, node) for node in ("node1", "node2")]
     assert next_choice([*fencings, CaseChoice(FailoverCase.ISOLATE)], surveyed()) == fencings[1]
+
+
+def test_device_that_has_failed_is_not_mistaken_for_missing_fencing() -> None:
+    survey = surveyed(cib(DB, devices=device("power", parameters={"pcmk_host_list": "node2 node3"})))
+    state = replace(
+        survey.sample.state,
+        resources=(*survey.sample.state.resources, Resource("power", "stonith:fence_ipmilan", ())),
+        failures=(Failure("power", "node2", "start", "Timed Out"),),
+    )
+    failed = replace(survey, sample=replace(survey.sample, state=state))
+    assert [refusals.has_failed_device(item) for item in (survey, failed)] == [False, True]
+    advice = [next(refusals.refuse_cases(planned(item, FailoverCase.ISOLATE), item)) for item in (survey, failed)]
+    assert advice[0].next_step != advice[1].next_step

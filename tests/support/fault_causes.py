@@ -85,8 +85,8 @@ CAUSES = {
 """For each fault: the accepted codes of the first finding, and its node ("-" for none, "*" for any)."""
 
 BMC_CAUSES = {
-    "bmc-silent": "fence-timeout",
-    "bmc-unreachable": "fence-timeout",
+    "bmc-silent": "fence-address",
+    "bmc-unreachable": "fence-address",
     "bmc-password-changed": "fence-credentials",
 }
 """For each fault that a power query shows: the code that `doctor --fence-devices` reports."""
