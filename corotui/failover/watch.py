@@ -154,6 +154,7 @@ class CaseWatch:
         """Return the first surprise, or None if the case still goes as predicted."""
         plan = self.plan
         self._note_lost_nodes(deviations)
+        self._note_outlived_nodes(now)
         if self.lost:
             what = f"{format_list(self.lost, most=_MAX_NAMES)} left the cluster or was reset, which was not predicted."
             return CaseProblem(CaseProblemKind.OTHER_NODE_LOST, what, self.lost[0])
@@ -189,6 +190,16 @@ class CaseWatch:
             # If the only other node is gone, no member is left to report that.
             is_silent = self.plan.case.resets_node and self.has_survived(self._responded_at[node] + _SILENCE)
             if node != target and node not in self.lost and (node in gone or boots.has_rebooted or is_silent):
+                self.lost.append(node)
+
+    def _note_outlived_nodes(self, now: float) -> None:
+        """With two nodes and swapped devices, the peer switches itself off, and some seconds later the target too."""
+        if self.plan.case is not FailoverCase.FENCE or self.fenced_at is not None:
+            return
+        for node, boots in self._boots.items():
+            last = self._responded_at[node]
+            is_silent = not boots.after and now - last >= 2 * _SILENCE
+            if is_silent and node not in self.lost and self.has_survived(last + _OUTLIVED):
                 self.lost.append(node)
 
     def _find_fencing_problem(self, now: float) -> CaseProblem | None:
@@ -325,7 +336,7 @@ class CaseWatch:
             is_down = boots.has_rebooted or (node in self.lost and not boots.after)
             if node != target and is_down and self.has_survived(self._responded_at[node] + _OUTLIVED):
                 what = (
-                    f"{node} went down when {target} was fenced, and {target} kept running. The fence device of "
+                    f"{node} went down instead of {target} when {target} was fenced. The fence device of "
                     f"{target} probably switches the power of {node}: check its address and plug."
                 )
                 return CaseProblem(CaseProblemKind.WRONG_NODE, what, target)

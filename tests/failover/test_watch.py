@@ -198,3 +198,17 @@ def test_restart_between_two_queries_fails_a_harmless_case(resource: str, kinds:
     watch.see_state(state(30))
     watch.see_operations({RecordedOperation(resource, "node1", "start", "12")})
     assert final_kinds(watch, 30) == kinds
+
+
+@pytest.mark.parametrize(("target_until", "kinds"), [(10, [CaseProblemKind.WRONG_NODE]), (2, [])])
+def test_swapped_devices_are_named_although_both_nodes_switch_themselves_off(target_until: int, kinds: list) -> None:
+    """If both nodes fall silent together, corotui may only have lost its network."""
+    plan = CasePlan(CaseChoice(FailoverCase.FENCE), ("node1",), "node1", lifetime=100)
+    watch = CaseWatch(plan, dict.fromkeys(NAMES[:2], "old"), state(-1), 0.0)
+    respond(watch, 2, "node2")
+    respond(watch, target_until, "node1")
+    watch.see_silence("node2")
+    watch.see_silence("node1")
+    assert first_kind(watch, 15) is None
+    problem = watch.find_problem((), 30)
+    assert [item.kind for item in watch.final_problems(problem) if problem] == kinds
