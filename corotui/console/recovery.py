@@ -52,7 +52,10 @@ def _explanations(state: WorkflowState) -> dict[str, str]:
     reboot = state.interrupted_reboot
     if reboot is None:
         return {
-            "continue": "Finish the change if that is possible. Otherwise roll it back.",
+            "continue": (
+                "Finish the change if that is possible. Otherwise roll it back. For a failover test, remove its fault "
+                "and bring the nodes back; no further case runs."
+            ),
             "undo": "Roll the change back.",
             "forget": "Close the change without changing any node, for example if a node is lost.",
         }

@@ -201,8 +201,11 @@ class CaseRun:
             try:
                 await restoration.bring_back()
             finally:
-                for node, state in restoration.states.items():
-                    watch.see_boot(node, state, watch.began)
+                for node in run.expected_ring.nodes:
+                    if node in restoration.states:
+                        watch.see_boot(node, restoration.states[node], watch.began)
+                    else:
+                        watch.see_silence(node)
             step.detail = f"{case.target} is back" if case.case.resets_node else "removed the fault"
 
     async def _reboot_survivor(self, watch: CaseWatch, run: CycleRun) -> None:

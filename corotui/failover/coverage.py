@@ -34,6 +34,8 @@ def _has_changed(before: str, after: str) -> bool | None:
 def _concerns(plan: CasePlan, failure: SingleFailure) -> bool:
     if failure.component is Component.NODE:
         return plan.case.resets_node and plan.target == failure.subject
+    if failure.component is Component.LINK and failure.is_race and len((*failure.lost, *failure.survivors)) == 2:
+        return plan.case is FailoverCase.ISOLATE  # that cuts the only link between the two nodes
     if failure.component is Component.LINK:
         return plan.case is FailoverCase.LINK and str(plan.choice.link) == failure.subject
     return plan.case is FailoverCase.QUORUM_DEVICE

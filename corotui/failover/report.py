@@ -22,6 +22,7 @@ _METHOD = (
     "The log lines have the times of the nodes' own clocks, in the time zone of this report.",
     "Each case was predicted immediately before its fault. Predicted times leave out what a fence device needs.",
     "A fencing counts only if the target has a new boot ID, and the boot IDs of all other nodes are unchanged.",
+    "A time is left out if it does not apply to the case, or was not observed.",
     "Data loss was not measured.",
 )
 _WITH_PROBE = "The client's outage is the total time for which the probe failed on the machine that ran corotui."
@@ -146,11 +147,13 @@ def _outcome_rows(result: CaseResult) -> Iterator[tuple[str, str, str]]:
     plan = result.plan
     yield "Fenced node", _predicted_fencing(plan), _observed_fencing(result)
     predicted = _places(plan.moves, "will be") or "no interruption"
+    if plan.case.resets_node and not plan.moves:
+        predicted += f" (no service has to leave {plan.target})"
     if plan.moves and not plan.has_exact_nodes:
         predicted += " (the agent may elect another standby)"
     if plan.returning:
         predicted += f"; after the node's return, {_places(plan.returning, 'will be')}"
-    without_moves = "no interruption" if result.verdict.has_passed else "no move was observed"
+    without_moves = "no interruption" if result.verdict.has_passed else _NOT_SEEN
     yield "Services", predicted, _places(result.moves, "was") or without_moves
 
 
@@ -192,6 +195,8 @@ def _time_rows(result: CaseResult) -> Iterator[tuple[str, str, str]]:
     fencing = ""
     if plan.fencing is not None:
         fencing = " to ".join(map(str, dict.fromkeys((plan.fencing.earliest, plan.fencing.latest)))) + " s"
+        if plan.fencing.method is FencingMethod.DEVICE:
+            fencing += ", plus the time of the device"
     recovery = f"about {plan.recovery} s" if plan.recovery is not None and plan.moves else ""
     outage = "none" if plan.case.is_harmless and result.client_outage is not None else ""
     rows = (

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
@@ -36,6 +37,11 @@ def check_failover_report_path(path: Path) -> None:
     """Raise UsageError unless the name has a known extension, and the file can be created."""
     check_report_path(path)
     check_writable(path)
+
+
+def replacement_warnings(report_path: str) -> list[str]:
+    """Return a warning if the report would replace a file, which may be the evidence of an earlier test."""
+    return [f"The report will replace the file {report_path}."] if os.path.lexists(report_path) else []
 
 
 def with_report(outcome: Outcome, record: FailoverRecord, report: EventSink) -> Outcome:

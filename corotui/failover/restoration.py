@@ -58,6 +58,7 @@ class Restoration:
         self.states: dict[str, BootState] = {}
         """The last state of each node that has responded."""
         self.power = PowerWatch(names)
+        self._silent: set[str] = set()
 
     async def wait_for_pacemaker(self) -> None:
         """Let Pacemaker finish its reaction, because a fault that ends in the middle of it causes a second failover."""
@@ -92,9 +93,14 @@ class Restoration:
     async def _wait_for_response(self, node: str, system: ReturningNode) -> None:
         async def find_obstacle() -> str:
             silence = await system.find_silence()
-            if silence:
-                await self.power.check_silent(node, self.run)
-            return "its power is off" if silence and self.power.is_off(node) else silence
+            if not silence:
+                self._silent.discard(node)
+                return ""
+            self._silent.add(node)
+            if self._reset_nodes and len(self._silent) == len(self._cycles):
+                return "no node responds; if their power is off, switch them on"
+            await self.power.check_silent(node, self.run)
+            return "its power is off" if self.power.is_off(node) else silence
 
         if await system.find_silence():
             await self.run.until(f"{node} to return", self.run.boot_timeout, find_obstacle)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.errors import NOTHING_CHANGED
-from corotui.failover.model import CaseProblemKind, CaseResult, CaseVerdict
+from corotui.failover.model import CaseProblemKind, CaseResult, CaseVerdict, FailoverCase
 from corotui.failover.record import FailoverRecord
 from corotui.rollout.model import Outcome
 from corotui.rollout.status import RolloutStatus
@@ -58,7 +58,9 @@ def _sentences(record: FailoverRecord) -> Iterator[str]:
         verb = "was" if len(record.remaining) == 1 else "were"
         yield f"{format_count(len(record.remaining), 'case')} {verb} not run."
     if record.is_open:
-        yield "A node may still be out of the cluster. The fault ends automatically."
+        yield "A node may still be out of the cluster."
+        if last.plan.case is not FailoverCase.FENCE:
+            yield "The fault ends automatically."
     elif not last.verdict.has_passed:
         yield "The fault is removed, and the stack runs on all nodes."
 
@@ -76,6 +78,8 @@ def _describe_passed(passed: list[CaseResult], *, is_all: bool) -> str:
 def _next_step(record: FailoverRecord, status: RolloutStatus) -> str:
     problems = record.results[-1].problems
     advice = _ADVICE.get(problems[0].kind, _WHY) if problems else ""
+    if record.is_open and record.results[-1].plan.case.resets_node:
+        return f"Switch on any node that is off, then run `corotui recover`. {advice}".rstrip()
     if record.is_open:
         return f"Run `corotui recover` to bring all nodes back. {advice}".rstrip()
     if status is RolloutStatus.FAILED:

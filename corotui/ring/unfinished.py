@@ -59,11 +59,12 @@ class UnfinishedChange:
     def finding(self) -> Finding:
         """The finding that identifies the change."""
         by = f" by {self.operator}" if self.operator else ""
-        subject = f"{self.title or 'A corotui change'}, started at {format_datetime(self.began)}{by},"
+        subject = self.title or "A corotui change"
+        start = f"It was started at {format_datetime(self.began)}{by}."
         if self.is_running:
             why = "Nodes and daemons may be down as a part of the change."
-            return Finding(Severity.INFO, CHANGE_RUNNING, f"{subject} is still running.", why=why)
-        what = f"{subject} is unfinished and needs `corotui recover`."
+            return Finding(Severity.INFO, CHANGE_RUNNING, f"{subject} is still running. {start}", why=why)
+        what = f"{subject} is unfinished and needs `corotui recover`. {start}"
         why = "No other change can be applied until then."
         if self.allows_repairs:
             why = "One node may be out of service. Until then, only starts and everyday actions are possible."

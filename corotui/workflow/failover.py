@@ -16,7 +16,7 @@ from corotui.failover.model import CaseChoice, CaseStep, FailoverPlan, FailoverR
 from corotui.failover.planner import plan_failover
 from corotui.failover.record import FailoverRecord, past_results
 from corotui.failover.recovery import InterruptedTest, plan_test_recovery, recover_test
-from corotui.failover.report_file import check_failover_report_path
+from corotui.failover.report_file import check_failover_report_path, replacement_warnings
 from corotui.failover.survey import survey_cluster
 from corotui.ring.query import query_ring
 from corotui.rollout.approval import Approved
@@ -62,7 +62,8 @@ class FailoverTests(Operations):
         state = self.state
         shells = await self.shells.open()
         survey = await survey_cluster(shells, state.cluster.nodes, running_conf(state.facts), self.release, state.facts)
-        return await plan_failover(request, survey, shells, remaining)
+        plan = await plan_failover(request, survey, shells, remaining)
+        return replace(plan, warnings=(*plan.warnings, *replacement_warnings(request.report_path)))
 
     async def execute(self, approved: Approved[FailoverPlan]) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date."""

@@ -14,6 +14,7 @@ from tests.support.reviews import cluster, review
 
 NODE = SingleFailure(Component.NODE, "node1")
 LINK = SingleFailure(Component.LINK, "1")
+ONLY_LINK = SingleFailure(Component.LINK, "0", ("node2",), ("node1",), is_race=True)
 DEVICE = SingleFailure(Component.DEVICE, "10.0.0.9")
 FAILED = CaseVerdict.FAILED
 FENCED = case_result("fence", "node1")
@@ -42,6 +43,8 @@ NO_FAULT = (CaseProblem(CaseProblemKind.FAULT_FAILED, "nft failed."),)
         (LINK, [case_result("link", link=0)], "never-tested"),
         (LINK, [case_result("link", "node1", link=1)], "never-tested"),
         (LINK, [case_result("link", "node1", FAILED, link=1), case_result("link", link=1)], "failed"),
+        (LINK, [case_result("isolate", "node2")], "never-tested"),
+        (ONLY_LINK, [case_result("isolate", "node2")], "passed"),
         (DEVICE, [case_result("quorum-device")], "passed"),
         (DEVICE, [case_result("quorum-device", "node1"), FENCED], "never-tested"),
     ],

@@ -60,7 +60,7 @@ def test_report_has_prediction_beside_observation():
     found = rows(RECORD)
     assert found["Result"] == ("passed",)
     assert found["Fenced node"] == ("node1, by node3 with ipmi", "node1, by node2 with ipmi")
-    assert found["Time to fencing"] == ("0 s", "2.5 s")
+    assert found["Time to fencing"] == ("0 s, plus the time of the device", "2.5 s")
     assert found["Client's outage"][1] == "4.2 s"
     assert (found["node1"], found["node2"]) == (("old", "fresh (new)"), ("kept", "unchanged"))
 

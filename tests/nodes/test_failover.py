@@ -40,8 +40,11 @@ def check_recovery_after_kill(practice: PracticeCluster) -> None:
 
 def check_isolation(practice: PracticeCluster, report: Path) -> None:
     before = boot_ids(practice)
+    report.write_text("an earlier audit")
     result = failover_test(practice, "--case", "switchover", "--case", "isolate", "-o", str(report))
     assert result.exit_code == 0, result.last
+    plan = next(event for event in result.events if event.get("event") == "plan")
+    assert any(str(report) in warning for warning in plan["warnings"])
     switchover, isolation = cases_of(result)
     assert (switchover["verdict"], isolation["verdict"]) == ("as-predicted", "as-predicted")
     assert switchover["moves"] == switchover["predicted"]["moves"] != []

@@ -49,10 +49,10 @@ class Waits:
                 self._active[-1] = replace(waiting, limit=limit)
                 self._report(self._active[-1])
 
-    def explain(self, obstacle: str) -> None:
-        """Report why the current wait is not over."""
+    def explain(self, obstacle: str, what: str = "") -> None:
+        """Report why the current wait is not over. With `what`, do nothing if another wait is the current one."""
         for waiting in self._active[-1:]:
-            if waiting.detail != obstacle:
+            if waiting.detail != obstacle and what in ("", waiting.what):
                 self._active[-1] = replace(waiting, detail=obstacle)
                 self._report(self._active[-1])
 

@@ -364,7 +364,7 @@ def describe_interrupted(directory: Directory) -> str:
         action = "finish it or roll it back"
     by = f" by {record.operator}" if record.operator else ""
     return (
-        f"{title}, started at {format_datetime(record.began)}{by}, is unfinished. {progress} "
+        f"{title} is unfinished. It was started at {format_datetime(record.began)}{by}. {progress} "
         f"Run `corotui recover` to {action}. No other change can be applied until then."
     )
 

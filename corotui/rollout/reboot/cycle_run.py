@@ -147,18 +147,18 @@ class CycleRun:
 
         `what` follows "waiting for", and an obstacle is a clause.
         """
-        obstacle = await self.wait(what, limit, self._poll(limit, find_obstacle))
+        obstacle = await self.wait(what, limit, self._poll(what, limit, find_obstacle))
         if obstacle:
             raise WorkError(f"Gave up waiting for {what} after {format_age(limit)}: {obstacle}", changed="")
 
-    async def _poll(self, limit: float, find_obstacle: Callable[[], Awaitable[str]]) -> str:
+    async def _poll(self, what: str, limit: float, find_obstacle: Callable[[], Awaitable[str]]) -> str:
         began = time.monotonic()
         while obstacle := await find_obstacle():
             elapsed = time.monotonic() - began
             if elapsed >= limit:
                 break
             if elapsed >= _EXPLAIN_AFTER:
-                self.supervisor.waits.explain(obstacle)
+                self.supervisor.waits.explain(obstacle, what)
             await asyncio.sleep(min(max(_SHORTEST_PAUSE, elapsed * _PAUSE_SHARE), _LONGEST_PAUSE))
         return obstacle
 
