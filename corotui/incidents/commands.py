@@ -17,7 +17,14 @@ _SERVICE = re.compile(r"\b(?:systemctl|service) .*\b(?:corosync|pacemaker|sbd|pv
 _UNIT_STOP = re.compile(r"\b(?:systemctl|service|pg_ctl\w*) .*\b(?:stop|restart)\b")
 _CLUSTER_SHELL = re.compile(r"\b(?:pcs|crm) .*\bcluster (?:stop|restart)")
 _PACKAGES = re.compile(r"\b(?:apt|apt-get|dnf|yum|zypper) ")
-_STACK_PACKAGE = re.compile(r"(?:lib)?(?:corosync|pacemaker|knet|qb|crm)|pve-cluster|sbd")
+_UPGRADE = re.compile(r"(?:dist-|full-)?upgrade|dup|patch|distro-sync")
+_RPM_UPDATE = re.compile(r"\b(?:dnf|yum|zypper) .*\b(?:update|up)\b")
+_COROSYNC_PACKAGES = r"corosync|corosynclib|lib(?:corosync|knet|qb)[\w.+-]*|pve-cluster|sbd"
+_DAEMON_PACKAGES = {
+    "corosync": re.compile(_COROSYNC_PACKAGES),
+    "pacemaker": re.compile(rf"{_COROSYNC_PACKAGES}|pacemaker(?:-libs)?|lib(?:pacemaker|crm)[\w.+-]*"),
+}
+"""The packages whose change can stop each daemon. Others, such as corosync-qdevice, have their own daemons or none."""
 _INSTALLATION = 300.0  # seconds from unpacking a package until its scripts restart the daemon
 _FENCE = re.compile(r"stonith_admin |stonith (?:fence|confirm)|node fence|sbd .*message")
 _RESOURCE = re.compile(r"\b(?:pcs|crm) .*\b(?:resource|standby)\b|crm_resource |crm_standby|ha-manager ")
@@ -105,12 +112,21 @@ def orderly_stop(index: EventIndex, episode: Episode, first: LogEvent) -> Trigge
 
 
 def _by_package(index: EventIndex, first: LogEvent, subject: str, action: str) -> Trigger | None:
-    """Return the trigger if a package of the cluster stack was being changed, whose scripts stop its daemon."""
+    """Return the trigger if a package of the daemon was being changed, whose scripts stop the daemon."""
     if not subject:
         return None
-    packages = index.find((LogKind.PACKAGE_CHANGED,), first.at - _INSTALLATION, first.at + 5, first.node)
-    packages = [package for package in packages if _STACK_PACKAGE.match(package.unit)]
-    command = _latest(index, _PACKAGES, first.at, _INSTALLATION, first.node)
+    # If the daemon has started since a package changed, the scripts of that package have finished.
+    started = LogKind.COROSYNC_STARTED if subject == "corosync" else LogKind.PACEMAKER_STARTED
+    since = first.at - _INSTALLATION
+    for start in index.find((started,), since, first.at, first.node):
+        since = start.at
+    changed = index.find((LogKind.PACKAGE_CHANGED,), since, first.at + 5, first.node)
+    packages = [package for package in changed if _DAEMON_PACKAGES[subject].fullmatch(package.unit)]
+    command = _latest(index, _PACKAGES, first.at, first.at - since, first.node)
+    if command and not packages:
+        has_changed_others = any(package.at + package.line.resolution >= command.at for package in changed)
+        if has_changed_others or not _may_change_daemon(command.detail, subject):
+            return None
     evidence = tuple(filter(None, (command, *packages[-1:])))
     if not evidence:
         return None
@@ -125,6 +141,15 @@ def _by_package(index: EventIndex, first: LogEvent, subject: str, action: str) -
         user=command.user if command else "",
         evidence=(*evidence, first),
     )
+
+
+def _may_change_daemon(command: str, daemon: str) -> bool:
+    """True if a package manager's command is an upgrade, or names a package of the daemon."""
+    for word in command.split():
+        name = re.split(r"[=_:]", word.rpartition("/")[2])[0]
+        if _UPGRADE.fullmatch(word) or _DAEMON_PACKAGES[daemon].fullmatch(name):
+            return True
+    return _RPM_UPDATE.search(command) is not None
 
 
 def _without_command(index: EventIndex, stops: list[LogEvent], subject: str, action: str) -> Trigger:

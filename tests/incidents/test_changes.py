@@ -166,6 +166,27 @@ def test_stop_during_the_upgrade_of_a_package_is_not_planned() -> None:
     assert (incident.kind, incident.trigger.kind) == (IncidentKind.DAEMON_STOPPED, TriggerKind.PACKAGE)
 
 
+@pytest.mark.parametrize(
+    ("operation", "line", "is_cause"),
+    [
+        ("install corosync-qdevice:amd64 <none> 3.0.3-2", "", False),
+        ("upgrade crmsh:all 4.4-1 4.4-2", "", False),
+        ("upgrade pacemaker:amd64 2.1.5-1 2.1.5-2", "", False),
+        ("upgrade corosync:amd64 3.1.7-1 3.1.7-2", "-100 b corosync Corosync Cluster Engine 3.1.7 starting up", False),
+        ("upgrade libknet1t64:amd64 1.28-1 1.28-2", "", True),
+        ("", sudo(-120, "b", "/usr/bin/apt-get install -y corosync-qdevice"), False),
+        ("", sudo(-120, "b", "/usr/bin/apt-get update"), False),
+        ("", sudo(-120, "b", "/usr/bin/apt-get install -y corosync"), True),
+        ("", sudo(-120, "b", "/usr/bin/apt -y full-upgrade"), True),
+        ("upgrade vim:amd64 9.0-1 9.0-2", sudo(-150, "b", "/usr/bin/apt -y full-upgrade"), False),
+    ],
+)
+def test_package_explains_only_the_next_stop_of_its_own_daemon(operation: str, line: str, is_cause: bool) -> None:
+    packages = package_events("b", f"2026-09-21 14:11:20 {operation}", UTC)
+    trigger = with_records(line, STOPPED, records=list(packages)).trigger
+    assert trigger.kind is (TriggerKind.PACKAGE if is_cause else TriggerKind.ADMINISTRATOR)
+
+
 def test_packages_that_corotui_installs_are_listed_as_its_change() -> None:
     packages = package_events("b", "2026-09-21 14:13:15 install xsltproc:amd64 <none> 1.1.35-1", UTC)
     incident = with_records("-30 b corotui corotui change: begin, user ann", CUT_OFF, records=list(packages))
