@@ -113,7 +113,7 @@ _UNKNOWNS = {
 def prevention_text(prevention: Prevention) -> str:
     """Describe a measure."""
     kind = prevention.kind
-    node = prevention.node or "the nodes"
+    node = prevention.node or ("each missing node" if kind is PreventionKind.READ_LOG else "the nodes")
     timeout = f"the timeout of {format_seconds(prevention.seconds)}" if prevention.seconds else "its timeout"
     if prevention.detail and kind in (PreventionKind.FIX_RESOURCE, PreventionKind.FIX_STOP):
         return f"Correct the cause of the error of {prevention.subject} on {node}."

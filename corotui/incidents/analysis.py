@@ -286,6 +286,7 @@ def _classify(index: EventIndex, draft: _Draft, inquorate: Sequence[str]) -> tup
     stopped = [trigger.node, *(event.node for event in episode.of(Signal.STOP))]
     crashed = list(dict.fromkeys(event.node for event in episode.of(Signal.CRASH)))
     has_majority = any(node not in inquorate for node in index.nodes if node not in draft.lost_nodes)
+    has_majority = has_majority and not trigger.is_side_unknown
     results = (
         (IncidentKind.WATCHDOG_RESET, resets),
         (IncidentKind.FENCED, [fencing.target for fencing in succeeded]),

@@ -119,6 +119,14 @@ def _is_fenced_before(loss: Loss, reboot: Reboot) -> bool:
     return False
 
 
+def _was_reset(loss: Loss, node: str) -> bool:
+    """True if a node was fenced or went down without a shutdown, which marks it as the failed side."""
+    reboot = loss.reboot(node)
+    if reboot is not None and reboot.orderly is False:
+        return True
+    return any(fencing.target == node and fencing.outcome is FenceOutcome.SUCCEEDED for fencing in loss.fencings)
+
+
 def _network(loss: Loss, node: str, at: float, signs: Sequence[LogEvent]) -> Trigger:
     rejected = loss.find("", LogKind.PACKET_REJECTED, after=5)
     if rejected:
@@ -126,6 +134,8 @@ def _network(loss: Loss, node: str, at: float, signs: Sequence[LogEvent]) -> Tri
     witnesses = [other for other in loss.index.nodes if other != node and loss.signs_of_life(other)]
     is_split = any(event.left or event.kind in (LogKind.LINK_DOWN, LogKind.NODE_LOST) for event in signs)
     command = commands.network_command(loss.index, at)
+    if command is None and loss.is_one_sided(node) and not _was_reset(loss, node):
+        return Trigger(TriggerKind.UNREACHABLE, "", at, Confidence.UNKNOWN, evidence=(signs[0],))
     # If every node lost the others and no single one was fenced, the failure belongs to no node.
     hosts = (fencing for fencing in loss.fencings if fencing.method is not FenceMethod.GUEST)
     fenced = {fencing.target for fencing in hosts if fencing.outcome is FenceOutcome.SUCCEEDED}

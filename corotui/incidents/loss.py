@@ -162,6 +162,15 @@ class Loss:
         start = max(self.episode.last_token or -inf, -inf if settled is None else settled.at + 2)
         return [event for event in signs if start < event.at + event.line.resolution and event.at < restart]
 
+    def is_one_sided(self, node: str) -> bool:
+        """True if the node lost peers, and none of them logged the loss."""
+        losses = self.episode.of(Signal.LOSS)
+        own = [event for event in losses if event.node == node]
+        peers = self.left(own)
+        if not peers or node in self.left(losses) or any(map(left_and_rejoined, own)):
+            return False
+        return not any(self.signs_of_life(peer) for peer in peers)
+
     def first_symptoms(self) -> list[LogEvent]:
         token = self._token_timeout
         symptoms = self.find("", LogKind.LINK_DOWN, LogKind.TOKEN_LATE, before=token + 1 if token else 10)

@@ -117,6 +117,11 @@ class Trigger(Statement):
     def is_negative(self) -> bool:
         return self.kind is TriggerKind.SILENT and not self.action
 
+    @property
+    def is_side_unknown(self) -> bool:
+        """True if the cluster was divided, and the logs do not show which side failed."""
+        return self.kind is TriggerKind.UNREACHABLE and not self.node
+
 
 class LoggedChangeKind(StrEnum):
     """What changed. The comments give the fields of `LoggedChange` that the kind sets."""

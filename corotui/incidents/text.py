@@ -229,6 +229,8 @@ def short_cause(incident: Incident) -> str:
         cause = "went down without a shutdown"
     elif trigger.kind is TriggerKind.SILENT and trigger.subject:
         cause = "corosync hung"
+    elif trigger.is_side_unknown:
+        cause = "other nodes unreachable, cause unknown"
     if trigger.kind is TriggerKind.FENCE_REQUEST and trigger.user:
         cause = f"requested by {trigger.user}"
     if causes := [change for change in incident.changes if change.is_cause]:
@@ -252,6 +254,8 @@ def _failure(trigger: Trigger) -> str:
         return f"The kernel of {trigger.node} crashed. Its kdump kernel reported that to fence_kdump"
     if trigger.kind is TriggerKind.NETWORK and not trigger.node:
         return f"The nodes were running, but packets between them were {probably}lost or delayed"
+    if trigger.is_side_unknown:
+        return f"{trigger.evidence[0].node} lost contact with other nodes. The logs do not show which side failed"
     if trigger.kind is TriggerKind.RESOURCE_FAILED and not trigger.action:
         return f"{trigger.subject} failed on {trigger.node}"
     if trigger.kind is TriggerKind.DAEMON_DIED and trigger.action:

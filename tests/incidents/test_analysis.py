@@ -448,3 +448,36 @@ def test_guest_of_a_lost_node_does_not_hide_the_cause() -> None:
 )
 def test_unfencing_is_no_incident(line: str) -> None:
     assert analyse(log_set(f"0 a {line}")).incidents == ()
+
+
+def test_log_of_one_side_does_not_show_which_side_failed() -> None:
+    incident = only_incident(EARLIER, B_IS_ALONE, nodes="b")
+    trigger = incident.trigger
+    assert (incident.kind, incident.nodes) == (IncidentKind.QUORUM_LOST, ("b",))
+    assert (trigger.kind, trigger.node, trigger.confidence) == (TriggerKind.UNREACHABLE, "", Confidence.UNKNOWN)
+    assert {(UnknownKind.LOG_MISSING, "a"), (UnknownKind.LOG_MISSING, "c")} <= unknowns(incident)
+    assert all(sentences for _, sentences in text.summary(incident))
+
+
+def test_two_logs_of_the_same_side_do_not_show_which_side_failed() -> None:
+    minority = """
+    -900 ab corosync A new membership (1.8) was formed. Members joined: 1 2 3 4 5
+    4 ab corosync A processor failed, forming new configuration: token timed out (4000ms), waiting 4800ms
+    9 ab corosync A new membership (1.10) was formed. Members left: 3 4 5
+    9 ab corosync This node is within the non-primary component
+    """
+    incident = only_incident(minority, nodes="ab")
+    assert (incident.kind, incident.nodes) == (IncidentKind.QUORUM_LOST, ("a", "b"))
+    assert (incident.trigger.kind, incident.trigger.confidence) == (TriggerKind.UNREACHABLE, Confidence.UNKNOWN)
+
+
+@pytest.mark.parametrize(
+    ("line", "kind"),
+    [
+        ("0 b kernel igb: eno1 NIC Link is Down", TriggerKind.NIC_DOWN),
+        ("0 b sudo ann : PWD=/ ; USER=root ; COMMAND=/sbin/iptables -A INPUT -j DROP", TriggerKind.NETWORK),
+    ],
+)
+def test_local_cause_in_the_log_of_one_side_is_reported(line: str, kind: TriggerKind) -> None:
+    trigger = only_incident(EARLIER, line, B_IS_ALONE, nodes="b").trigger
+    assert (trigger.kind, trigger.node) == (kind, "b")
