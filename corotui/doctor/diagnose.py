@@ -249,6 +249,7 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(qnetd.name_clash, explains_everywhere=(*qnetd.SYMPTOMS, *TRANSIENT_CODES)),
     KnownCause(quorum.qdevice_faults),
     KnownCause(quorum.unhealthy_without_cause),
+    KnownCause(quorum.forced_quorum),
     KnownCause(quorum.membership_forming),
     KnownCause(_per_node(quorum.scheduling_pause, lambda node: node.reachable)),
     # Pacemaker.

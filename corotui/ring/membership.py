@@ -27,6 +27,7 @@ from corotui.conf.document import running_nodes
 from corotui.conf.summary import is_alone_on_loopback
 from corotui.conf.version import version_or_none
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.forced_quorum import forced_quorum_findings
 from corotui.ring.links import link_findings
 from corotui.ring.model import ErrorReason, NodeView, Ring, responding_views
 from corotui.ring.pmxcfs import force_quorum_remedies, pmxcfs_findings
@@ -66,9 +67,12 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
     ordered = tuple(_as_unchecked(view, expected_ring) if view.name in unchecked else view for view in ordered)
     wrong_votes = vote_findings(ordered, main, expected_ring)
     silent_device = device_findings(ordered, main, expected_ring)
+    quorate_views = [view for view in ordered if main is not None and view.name in main.reporters]
+    missing = [name for name in expected if name not in members]
     pmxcfs = pmxcfs_findings(ordered, is_proxmox=expected_ring.is_proxmox)
     findings = (
         *pmxcfs,
+        *forced_quorum_findings(quorate_views, missing),
         *_absent_peers(without_ssh, main),
         *node_findings(ordered, expected, unchecked),
         *membership_findings(ordered, parts, main, expected, unheard),

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.cluster_toml import parse_cluster
-from corotui.cluster.finding import Severity
+from corotui.cluster.finding import Finding, Severity
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.review import render_outcomes
 from corotui.errors import FileError
@@ -208,7 +208,10 @@ def test_broken_setting_gives_exactly_its_finding(sbd, cib, code):
 @pytest.mark.parametrize(
     ("change", "code"),
     [
-        ({"configured_votes": 5}, "quorum-forced"),
+        (
+            {"ring": replace(cluster().ring, findings=(Finding(Severity.ERROR, "quorum-forced", "Forced."),))},
+            "quorum-forced",
+        ),
         ({"facts": {"node1": node_facts("node1", cards=("eth0", "eth0"))}}, "links-share-interface"),
         ({"facts": {"node1": replace(node_facts("node1"), cloud=Cloud("azure"))}}, "fencing-timeout-short"),
         ({"fencing": {"node2": NodeFencing(disabled_units=("pacemaker",))}}, "not-started-at-boot"),

@@ -36,6 +36,7 @@ from corotui.logs.kinds import LogKind
 from corotui.logs.recognize import diagnostic_event, line_event, lines_of_kind
 from corotui.messages import last_line, matches_entry
 from corotui.ring import pmxcfs
+from corotui.ring.forced_quorum import QUORUM_FORCED
 from corotui.ring.membership import DEVICE_NOT_VOTING, MAJORITY_LOST, QUORUM_UNKNOWN, SURPLUS_MEMBER, VOTES_DIFFER
 from corotui.ring.qdevice import find_qdevice_faults
 
@@ -87,6 +88,11 @@ def unexpected_members_or_votes(context: DiagnosisContext) -> Iterator[Finding]:
             yield replace(finding, remedies=(remedy,))
         elif finding.code == VOTES_DIFFER and (settled or not context.has_error):
             yield replace(finding, certain=settled, remedies=_reload_votes(context))
+
+
+def forced_quorum(context: DiagnosisContext) -> Iterator[Finding]:
+    """`quorum-forced`: the votes were changed by hand, and nodes are still missing."""
+    yield from (finding for finding in context.ring.findings if finding.code == QUORUM_FORCED)
 
 
 def _reload_votes(context: DiagnosisContext) -> tuple[Remedy, ...]:
@@ -155,7 +161,7 @@ def unhealthy_without_cause(context: DiagnosisContext) -> Iterator[Finding]:
     ring = context.ring
     if ring.healthy or not ring.quorate or context.has_error:
         return
-    reported_elsewhere = (*pmxcfs.CODES, PEERS_NOT_CHECKED)  # by proxmox.py and diagnose.py
+    reported_elsewhere = (*pmxcfs.CODES, PEERS_NOT_CHECKED, QUORUM_FORCED)
     findings = [finding for finding in ring.findings if finding.code not in reported_elsewhere]
     errors = [finding for finding in findings if finding.severity is Severity.ERROR and finding.code != "daemon-hung"]
     incomplete = (TOOL_HUNG, OUTPUT_TOO_LARGE)  # these report missing data, not a cause

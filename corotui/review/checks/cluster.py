@@ -11,6 +11,7 @@ from corotui.network.shared_interfaces import shared_interface_findings
 from corotui.pacemaker.services import ServiceState
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import detection_seconds
+from corotui.ring.forced_quorum import QUORUM_FORCED
 from corotui.ring.membership import unchecked_findings
 
 _LAN_LATENCY_MS = 5.0
@@ -25,7 +26,7 @@ def cluster_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
     """Yield the findings about corosync and the network."""
     yield from _current_state(evidence)
     yield from _unchecked_members(evidence)
-    yield from _forced_quorum(evidence)
+    yield from (finding for finding in evidence.ring.findings if finding.code == QUORUM_FORCED)
     yield from _quorum_device(evidence)
     yield from _token(evidence)
     yield from shared_interface_findings(evidence.facts, evidence.addresses)
@@ -83,19 +84,6 @@ def _unchecked_members(evidence: ReviewEvidence) -> Iterator[Finding]:
             f"The fencing settings of {format_list(evidence.ring.unchecked, most=6)} were not read.",
             why="With SBD, DLM or Proxmox HA, a node's own settings decide whether it is reset.",
             remedies=(Remedy("review the other nodes", manual="Run `corotui review` on each node."),),
-        )
-
-
-def _forced_quorum(evidence: ReviewEvidence) -> Iterator[Finding]:
-    configured = evidence.configured_votes
-    running = min((view.expected_votes for view in evidence.views if view.expected_votes), default=None)
-    if configured is not None and running is not None and running < configured:
-        yield Finding(
-            Severity.ERROR,
-            "quorum-forced",
-            f"The cluster expects only {running} of the {configured} votes in corosync.conf.",
-            why="The expected votes were lowered by hand. The absent nodes could form a second partition with quorum.",
-            remedies=(Remedy("restore the votes", manual="Start the absent nodes, or run `corotui member remove`."),),
         )
 
 
