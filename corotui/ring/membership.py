@@ -382,8 +382,8 @@ def _without_quorum(
                     f"start {joined(unheard)}",
                     manual=(
                         f"If these nodes are permanently down, run `corotui member remove {' '.join(unheard)} "
-                        "--dead` instead. It prompts for confirmation and then restores quorum on the remaining "
-                        "nodes."
+                        "--dead` instead. It shows whether the remaining nodes regain quorum, and prompts for "
+                        "confirmation."
                     ),
                 ),
                 *forced,

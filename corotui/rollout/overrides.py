@@ -148,15 +148,28 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
             next_step="Use --allow-quorum-loss to proceed.",
             override=Override.QUORUM,
         )
-    if impact.quorum.effect is QuorumEffect.FORCED:
+    if impact.removed and impact.quorum.effect in (QuorumEffect.FORCED, QuorumEffect.ABSENT):
         yield Refusal(
             "quorum-taken",
-            f"The cluster has no quorum, and removing {format_list(impact.removed)} can make it quorate. If the "
-            "removed nodes still run as a separate partition, both partitions would be active.",
+            _describe_removal_without_quorum(impact),
             next_step="Make sure that the removed nodes are powered off, then use --allow-quorum-loss to proceed.",
             override=Override.QUORUM,
         )
     yield from _resource_refusals(impact)
+
+
+def _describe_removal_without_quorum(impact: Impact) -> str:
+    removed = format_list(impact.removed)
+    if impact.quorum.effect is QuorumEffect.FORCED:
+        return (
+            f"The cluster has no quorum, and removing {removed} can make it quorate. If the removed nodes still run "
+            "as a separate partition, both partitions would be active."
+        )
+    return (
+        f"The cluster has no quorum, and removing {removed} is not enough to regain it. Another node or a quorum "
+        "device must also vote. If the removed nodes then still run as a separate partition, both partitions would "
+        "be active."
+    )
 
 
 def _resource_refusals(impact: Impact) -> Iterator[Refusal]:

@@ -187,6 +187,23 @@ def test_removing_dead_nodes_without_quorum_needs_override() -> None:
     assert [(refusal.code, refusal.override) for refusal in plan.refusals] == [("quorum-taken", "quorum")]
 
 
+@pytest.mark.parametrize(("device_votes", "effect"), [(False, "absent"), (True, "kept")])
+def test_removing_dead_node_does_not_promise_quorum_while_the_device_is_down(device_votes: bool, effect: str) -> None:
+    alone = replace(snapshot("node1", with_device(ring_conf(2)), joined=(1,)), device_votes=device_votes)
+    dead = MemberRequest(dead=(record("node2", MemberState.DEAD),))
+    plan = plan_members(with_device(ring_conf(1)), dead, names=("node1",), snapshots={"node1": alone})
+    assert plan.impact.quorum.effect == effect
+    assert ("quorum-taken" in codes(plan)) is not device_votes
+
+
+def test_removing_one_of_three_dead_nodes_does_not_promise_quorum() -> None:
+    alone = snapshot("node1", ring_conf(4), joined=(1,))
+    dead = MemberRequest(dead=(MemberRecord(Node("node4", "node4"), 4, MemberState.DEAD, 1.0),))
+    plan = plan_members(ring_conf(3), dead, names=("node1",), snapshots={"node1": alone})
+    assert plan.impact.quorum.effect == "absent"
+    assert "quorum-taken" in codes(plan)
+
+
 def test_removing_dead_node_during_wait_for_all_needs_override() -> None:
     alone = snapshot("node1", ring_conf(2), joined=(1,))
     waiting = replace(alone, cmap={**alone.cmap, "runtime.votequorum.wait_for_all_status": "1"})

@@ -319,10 +319,11 @@ class MemberPlanner:
         left = self._remaining
         if now is None or left is None or not (self.changes.leaving or self.changes.dead):
             return rollout
-        if not now.has_quorum:
-            return QuorumImpact(QuorumEffect.FORCED, now.count)
         if rollout.is_lost:
             return rollout
+        if not now.has_quorum:
+            effect = QuorumEffect.ABSENT if rollout.effect is QuorumEffect.ABSENT else QuorumEffect.FORCED
+            return QuorumImpact(effect, now.count)
         if not left.has_quorum:
             # The remaining nodes still expect the votes of the stopped nodes until they reload.
             return QuorumImpact(QuorumEffect.INTERRUPTED, left.count)
