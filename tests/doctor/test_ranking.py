@@ -738,3 +738,12 @@ def test_stop_command_suggested_for_split_brain_lists_all_nodes_of_the_partition
     found = diagnose(build_context(Cluster("ring", tuple(Node(name, name) for name in names)), nodes, None))
     assert found[0].code == "split-brain"
     assert in_order(found[0].remedies[0].manual, f"`corotui stop {' '.join(names[:9])}`", "`corotui stop n09 n10 n11`")
+
+
+async def test_forced_quorum_is_reported_after_the_missing_nodes(nodes: dict[str, RecordedNode]) -> None:
+    nodes["node1"].alone(quorate=True)
+    nodes["node1"].change("ring", "quorumtool", "Expected votes:   3", "Expected votes:   1")
+    nodes["node1"].change("ring", "cmap", "ev_barrier (u32) = 3", "ev_barrier (u32) = 1")
+    nodes["node2"].stopped()
+    nodes["node3"].stopped()
+    assert [finding.code for finding in await findings(nodes)] == ["daemon-stopped", "quorum-forced"]
