@@ -36,6 +36,8 @@ class ReviewEvidence:
     facts: Mapping[str, NodeFacts] = field(default_factory=dict)
     addresses: Mapping[str, Mapping[int, str]] = field(default_factory=dict)
     """The address of each node on each link."""
+    configured_votes: int | None = None
+    """The expected votes according to corosync.conf, or None if they follow the membership."""
     fencing: Mapping[str, NodeFencing] = field(default_factory=dict)
     live_cib: Cib | None = None
     """The CIB with its status section, which has the fail counts and the transient attributes."""

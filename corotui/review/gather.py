@@ -78,6 +78,7 @@ async def gather_review(
         stack,
         facts,
         addresses={names[number]: links for number, links in summary.addresses.items() if number in names},
+        configured_votes=expected.expected_votes,
         live_cib=None if cib is None else cib.config,
         configuration=configuration_digest(summary.cmap, cib, stack, len(nodes)),
     )

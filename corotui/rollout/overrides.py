@@ -148,7 +148,8 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
             next_step="Use --allow-quorum-loss to proceed.",
             override=Override.QUORUM,
         )
-    if impact.removed and impact.quorum.effect in (QuorumEffect.FORCED, QuorumEffect.ABSENT):
+    effect = impact.quorum.effect
+    if effect is QuorumEffect.FORCED or (effect is QuorumEffect.ABSENT and impact.removed):
         yield Refusal(
             "quorum-taken",
             _describe_removal_without_quorum(impact),
@@ -166,9 +167,9 @@ def _describe_removal_without_quorum(impact: Impact) -> str:
             "as a separate partition, both partitions would be active."
         )
     return (
-        f"The cluster has no quorum, and removing {removed} is not enough to regain it. Another node or a quorum "
-        "device must also vote. If the removed nodes then still run as a separate partition, both partitions would "
-        "be active."
+        f"The cluster has no quorum, and removing {removed} is not enough to regain it. The change will be rolled "
+        "back unless another node or a quorum device votes in time. If the removed nodes then still run as a separate "
+        "partition, both partitions would be active."
     )
 
 

@@ -208,10 +208,7 @@ def test_broken_setting_gives_exactly_its_finding(sbd, cib, code):
 @pytest.mark.parametrize(
     ("change", "code"),
     [
-        (
-            {"ring": replace(cluster().ring, findings=(Finding(Severity.ERROR, "quorum-forced", "Forced."),))},
-            "quorum-forced",
-        ),
+        ({"configured_votes": 5}, "quorum-forced"),
         ({"facts": {"node1": node_facts("node1", cards=("eth0", "eth0"))}}, "links-share-interface"),
         ({"facts": {"node1": replace(node_facts("node1"), cloud=Cloud("azure"))}}, "fencing-timeout-short"),
         ({"fencing": {"node2": NodeFencing(disabled_units=("pacemaker",))}}, "not-started-at-boot"),
@@ -219,6 +216,13 @@ def test_broken_setting_gives_exactly_its_finding(sbd, cib, code):
 )
 def test_weakness_gives_exactly_its_finding(change, code):
     assert codes(review(replace(cluster(), **change))) == {code}
+
+
+def test_loaded_configuration_decides_whether_quorum_is_forced():
+    evidence = replace(cluster(settings={"quorum.provider": "corosync_votequorum"}), configured_votes=5)
+    assert "quorum-forced" not in codes(review(evidence))
+    forced = replace(evidence.ring, findings=(Finding(Severity.ERROR, "quorum-forced", "Forced."),))
+    assert "quorum-forced" in codes(review(replace(evidence, ring=forced)))
 
 
 def test_missing_data_is_never_reported_as_resilient():

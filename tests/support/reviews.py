@@ -48,6 +48,7 @@ def cluster(count=3, links=2, *, cib=POWER, sbd=None, resources=(DB,), failures=
         Stack(stack),
         {name: node_facts(name) for name in names},
         {name: {link: f"10.0.{link}.{name[-1]}" for link in range(links)} for name in names},
+        configured_votes=total,
     )
 
 

@@ -26,7 +26,7 @@ def cluster_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
     """Yield the findings about corosync and the network."""
     yield from _current_state(evidence)
     yield from _unchecked_members(evidence)
-    yield from (finding for finding in evidence.ring.findings if finding.code == QUORUM_FORCED)
+    yield from _forced_quorum(evidence)
     yield from _quorum_device(evidence)
     yield from _token(evidence)
     yield from shared_interface_findings(evidence.facts, evidence.addresses)
@@ -84,6 +84,23 @@ def _unchecked_members(evidence: ReviewEvidence) -> Iterator[Finding]:
             f"The fencing settings of {format_list(evidence.ring.unchecked, most=6)} were not read.",
             why="With SBD, DLM or Proxmox HA, a node's own settings decide whether it is reset.",
             remedies=(Remedy("review the other nodes", manual="Run `corotui review` on each node."),),
+        )
+
+
+def _forced_quorum(evidence: ReviewEvidence) -> Iterator[Finding]:
+    """The cluster directory is the reference only if no member reported the configuration that it has loaded."""
+    if any(view.settings for view in evidence.views):
+        yield from (finding for finding in evidence.ring.findings if finding.code == QUORUM_FORCED)
+        return
+    configured = evidence.configured_votes
+    running = min((view.expected_votes for view in evidence.views if view.expected_votes), default=None)
+    if configured is not None and running is not None and running < configured:
+        yield Finding(
+            Severity.ERROR,
+            QUORUM_FORCED,
+            f"The cluster expects only {running} of the {configured} votes in corosync.conf.",
+            why="The expected votes were lowered by hand. The absent nodes could form a second partition with quorum.",
+            remedies=(Remedy("restore the votes", manual="Start the absent nodes, or run `corotui member remove`."),),
         )
 
 
