@@ -135,14 +135,19 @@ class Prober:
             process.stdin.write(self._probe.command.encode())
             process.stdin.close()
             output = await process.stderr.read(_MAX_TEXT)
-            while await process.stderr.read(1 << 16):
-                pass
+            await _discard(process.stderr)
             code = await process.wait()
         except BaseException:
             await _end(process)
             raise
         reason = one_line(excerpt(bounded_text(output).strip(), _MAX_TEXT))
         return f"exit status {code}: {reason}".rstrip(": ") if code else ""
+
+
+async def _discard(stream: asyncio.StreamReader) -> None:
+    """Read a stream to its end, which comes when the command and all of its children have exited."""
+    while await stream.read(1 << 16):
+        pass
 
 
 async def _end(process: asyncio.subprocess.Process) -> None:
@@ -156,8 +161,7 @@ async def _end(process: asyncio.subprocess.Process) -> None:
         with suppress(ProcessLookupError, TimeoutError):
             os.killpg(process.pid, signal.SIGINT)
             async with asyncio.timeout(_CANCEL_LIMIT):
-                while await process.stderr.read(1 << 16):
-                    pass
+                await _discard(process.stderr)
     finally:
         with suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)

@@ -25,6 +25,7 @@ _DAEMON_PACKAGES = {
     "pacemaker": re.compile(rf"{_COROSYNC_PACKAGES}|pacemaker(?:-libs)?|lib(?:pacemaker|crm)[\w.+-]*"),
 }
 """The packages whose change can stop each daemon. Others, such as corosync-qdevice, have their own daemons or none."""
+_STARTED = {"corosync": LogKind.COROSYNC_STARTED, "pacemaker": LogKind.PACEMAKER_STARTED}
 _INSTALLATION = 300.0  # seconds from unpacking a package until its scripts restart the daemon
 _FENCE = re.compile(r"stonith_admin |stonith (?:fence|confirm)|node fence|sbd .*message")
 _RESOURCE = re.compile(r"\b(?:pcs|crm) .*\b(?:resource|standby)\b|crm_resource |crm_standby|ha-manager ")
@@ -92,9 +93,8 @@ def orderly_stop(index: EventIndex, episode: Episode, first: LogEvent) -> Trigge
     else:
         has_corosync = any(event.kind is LogKind.COROSYNC_STOPPING or "corosync" in event.unit for event in stops)
         subject = "corosync" if has_corosync else "pacemaker"
-        started = LogKind.COROSYNC_STARTED if has_corosync else LogKind.PACEMAKER_STARTED
         last = stops[-1].at if stops else first.at
-        action = "restart" if index.find((started,), first.at, last + _LONGEST_RESTART, node) else "stop"
+        action = "restart" if index.find((_STARTED[subject],), first.at, last + _LONGEST_RESTART, node) else "stop"
     command = _stop_command(index, first, shutdowns)
     if command is None:
         return _by_package(index, first, subject, action) or _without_command(index, stops or [first], subject, action)
@@ -116,9 +116,8 @@ def _by_package(index: EventIndex, first: LogEvent, subject: str, action: str) -
     if not subject:
         return None
     # If the daemon has started since a package changed, the scripts of that package have finished.
-    started = LogKind.COROSYNC_STARTED if subject == "corosync" else LogKind.PACEMAKER_STARTED
     since = first.at - _INSTALLATION
-    for start in index.find((started,), since, first.at, first.node):
+    for start in index.find((_STARTED[subject],), since, first.at, first.node):
         since = start.at
     changed = index.find((LogKind.PACKAGE_CHANGED,), since, first.at + 5, first.node)
     packages = [package for package in changed if _DAEMON_PACKAGES[subject].fullmatch(package.unit)]
