@@ -71,6 +71,8 @@ class QuorumImpact:
     """How often quorum is interrupted: once per node in a rolling restart."""
     awaited: tuple[str, ...] = ()
     """The stopped nodes without which quorum does not return, because wait_for_all is in effect."""
+    is_minority: bool = False
+    """True if nodes are removed while the members have fewer votes than their corosync.conf requires."""
 
     @property
     def is_lost(self) -> bool:

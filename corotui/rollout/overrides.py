@@ -148,8 +148,7 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
             next_step="Use --allow-quorum-loss to proceed.",
             override=Override.QUORUM,
         )
-    effect = impact.quorum.effect
-    if effect is QuorumEffect.FORCED or (effect is QuorumEffect.ABSENT and impact.removed):
+    if impact.quorum.is_minority or impact.quorum.effect is QuorumEffect.FORCED:
         yield Refusal(
             "quorum-taken",
             _describe_removal_without_quorum(impact),
@@ -165,6 +164,11 @@ def _describe_removal_without_quorum(impact: Impact) -> str:
         return (
             f"The cluster has no quorum, and removing {removed} can make it quorate. If the removed nodes still run "
             "as a separate partition, both partitions would be active."
+        )
+    if impact.quorum.is_lost:
+        return (
+            f"Without {removed}, the members have fewer votes than corosync.conf requires. If the removed nodes still "
+            "run as a separate partition, both partitions would be active."
         )
     return (
         f"The cluster has no quorum, and removing {removed} is not enough to regain it. The change will be rolled "

@@ -15,6 +15,7 @@ from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError, WorkError
 from corotui.facts.daemons import Service
 from corotui.facts.gather import PROXMOX
+from corotui.ring.model import Ring
 from corotui.rollout.execute import settling
 from corotui.rollout.execute.rollback import ALL_RESTORED
 from corotui.rollout.history.generations import GenerationStore
@@ -33,7 +34,7 @@ from corotui.rollout.node.service import PacemakerState, set_boot
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import Override
 from corotui.rollout.plan.members import MemberPlanner
-from corotui.rollout.plan.planner import plan_rollout
+from corotui.rollout.plan.planner import make_plan, plan_rollout
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, Shells
 from tests.support.rollout.fake_pacemaker import start_fake_pacemaker
@@ -202,6 +203,15 @@ def test_removing_one_of_three_dead_nodes_does_not_promise_quorum() -> None:
     plan = plan_members(ring_conf(3), dead, names=("node1",), snapshots={"node1": alone})
     assert plan.impact.quorum.effect == "absent"
     assert "quorum-taken" in codes(plan)
+
+
+def test_removal_that_restarts_a_forced_minority_still_demands_the_power_off() -> None:
+    snapshots = {name: snapshot(name, ring_conf(4), joined=(1, 2)) for name in NAMES[:2]}
+    forced = Ring(healthy=False, quorate=True, expected_count=4, members=NAMES[:2], nodes=())
+    inputs = inputs_of(ring_conf(2), snapshots, {"node2": facts("node2", version="3.1.9")}, ring=forced)
+    dead = [MemberRecord(Node(f"node{number}", f"node{number}"), number, MemberState.DEAD, 1.0) for number in (3, 4)]
+    plan = MemberPlanner(inputs, MemberRequest(dead=tuple(dead)), NodeResults({})).complete(make_plan(inputs))
+    assert codes(plan) == ["quorum-lost", "quorum-taken"]
 
 
 def test_removing_dead_node_during_wait_for_all_needs_override() -> None:

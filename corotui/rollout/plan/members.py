@@ -320,10 +320,11 @@ class MemberPlanner:
         if now is None or left is None or not (self.changes.leaving or self.changes.dead):
             return rollout
         if rollout.is_lost:
-            return rollout
+            # The daemons can be quorate although the configured votes are missing, as after `corosync-quorumtool -e`.
+            return replace(rollout, is_minority=not now.has_quorum)
         if not now.has_quorum:
             effect = QuorumEffect.ABSENT if rollout.effect is QuorumEffect.ABSENT else QuorumEffect.FORCED
-            return QuorumImpact(effect, now.count)
+            return QuorumImpact(effect, now.count, is_minority=True)
         if not left.has_quorum:
             # The remaining nodes still expect the votes of the stopped nodes until they reload.
             return QuorumImpact(QuorumEffect.INTERRUPTED, left.count)
