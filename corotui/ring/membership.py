@@ -66,7 +66,7 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
     unchecked = tuple(name for name in without_ssh if visible is not None and name in visible.members)
     ordered = tuple(_as_unchecked(view, expected_ring) if view.name in unchecked else view for view in ordered)
     wrong_votes = vote_findings(ordered, main, expected_ring)
-    silent_device = device_findings(ordered, main, expected_ring)
+    silent_device = device_findings(ordered, main, expected_ring, unchecked)
     quorate_views = [view for view in ordered if main is not None and view.name in main.reporters]
     missing = [name for name in expected if name not in members]
     pmxcfs = pmxcfs_findings(ordered, is_proxmox=expected_ring.is_proxmox)
@@ -436,17 +436,16 @@ def vote_findings(views: Sequence[NodeView], main: Partition | None, expected_ri
     ]
 
 
-def device_findings(views: Sequence[NodeView], main: Partition | None, expected_ring: ExpectedRing) -> list[Finding]:
+def device_findings(
+    views: Sequence[NodeView], main: Partition | None, expected_ring: ExpectedRing, unchecked: Sequence[str]
+) -> list[Finding]:
     """Return a finding if members do not count the quorum device's vote. The doctor diagnoses the cause."""
     if main is None or not expected_ring.device_votes:
         return []
-    silent = [
-        view
-        for view in views
-        if view.name in main.reporters and view.quorum is not None and not (view.device and view.device.votes)
-    ]
+    members = [view for view in views if view.name in main.reporters and view.quorum is not None]
+    silent = [view for view in members if not (view.device and view.device.votes)]
     if not silent:
-        return []
+        return _unchecked_without_vote(members, unchecked)
     names = joined([view.name for view in silent])
     first = silent[0]
     host = next((view.device.host for view in silent if view.device and view.device.host), "")
@@ -465,6 +464,23 @@ def device_findings(views: Sequence[NodeView], main: Partition | None, expected_
             evidence=tuple(Evidence(_describe_device(view), view.name, "corosync-quorumtool -s") for view in silent),
         )
     ]
+
+
+def _unchecked_without_vote(members: Sequence[NodeView], unchecked: Sequence[str]) -> list[Finding]:
+    """Return a finding if a member reports that peers without SSH access lack the quorum device's vote."""
+    for view in members:
+        peers = [name for name in unchecked if view.device and name in view.device.peers_without_vote]
+        if peers:
+            names = joined(peers)
+            finding = Finding(
+                Severity.WARNING,
+                DEVICE_NOT_VOTING,
+                f"The quorum device is not casting its vote for {names}.",
+                why=f"The cluster tolerates fewer failures than intended. Run `corotui doctor` on {peers[0]}.",
+                evidence=(Evidence(f"no vote for {names}", view.name, "corosync-quorumtool -s"),),
+            )
+            return [finding]
+    return []
 
 
 def _describe_device(view: NodeView) -> str:

@@ -64,6 +64,8 @@ class DeviceView:
     """Whether the device votes for this node's partition."""
     votes: int | None = None
     """The quorum device's votes as counted by this node; None if no member has a device registered."""
+    peers_without_vote: tuple[str, ...] = field(default=(), metadata=TRANSIENT)
+    """The other members that, according to this node's votequorum, do not get the device's vote."""
 
 
 class ErrorReason(StrEnum):

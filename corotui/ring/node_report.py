@@ -177,7 +177,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         error_reason=reason,
         rings_formed=counter(report, "operational_entered"),
         join_counts=tools.join_counts(report.cmap, ids),
-        device=_device(report, quorum),
+        device=_device(report, quorum, named),
         pmxcfs=parse_pmxcfs(text_of(report.sections, "pmxcfs")),
         settings=report.cmap if report.sections.get("cmap", MISSING_SECTION).is_complete else {},
         last_pause=tools.last_pause(report.stats),
@@ -188,12 +188,14 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     )
 
 
-def _device(report: NodeReport, quorum: tools.QuorumStatus) -> DeviceView | None:
+def _device(report: NodeReport, quorum: tools.QuorumStatus, names: Mapping[int, str]) -> DeviceView | None:
     """Return the quorum device's state, from the running configuration and from votequorum."""
     if "quorum.device.model" not in report.cmap and quorum.device_votes is None:
         return None
     own = next((member for member in quorum.members if member.local), None)
     states = own.device.split(",") if own is not None and "," in own.device else []
+    peers = [member for member in quorum.members if not member.local and member.node_id in names]
+    silent_peers = [peer for peer in peers if peer.device and "V" not in peer.device.split(",")]
     return DeviceView(
         host=report.cmap.get("quorum.device.net.host", ""),
         algorithm=report.cmap.get("quorum.device.net.algorithm", "ffsplit"),
@@ -201,6 +203,7 @@ def _device(report: NodeReport, quorum: tools.QuorumStatus) -> DeviceView | None
         alive="A" in states,
         votes_here="V" in states,
         votes=quorum.device_votes,
+        peers_without_vote=tuple(names[peer.node_id] for peer in silent_peers),
     )
 
 

@@ -95,7 +95,9 @@ def device_of(quorumtool: str) -> DeviceView | None:
 
 def test_view_includes_quorum_device_state() -> None:
     assert device_of("3.1.7-qdevice-quorumtool-s") == DeviceView("10.77.1.4", "lms", True, True, True, 2)
-    assert device_of("3.1.7-qnetd-stopped-quorumtool-s") == DeviceView("10.77.1.4", "lms", True, True, False, 0)
+    assert device_of("3.1.7-qnetd-stopped-quorumtool-s") == DeviceView(
+        "10.77.1.4", "lms", True, True, False, 0, peers_without_vote=("node2", "3")
+    )
     assert device_of("3.1.7-qdevice-stopped-quorumtool-s") == DeviceView("10.77.1.4", "lms", votes=0)
     assert device_of("3.1.7-quorumtool-s") == DeviceView("10.77.1.4", "lms")
     assert changed().device is None

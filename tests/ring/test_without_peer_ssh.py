@@ -15,7 +15,7 @@ from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus
 from corotui.review.model import FencingMethod
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
-from corotui.ring.model import NodeView, Ring
+from corotui.ring.model import DeviceView, NodeView, Ring
 from corotui.ring.overview.model import make_overview
 from corotui.ring.query import unreachable_view
 from corotui.ring.resources import with_pacemaker
@@ -78,6 +78,15 @@ def test_peer_that_is_offline_in_pacemaker_is_a_fault(offline: int, expected: li
     ring = with_pacemaker(seen_from(node_view("node1")), state)
     assert ring.members_without_pacemaker == expected
     assert [finding.node for finding in ring.findings if finding.code == "pacemaker-stopped"] == expected
+
+
+@pytest.mark.parametrize(("silent", "codes"), [((), [NOTE]), (("node3",), ["qdevice-no-vote", NOTE])])
+def test_peer_without_the_vote_of_the_quorum_device_is_a_fault(silent: tuple[str, ...], codes: list[str]) -> None:
+    device = DeviceView("10.77.1.4", "lms", True, True, True, votes=2, peers_without_vote=silent)
+    local = replace(node_view("node1"), total_votes=5, expected_votes=5, quorum=3, device=device)
+    ring = seen_from(local, replace(EXPECTED, total_votes=5, expected_votes=5, device_votes=2))
+    assert [finding.code for finding in ring.findings] == codes
+    assert ring.healthy is not bool(silent)
 
 
 def test_failed_login_does_not_suggest_a_fault_of_pmxcfs() -> None:
