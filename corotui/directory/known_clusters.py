@@ -94,7 +94,10 @@ def is_known_node(name: str) -> bool:
 
 def similar_directory(name: str) -> str:
     """Return the path of the known cluster directory whose name is most like `name`, or "" if none is similar."""
-    paths = {path.name: path for path in known_clusters(Path())}
+    folder = Path(name).absolute().parent
+    # Of several directories with the same name, the last one wins: the one beside the mistyped path.
+    candidates = sorted(known_clusters(Path()), key=lambda path: path.parent == folder)
+    paths = {path.name: path for path in candidates}
     similar = get_close_matches(Path(name).name[:80], paths, 1, cutoff=0.75)
     if not similar:
         return ""

@@ -11,7 +11,7 @@ import pytest
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Node, Ssh
 from corotui.directory.directory import Directory
-from corotui.directory.known_clusters import remember_cluster
+from corotui.directory.known_clusters import remember_cluster, similar_directory
 from corotui.doctor.examine import Examination
 from corotui.errors import NodeUnreachableError
 from corotui.facts.model import NodeFacts
@@ -116,6 +116,12 @@ def test_mistyped_directory_is_reported_before_any_ssh_attempt(
     (spelling,) = re.findall(r"ssh://\w+", message)
     run("status", spelling, code=3)
     assert [seed.host for seed in seeds] == ["web"]
+
+
+def test_similar_directory_beside_the_mistyped_one_is_preferred(tmp_path: Path) -> None:
+    for parent in ("a", "b", "c"):
+        remember_cluster(Directory.create(tmp_path / parent / "webs", "shop").path)
+    assert similar_directory(str(tmp_path / "b/web")) == str(tmp_path / "b/webs")
 
 
 @pytest.mark.parametrize(
