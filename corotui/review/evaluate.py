@@ -50,6 +50,13 @@ def make_review(
     )
 
 
+def _link_remedy(evidence: ReviewEvidence, failure: SingleFailure) -> Remedy:
+    for link in evidence.ring.links:
+        if link.connected < link.paths and str(link.link) != failure.subject:
+            return _manual(f"repair link {link.link}", "Run `corotui doctor` to find out why the link is down.")
+    return _manual("add a link", "Run `corotui link add NETWORK` with a network on separate hardware.")
+
+
 def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iterator[Finding]:
     """Yield one finding for a failure that the cluster does not survive. Its code names the cause."""
     failure = outcome.failure
@@ -71,7 +78,7 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
             "single-link",
             f"The cluster splits if link {failure.subject} fails, because no other link connects all nodes.",
             why=consequence,
-            remedies=(_manual("add a link", "Run `corotui link add NETWORK` with a network on separate hardware."),),
+            remedies=(_link_remedy(evidence, failure),),
         )
     elif not failure.keeps_quorum:
         yield Finding(

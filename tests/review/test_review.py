@@ -153,8 +153,11 @@ def test_link_that_is_down_between_two_nodes_makes_the_other_link_critical():
     evidence = cluster()
     first, *others = evidence.ring.nodes
     broken = replace(first, links=(LinkView(1, "node2", False), LinkView(1, "node3", False)))
-    outcomes = rows(review(replace(evidence, ring=replace(evidence.ring, nodes=(broken, *others)))))
+    result = review(replace(evidence, ring=replace(evidence.ring, nodes=(broken, *others))))
+    outcomes = rows(result)
     assert (outcomes["link 0"].failure.lost, outcomes["link 1"].failure.lost) == (("node1",), ())
+    (finding,) = [finding for finding in result.findings if finding.code == "single-link"]
+    assert "corotui doctor" in finding.remedies[0].manual, "a third link is not the fix"
 
 
 def test_cluster_without_layers_has_only_warnings():
