@@ -12,7 +12,8 @@ from corotui.errors import RefusedError, UsageError
 from corotui.fencing.metadata import AgentParameter
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fence_edit import DeviceDefinition, FenceEdit, with_fence_edit
-from corotui.rollout.fencing.delay import with_delay
+from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.rollout.fencing.delay import default_survivor, with_delay
 from corotui.rollout.fencing.form import FenceForm, FormProblemKind
 from corotui.rollout.fencing.layout import DeviceFamily, PasswordScripts, node_values
 from corotui.rollout.fencing.requests import AddDevicesRequest, FieldKey
@@ -21,6 +22,7 @@ from corotui.rollout.plan.prediction import leftover_fencing
 from corotui.ssh.prompts import Secret
 from tests.support.cibs import NODES, cib, device, primitive
 from tests.support.fence_metadata import BMC, PDU
+from tests.support.reviews import DB
 
 EMPTY = CibCopy(cib("", devices="").encode())
 ADDRESSES = "node1:ip=a node2:ip=b node3:ip=c"
@@ -116,6 +118,24 @@ def test_shared_device_gets_a_delay_that_its_pacemaker_knows(release: str, delay
     copy = CibCopy(cib("", options={"dc-version": release}).encode())
     (delayed,), _ = with_delay([DeviceDefinition("pdu", "fence_pdu")], "node2", "node1", copy)
     assert delayed.parameters == delay
+
+
+def test_only_the_survivors_own_device_gets_the_delay() -> None:
+    devices = devices_of(BMC, request("node1:ip=a node2:ip=b node1:pcmk_delay_base=5"), nodes=NODES[:2])
+    delayed, _ = with_delay(devices, "node2", "node1", EMPTY)
+    assert [item.parameters.get("pcmk_delay_base") for item in delayed] == [None, "10s"]
+
+
+@pytest.mark.parametrize(
+    ("nodes", "parameters", "has_quorum_device", "survivor"),
+    [(2, {}, False, "node2"), (2, {}, True, ""), (2, {"pcmk_delay_max": "5"}, False, ""), (3, {}, False, "")],
+)
+def test_node_with_the_service_survives_a_race_that_nothing_else_decides(
+    nodes: int, parameters: dict[str, str], has_quorum_device: bool, survivor: str
+) -> None:
+    state = Pacemaker(PacemakerStatus.KNOWN, quorate=True, resources=(replace(DB, nodes=("node2",)),))
+    devices = [DeviceDefinition("pdu", "fence_pdu", parameters)]
+    assert default_survivor(devices, NODES[:nodes], state, has_quorum_device=has_quorum_device) == survivor
 
 
 def test_script_prints_the_password_and_has_no_fixed_checksum() -> None:

@@ -16,7 +16,7 @@ from corotui.pacemaker.fence_edit import DeviceDefinition, FenceEdit, with_fence
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.fencing.advice import coverage_warnings, level_advice, only_link_warnings, refuse_agent
 from corotui.rollout.fencing.agents import read_agent
-from corotui.rollout.fencing.delay import has_delay, with_delay
+from corotui.rollout.fencing.delay import default_survivor, with_delay
 from corotui.rollout.fencing.form import form_error
 from corotui.rollout.fencing.layout import DeviceFamily, PasswordScripts, node_values, with_passwords
 from corotui.rollout.fencing.model import DEVICES, ENABLE, FencingPlan, FencingStep, ScriptFile
@@ -25,7 +25,6 @@ from corotui.rollout.fencing.scene import FencingScene, with_simulation
 from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY, is_secret_path, secret_script
 from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.qdevice.plan import device_host
-from corotui.rollout.reboot.moves import rank_node
 from corotui.ssh.fanout import Shells
 
 _MAX_NAMES = 8
@@ -136,14 +135,15 @@ def _parameters_of(family: DeviceFamily, name: str) -> Mapping[str, str] | None:
 def _with_race_delay(
     devices: list[DeviceDefinition], request: AddDevicesRequest, scene: FencingScene
 ) -> tuple[list[DeviceDefinition], list[str]]:
-    """Return the devices, and the sentence about a new delay. A quorum device decides the race without a delay."""
+    """Return the devices, and the sentence about a new delay."""
     names = list(scene.nodes.values())
     if request.survivor and (len(names) != 2 or request.survivor not in scene.nodes):
         raise UsageError("--survivor takes one of the nodes of a two-node cluster.")
-    is_decided = has_delay(devices) or bool(device_host(scene.situation.inputs.conf))
-    if len(names) != 2 or (is_decided and not request.survivor):
+    has_quorum_device = bool(device_host(scene.situation.inputs.conf))
+    default = default_survivor(devices, names, scene.state, has_quorum_device=has_quorum_device)
+    survivor = scene.nodes.get(request.survivor) or default
+    if not survivor:
         return devices, []
-    survivor = scene.nodes.get(request.survivor) or max(names, key=lambda name: rank_node(name, scene.state))
     names.remove(survivor)
     delayed, sentence = with_delay(devices, survivor, names[0], scene.cib)
     return delayed, [sentence]

@@ -6,8 +6,10 @@ from collections.abc import Sequence
 
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fence_edit import DeviceDefinition
+from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.values import version_numbers
 from corotui.rollout.fencing.layout import with_parameters
+from corotui.rollout.reboot.moves import rank_node
 
 DELAY_SECONDS = 10
 """Long enough for the surviving node to switch the other one off, even with a slow BMC."""
@@ -16,9 +18,16 @@ _DELAYS = ("pcmk_delay_base", "pcmk_delay_max", "delay")
 _DELAY_BY_NODE = (2, 1, 2)  # the release since which pcmk_delay_base takes a value for each node
 
 
-def has_delay(devices: Sequence[DeviceDefinition]) -> bool:
-    """True if one of the devices waits before it fences."""
-    return any(name in device.parameters for device in devices for name in _DELAYS)
+def default_survivor(
+    devices: Sequence[DeviceDefinition], nodes: Sequence[str], state: Pacemaker, *, has_quorum_device: bool
+) -> str:
+    """Return the node that a new delay should favor, or "" if a majority or an existing delay decides the race."""
+    if len(nodes) != 2 or has_quorum_device:
+        return ""
+    for device in devices:
+        if any(name in device.parameters for name in _DELAYS):
+            return ""
+    return max(nodes, key=lambda node: rank_node(node, state))
 
 
 def with_delay(
