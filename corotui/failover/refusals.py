@@ -193,8 +193,9 @@ def return_warnings(cases: Sequence[CasePlan], survey: FailoverSurvey) -> Iterat
         return
     if survey.sample.cib.config.fencing_action == "off":
         yield "The fence action is off. corotui will wait until you have powered each fenced node on again."
-    if len(survey.pacemaker_nodes) == 2 and survey.sample.cib.config.devices:
-        yield "If the addresses of the fence devices are swapped, both nodes stay off until you switch them on."
+    switches_power = any(device.switches_power for device in survey.sample.cib.config.devices)
+    if len(survey.pacemaker_nodes) == 2 and switches_power:
+        yield "If the addresses of the fence devices are swapped, both nodes can stay off until you switch them on."
     if manual := [name for name in targets if name in evidence.fencing and evidence.fencing[name].disabled_units]:
         names = format_list(manual, most=_MAX_NAMES)
         yield f"The stack is not fully enabled at boot on {names}. corotui will start it after the fencing."

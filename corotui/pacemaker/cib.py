@@ -46,6 +46,11 @@ class FenceDevice:
         return self.agent in ("fence_sbd", "external/sbd")
 
     @property
+    def switches_power(self) -> bool:
+        """True unless the device is known to rely on the node itself, or to cut off its storage."""
+        return not (self.is_watchdog or self.is_kdump or self.is_sbd or self.unfences)
+
+    @property
     def is_queried(self) -> bool:
         """True if the fencer asks the device which nodes it can fence."""
         return self.hosts is None and self.options.get("pcmk_host_check", "").lower() != "none"

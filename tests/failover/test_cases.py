@@ -115,6 +115,16 @@ def test_two_nodes_isolate_the_loser_of_the_race() -> None:
     assert refused(survey, FailoverCase.ISOLATE, nodes=("node1",)) == [refusals.PREDICTED_TO_FAIL]
 
 
+@pytest.mark.parametrize(
+    ("agent", "count", "warnings"), [("fence_ipmilan", 2, 1), ("fence_ipmilan", 3, 0), ("fence_sbd", 2, 0)]
+)
+def test_only_two_nodes_with_power_switches_get_the_warning_about_swapped_addresses(
+    agent: str, count: int, warnings: int
+) -> None:
+    survey = surveyed(cib(DB, nodes=count, devices=device("power", agent)), count=count, two_node=count == 2)
+    assert len(list(refusals.return_warnings(planned(survey, FailoverCase.FENCE), survey))) == warnings
+
+
 def test_missing_nft_refuses_only_the_cases_that_drop_traffic() -> None:
     survey = replace(surveyed(), without_nft=("node1",))
     assert (refused(survey, FailoverCase.FENCE), refused(survey, FailoverCase.LINK)) == ([], ["no-nftables"])
