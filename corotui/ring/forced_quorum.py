@@ -33,7 +33,7 @@ def forced_quorum_findings(members: Sequence[NodeView], missing: Sequence[str]) 
     finding = Finding(
         Severity.ERROR,
         QUORUM_FORCED,
-        f"Quorum was forced by hand: {changes[0].text}.",
+        f"Quorum is forced, because {changes[0].text}.",
         why="The missing nodes could form a second partition with quorum. A restart of corosync reverts the change.",
         evidence=tuple(changes),
         remedies=(Remedy("bring the missing nodes back", manual=manual),),
