@@ -50,12 +50,15 @@ def choose_recovery(console: Session) -> None:
 
 def _explanations(state: WorkflowState) -> dict[str, str]:
     reboot = state.interrupted_reboot
+    if state.is_test_interrupted:
+        return {
+            "continue": "Remove the fault and bring the nodes back. No further case runs.",
+            "undo": "The same as continue.",
+            "forget": "End the test without changing any node, for example if a node is lost.",
+        }
     if reboot is None:
         return {
-            "continue": (
-                "Finish the change if that is possible. Otherwise roll it back. For a failover test, remove its fault "
-                "and bring the nodes back; no further case runs."
-            ),
+            "continue": "Finish the change if that is possible. Otherwise roll it back.",
             "undo": "Roll the change back.",
             "forget": "Close the change without changing any node, for example if a node is lost.",
         }

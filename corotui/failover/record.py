@@ -76,6 +76,23 @@ def read_failover(saved: Mapping[str, Any]) -> FailoverRecord | None:  # Any: JS
         return None
 
 
+@dataclass(frozen=True, slots=True)
+class InterruptedTest:
+    """A failover test that the journal shows as unfinished."""
+
+    run_id: int
+    title: str
+    record: FailoverRecord
+
+
+def interrupted_test(directory: Directory) -> InterruptedTest | None:
+    """Return the unfinished change if it is a failover test."""
+    with Journal(directory) as journal:
+        run = journal.unfinished_run()
+    record = None if run is None else read_failover(run.plan)
+    return None if run is None or record is None else InterruptedTest(run.id, run.title, record)
+
+
 def past_results(directory: Directory) -> list[CaseResult]:
     """Return the results of the failover tests in a directory's journal, newest first. Changes nothing."""
     if not (directory.state_dir / "state.db").exists():

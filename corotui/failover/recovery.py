@@ -3,21 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from corotui.cluster.phrasing import format_list
-from corotui.directory.directory import Directory
 from corotui.failover.execute import FailoverContext, run_to_end
 from corotui.failover.logged import add_log_evidence
 from corotui.failover.model import CaseStep
-from corotui.failover.record import FailoverRecord, read_failover
+from corotui.failover.record import InterruptedTest, interrupted_test
 from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_places
 from corotui.rollout.approval import Approved
 from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.history.journal import Journal
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
@@ -25,23 +23,6 @@ from corotui.rollout.reboot.cycle_run import CycleContext
 from corotui.rollout.status import RolloutStatus
 
 _MAX_NAMES = 8
-
-
-@dataclass(frozen=True, slots=True)
-class InterruptedTest:
-    """A failover test that the journal shows as unfinished."""
-
-    run_id: int
-    title: str
-    record: FailoverRecord
-
-
-def interrupted_test(directory: Directory) -> InterruptedTest | None:
-    """Return the unfinished change if it is a failover test."""
-    with Journal(directory) as journal:
-        run = journal.unfinished_run()
-    record = None if run is None else read_failover(run.plan)
-    return None if run is None or record is None else InterruptedTest(run.id, run.title, record)
 
 
 def plan_test_recovery(test: InterruptedTest, members: Collection[str], *, undo: bool) -> RecoveryPlan:

@@ -14,8 +14,8 @@ from corotui.failover.coverage import with_last_tests
 from corotui.failover.execute import FailoverContext, execute_failover
 from corotui.failover.model import CaseChoice, CaseStep, FailoverPlan, FailoverRequest
 from corotui.failover.planner import plan_failover
-from corotui.failover.record import FailoverRecord, past_results
-from corotui.failover.recovery import InterruptedTest, plan_test_recovery, recover_test
+from corotui.failover.record import FailoverRecord, InterruptedTest, past_results
+from corotui.failover.recovery import plan_test_recovery, recover_test
 from corotui.failover.report_file import check_failover_report_path, replacement_warnings
 from corotui.failover.survey import survey_cluster
 from corotui.ring.query import query_ring

@@ -77,12 +77,15 @@ class LocalState:
     def read_journal(self) -> JournalStatus:
         """Return the journal's status: whether a rollout was interrupted, and whether a generation can be restored."""
         # Imported here because the console's first screen does not need the journal.
+        from corotui.failover.record import interrupted_test
         from corotui.rollout.history.generations import describe_no_earlier_conf
         from corotui.rollout.history.journal import describe_lost_journal, interrupted_rollout
         from corotui.workflow.reboot_status import read_reboot_status
 
+        interrupted = interrupted_rollout(self._directory)
         return {
-            "interrupted": interrupted_rollout(self._directory),
+            "interrupted": interrupted,
+            "is_test_interrupted": bool(interrupted) and interrupted_test(self._directory) is not None,
             "reboot": read_reboot_status(self._directory),
             "lost_journal": describe_lost_journal(self._directory),
             "no_earlier_conf": describe_no_earlier_conf(self._directory),

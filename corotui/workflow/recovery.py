@@ -7,7 +7,7 @@ from functools import partial
 
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
-from corotui.failover.recovery import interrupted_test
+from corotui.failover.record import interrupted_test
 from corotui.rollout.actions.recovery import interrupted_action
 from corotui.rollout.approval import Approved
 from corotui.rollout.execute import forget, recovery

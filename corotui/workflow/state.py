@@ -319,6 +319,8 @@ class WorkflowState:
     """The cluster events, oldest first."""
     interrupted: str = ""
     """The title of an interrupted rollout that needs recovery; empty if there is none."""
+    is_test_interrupted: bool = False
+    """True if `interrupted` names a failover test, which a recovery ends instead of finishing it."""
     failover: FailoverRecord | None = None
     """The failover test that is running in any process, or that was shown last."""
     reboot: RebootStatus | None = None
@@ -475,6 +477,7 @@ class JournalStatus(TypedDict):
     """The fields of WorkflowState that are read from the journal."""
 
     interrupted: str
+    is_test_interrupted: bool
     reboot: RebootStatus | None
     lost_journal: str
     no_earlier_conf: str
@@ -509,6 +512,7 @@ class StateChanges(TypedDict, total=False):
     plan_options: PlanOptions
     ring_events: tuple[RingEvent, ...]
     interrupted: str
+    is_test_interrupted: bool
     failover: FailoverRecord | None
     reboot: RebootStatus | None
     lost_journal: str

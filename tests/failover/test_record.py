@@ -19,8 +19,8 @@ from corotui.failover.model import (
     FailoverCase,
     NodeBoots,
 )
-from corotui.failover.record import FailoverRecord, past_results
-from corotui.failover.recovery import interrupted_test, plan_test_recovery
+from corotui.failover.record import FailoverRecord, interrupted_test, past_results
+from corotui.failover.recovery import plan_test_recovery
 from corotui.failover.result import describe_end
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.execute.forget import plan_forget
@@ -29,6 +29,8 @@ from corotui.rollout.plan.recovery import RecoveryAction
 from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
+from corotui.ssh.prompts import NonInteractive
+from corotui.workflow.workflow import Workflow
 from tests.support.described_documents import assert_described
 
 NAMES = ("node1", "node2")
@@ -54,6 +56,7 @@ async def test_another_process_finds_the_interrupted_test_and_what_it_leaves(tmp
         run_id = journal.begin("Failover test", OPEN.to_json())
     test = interrupted_test(directory)
     assert test.record == OPEN
+    assert Workflow(directory, prompter=NonInteractive()).local.read_journal()["is_test_interrupted"]
     plan = plan_test_recovery(test, ["node2"], undo=False)
     assert (plan.action, plan.impact.started) == (RecoveryAction.ROLL_BACK, ("node1",))
     assert [node for node, _ in (await plan_forget(Shells({}), directory)).left] == ["node1"]

@@ -243,6 +243,11 @@ DIALOGS: tuple[Scene, ...] = (
     Scene("dialog-fence-advice", fencing_states.without_devices(), ("a", *"SBD", "enter")),
     Scene("dialog-fence-form", fencing_states.without_devices(), ("a", "enter", "tab", "tab", "tab", *"secret")),
     Scene("dialog-recover-fencing", fencing_states.interrupted(), ("enter",)),
+    Scene(
+        "dialog-recover-failover",
+        replace(fencing_states.interrupted(), interrupted="Failover test", is_test_interrupted=True),
+        ("enter",),
+    ),
     Scene("dialog-failover", fencing_states.checked(), ("T",)),
     Scene("dialog-quit", states.rolling(), ("q",)),
     Scene("dialog-difference", states.configured(), ("D",)),

@@ -107,7 +107,7 @@ async def test_change_that_was_recovered_elsewhere_is_no_longer_interrupted(
     with Journal(directory) as journal:
         run = journal.begin("Restart", {})
         workflow.update(error="The change is not finished.", **workflow.local.read_journal())
-        assert workflow.state.interrupted == "Restart"
+        assert (workflow.state.interrupted, workflow.state.is_test_interrupted) == ("Restart", False)
         journal.end(run, RunState.DONE)
     await workflow.ring.follow()
     assert (workflow.state.interrupted, workflow.state.error) == ("", "")
