@@ -15,6 +15,7 @@ from corotui.review.fencing import is_all_unmanaged
 from corotui.review.model import Component, FailureOutcome, Fate, FencingMethod, Review, SingleFailure
 from corotui.review.outcomes import evaluate_failure
 from corotui.review.text import describe_failure, describe_fate
+from corotui.ring.quorum import members_without_device
 
 
 def make_review(
@@ -57,6 +58,15 @@ def _link_remedy(evidence: ReviewEvidence, failure: SingleFailure) -> Remedy:
     return _manual("add a link", "Run `corotui link add NETWORK` with a network on separate hardware.")
 
 
+def _quorum_remedy(evidence: ReviewEvidence) -> Remedy:
+    if silent := sorted(members_without_device(evidence.views)):
+        advice = (
+            f"Run `corotui doctor` to find out why the quorum device does not vote for {format_list(silent, most=8)}."
+        )
+        return _manual("restore the vote of the quorum device", advice)
+    return _manual("add votes", "Start any stopped nodes, add a node, or run `corotui qdevice add HOST`.")
+
+
 def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iterator[Finding]:
     """Yield one finding for a failure that the cluster does not survive. Its code names the cause."""
     failure = outcome.failure
@@ -87,7 +97,7 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
             f"The cluster loses quorum if {_subject(failure)} fails.",
             node,
             why=consequence,
-            remedies=(_manual("add votes", "Start any stopped nodes, add a node, or run `corotui qdevice add HOST`."),),
+            remedies=(_quorum_remedy(evidence),),
         )
     elif consequence and not is_all_unmanaged(evidence):  # maintenance mode has its own finding
         advice = "Check the constraints, fail counts and standby nodes with `crm_mon -1 -rfL`."

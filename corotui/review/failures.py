@@ -40,7 +40,12 @@ def _failure(
 ) -> SingleFailure:
     rules = running_rules(evidence.views, len(evidence.settings.node_ids))
     preferred = preferred_node(evidence.views)
-    favored = max(partitions, key=lambda partition: (rules.votes_of(partition), preferred in partition))
+
+    def rank(partition: Partition) -> tuple[int, bool, bool]:
+        # qnetd prefers the partition with more connected nodes before it uses the tie breaker (corosync-qdevice(8)).
+        return rules.votes_of(partition), rules.without_device.isdisjoint(partition), preferred in partition
+
+    favored = max(partitions, key=rank)
     outcomes = {}
     for partition in partitions:
         outcomes[partition] = predict_quorum(rules, partition, reaches_device=has_device and partition == favored)

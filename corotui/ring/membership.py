@@ -457,9 +457,9 @@ def device_findings(
             DEVICE_NOT_VOTING,
             f"{device} is not casting its {votes} for {names}.",
             why=(
-                f"The cluster has {first.total_votes} of {first.expected_votes} votes and needs {first.quorum}, so "
-                "it tolerates fewer failures than intended. Run `corotui doctor` to find out why the vote is "
-                "missing."
+                f"{first.name} counts {first.total_votes} of {first.expected_votes} votes and needs {first.quorum}, so "
+                "the cluster tolerates fewer failures than intended. Run `corotui doctor` to find out why the vote "
+                "is missing."
             ),
             evidence=tuple(Evidence(_describe_device(view), view.name, "corosync-quorumtool -s") for view in silent),
         )
@@ -476,6 +476,7 @@ def _unchecked_without_vote(members: Sequence[NodeView], unchecked: Sequence[str
                 Severity.WARNING,
                 DEVICE_NOT_VOTING,
                 f"The quorum device is not casting its vote for {names}.",
+                peers[0],
                 why=f"The cluster tolerates fewer failures than intended. Run `corotui doctor` on {peers[0]}.",
                 evidence=(Evidence(f"no vote for {names}", view.name, "corosync-quorumtool -s"),),
             )

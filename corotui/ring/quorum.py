@@ -6,6 +6,7 @@ The rules are those of votequorum(5) (exec/votequorum.c, 3.1.7) and corosync-qde
 - wait_for_all: applies whenever quorum was missing. A node that rejoins a quorate cluster adopts the cluster's status.
 - last_man_standing: expected votes are recalculated only after its window (10 s), so the current quorum applies.
 - auto_tie_breaker: lets half of the votes keep quorum, but not gain it.
+- quorum device: each node counts its vote separately. A partition has it only if all of its nodes do.
 """
 
 from __future__ import annotations
@@ -36,6 +37,8 @@ class QuorumRules:
     wait_for_all: bool = False
     tie_breaker_node: str = ""
     """The node that auto_tie_breaker prefers, or "" if the option is off."""
+    without_device: frozenset[str] = frozenset()
+    """The members that do not get the vote of the quorum device, as when their corosync-qdevice is stopped."""
 
     def votes_of(self, nodes: Collection[str]) -> int:
         """Return the votes of these nodes, without the quorum device."""
@@ -66,7 +69,7 @@ def predict_quorum(
     votes = rules.votes_of(nodes)
     # ffsplit votes only for at least half of the configured nodes. lms votes for any partition.
     is_too_small = rules.device_algorithm == "ffsplit" and 2 * len(nodes) < rules.node_count
-    if reaches_device and not is_too_small:
+    if reaches_device and not is_too_small and rules.without_device.isdisjoint(nodes):
         votes += rules.device_votes
     if rules.needed is None:
         return Quorum(True, votes)
@@ -89,11 +92,28 @@ def running_rules(views: Sequence[NodeView], node_count: int) -> QuorumRules:
         node_count=node_count,
         needed=max((view.quorum or 0 for view in counting), default=None),
         expected=max((view.expected_votes for view in views if view.expected_votes is not None), default=None),
-        device_votes=min(map(_device_votes, counting), default=0),
+        device_votes=max(map(_device_votes, counting), default=0),
         device_algorithm="" if device is None else device.algorithm,
         wait_for_all="WaitForAll" in flags,
         tie_breaker_node=preferred_node(views) if "AutoTieBreaker" in flags else "",
+        without_device=members_without_device(counting),
     )
+
+
+def members_without_device(views: Sequence[NodeView]) -> frozenset[str]:
+    """Return the members that lack the quorum device's vote. For a member without a view, its peers report that."""
+    if all(view.device is None for view in views):
+        return frozenset()
+    names: set[str] = set()
+    for view in views:
+        if view.device is not None:
+            names.update(view.device.peers_without_vote)
+    for view in views:
+        if _device_votes(view):
+            names.discard(view.name)
+        else:
+            names.add(view.name)
+    return frozenset(names)
 
 
 def critical_members(ring: Ring) -> list[str]:

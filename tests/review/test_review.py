@@ -21,7 +21,8 @@ from corotui.review.evidence import NodeFencing
 from corotui.review.failures import list_failures
 from corotui.review.model import FencingMethod
 from corotui.review.text import describe_failure
-from corotui.ring.model import LinkView
+from corotui.ring.model import LinkView, NodeView
+from corotui.ring.quorum import critical_members
 from corotui.stack.model import Stack
 from corotui.stack.sbd import Sbd
 from tests.support.reviews import DB, DEVICE, cluster, node_facts, review
@@ -172,6 +173,25 @@ def test_quorum_device_decides_a_split_only_if_it_is_on_another_network(host, su
     link = outcomes["link 0"].failure
     assert (link.survivors if link.keeps_quorum else None) == survivors
     assert all(outcomes[name].failure.keeps_quorum for name in ("node1", "node2", "quorum device"))
+
+
+NO_VOTE = replace(DEVICE, registered=False, alive=False, votes_here=False, votes=0)
+
+
+@pytest.mark.parametrize("is_peer_checked", [True, False])
+@pytest.mark.parametrize(("voter", "silent"), [("node1", "node2"), ("node2", "node1")])
+def test_only_the_node_with_the_vote_of_the_quorum_device_survives_alone(voter, silent, is_peer_checked):
+    evidence = cluster(2, 1, device=replace(DEVICE, host="10.0.1.9", peers_without_vote=(silent,)))
+    views = {view.name: view for view in evidence.ring.nodes}
+    peer = replace(views[silent], device=NO_VOTE) if is_peer_checked else NodeView(silent, False, 1.0)
+    ring = replace(evidence.ring, nodes=(views[voter], peer))
+    result = review(replace(evidence, ring=ring))
+    outcomes = rows(result)
+    assert (outcomes[voter].failure.keeps_quorum, outcomes[silent].failure.keeps_quorum) == (False, True)
+    assert outcomes["link 0"].failure.survivors == (voter,)
+    assert critical_members(ring) == [voter]
+    (finding,) = [finding for finding in result.findings if finding.code == "failure-loses-quorum"]
+    assert [remedy.title for remedy in finding.remedies] == ["restore the vote of the quorum device"]
 
 
 def test_tie_breaker_saves_only_the_lowest_node():

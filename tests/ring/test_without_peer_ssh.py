@@ -8,6 +8,7 @@ import pytest
 
 from corotui.cli.commands.ring import CheckState, check_state, ring_exit_code
 from corotui.cluster.finding import Severity
+from corotui.console.render.ring import render_device
 from corotui.doctor.examine import examine
 from corotui.errors import AuthenticationError
 from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
@@ -87,6 +88,8 @@ def test_peer_without_the_vote_of_the_quorum_device_is_a_fault(silent: tuple[str
     ring = seen_from(local, replace(EXPECTED, total_votes=5, expected_votes=5, device_votes=2))
     assert [finding.code for finding in ring.findings] == codes
     assert ring.healthy is not bool(silent)
+    assert [finding.node for finding in ring.findings if finding.code != NOTE] == list(silent)
+    assert ("on 2 of 3 nodes" if silent else "on all nodes") in render_device(ring)[0].line.plain
 
 
 def test_failed_login_does_not_suggest_a_fault_of_pmxcfs() -> None:

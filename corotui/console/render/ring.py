@@ -32,6 +32,7 @@ from corotui.pacemaker.status import Pacemaker
 from corotui.ring.event_kinds import EventKind, Wording
 from corotui.ring.model import NodeView, Ring, RingEvent
 from corotui.ring.pmxcfs import pmxcfs_summary
+from corotui.ring.quorum import members_without_device
 from corotui.ring.ready import ring_need
 
 _WIDE_CELL = 9
@@ -289,13 +290,15 @@ def render_sparkline(values: Sequence[int], width: int) -> str:
 
 def render_device(ring: Ring) -> list[Row]:
     """Return a row with the quorum device's host and the number of nodes that count its vote."""
-    devices = [node.device for node in ring.nodes if node.reachable and node.device is not None]
+    views = [node for node in ring.nodes if node.reachable and node.device is not None]
+    devices = [view.device for view in views if view.device is not None]
     if not devices:
         return []
-    counted = [device.votes for device in devices if device.votes]
-    state = StyledLine((f"vote cast on {len(counted)} of {len(devices)} nodes", "needs"))
-    if len(counted) == len(devices):
-        state = faint(f"{format_count(max(counted), 'vote')} cast on all nodes")
+    names = {view.name for view in views} | (set(ring.unchecked) & set(ring.members))
+    counted = names - members_without_device(views)
+    state = StyledLine((f"vote cast on {len(counted)} of {len(names)} nodes", "needs"))
+    if counted == names:
+        state = faint(f"{format_count(max(device.votes or 0 for device in devices), 'vote')} cast on all nodes")
     head = f"qdevice {devices[0].algorithm} on {devices[0].host or '?'}   "
     return [Row(StyledLine(head, state))]
 

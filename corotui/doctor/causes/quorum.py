@@ -110,7 +110,9 @@ def qdevice_faults(context: DiagnosisContext) -> Iterator[Finding]:
     if not any(finding.severity is Severity.ERROR for finding in findings):
         # The explanation of `corotui status` refers the user to the doctor.
         why = "The cluster tolerates fewer failures than intended. Run `journalctl -u corosync-qdevice` on the nodes."
-        findings += tuple(replace(item, why=why) for item in context.ring.findings if item.code == DEVICE_NOT_VOTING)
+        for item in context.ring.findings:
+            if item.code == DEVICE_NOT_VOTING:
+                findings += (item if item.node in context.ring.unchecked else replace(item, why=why),)
     yield from with_host_state(context, findings)
 
 
