@@ -56,7 +56,7 @@ from corotui.ring.membership import unchecked_findings
 _MAX_EVIDENCE = 8
 _PACKET_CODES = frozenset({"silent-drop", LINK_DOWN, "path-mtu-small", PACKET_LOSS})
 _LINK_SYMPTOMS = (LINK_DOWN, PACKET_LOSS, SETTLING)
-_DEVICE_SYMPTOMS = (*qnetd.SYMPTOMS, "qnetd-unreached")
+_DEVICE_SYMPTOMS = (*qnetd.SYMPTOMS, "qnetd-unreached", "qnetd-unreachable")
 _NO_CAUSE_CODES = frozenset({SETTLING, UNEXPLAINED})
 _PROBLEM_SEVERITIES = (Severity.ERROR, Severity.WARNING)
 _PROBE_CURRENT = 60.0

@@ -25,6 +25,8 @@ _SETTLING = 10.0  # seconds after a start or a membership change in which daemon
 _LEVEL = re.compile(r"^\s*(?:\[[a-z]+\] )?(emerg|alert|crit|error|warning|notice|info): +(?:\w+_\w+: +)?")
 _SEVERE_LEVELS = ("emerg", "alert", "crit", "error")
 _SOUNDS_SEVERE = re.compile(r"(?i)\b(?:error|unable|cannot|can't|couldn't|could not|failed|denied)\b")
+_AGENT_OUTPUT = re.compile(r"\S+\[\d+\] stderr: ")
+"""pacemaker-fenced 2.1 logs all that an agent prints to stderr as a warning, even if the agent succeeds."""
 _NUMBER = re.compile(r"\b[0-9a-f]*[0-9][0-9a-f]*\b")
 
 
@@ -146,6 +148,8 @@ def _is_problem(line: _Line) -> bool:
         return line.explained.message.is_significant and line.explained.message.file != "systemd"
     if line.program in ("kernel", "systemd"):
         return False  # most of their lines have nothing to do with the cluster
+    if _AGENT_OUTPUT.match(line.text):
+        return _SOUNDS_SEVERE.search(line.text) is not None
     return _is_error(line) or line.level == "warning"
 
 

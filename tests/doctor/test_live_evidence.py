@@ -194,3 +194,16 @@ async def test_change_that_only_the_isolated_node_has_loaded_is_the_cause(nodes:
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("running-differs", "node3", Severity.ERROR)
     assert "crypto_cipher" in found.what
+
+
+@pytest.mark.parametrize(
+    ("output", "expected"),
+    [
+        ("/usr/sbin/fence_ipmilan:5: DeprecationWarning: 'pipes' is deprecated and slated for removal", []),
+        ("  from pipes import quote", []),
+        ("ERROR: Failed: Unable to obtain correct plug status or plug is not available", ["errors-logged"]),
+    ],
+)
+async def test_output_of_a_fence_agent_counts_only_as_an_error(nodes: Nodes, output: str, expected: list[str]) -> None:
+    log(nodes["node1"], f"pacemaker-fenced[3093]:  warning: fence_ipmilan[6828] stderr: [ {output} ]", EVERY_SECOND)
+    assert await codes(nodes) == expected

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import time
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -105,6 +107,34 @@ async def test_firewall_is_blamed_only_if_it_drops_the_tcp_port(nodes: Nodes, ru
     finding = await only_finding(nodes, replace(host_of("listening"), firewalls=(firewall,)))
     assert finding.code == "qnetd-unreachable"
     assert (finding.evidence[0].text == "policy drop") is is_blamed
+
+
+async def test_fault_of_a_failover_test_is_not_blamed_on_a_firewall(nodes: Nodes) -> None:
+    set_device(nodes, "listening")
+    ports = "\tset device {\n\t\ttype inet_service\n\t\telements = { 5403 timeout 1m48s expires 1m30s }\n\t}"
+    for node in nodes.values():
+        node.facts["nftables"] = f"table inet corotui_failover_test {{\n{ports}\n}}\n# rc 0"
+    assert (await only_finding(nodes, host_of("listening"))).code == "failover-test"
+
+
+def log_timeouts(node: RecordedNode) -> None:
+    """Let corosync-qdevice log connection timeouts that ended 40 s ago."""
+    now = int(time.time())
+    node.doctor["loaded"] = (0, f"now {now}")
+    stamps = [datetime.fromtimestamp(now - age, UTC).isoformat() for age in (56, 48, 40)]
+    lines = [f"{stamp} {node.node} corosync-qdevice[812]: Connect timeout" for stamp in stamps]
+    node.doctor["device-log"] = (0, "\n".join(lines))
+
+
+async def test_past_timeouts_do_not_explain_a_stopped_daemon(nodes: Nodes) -> None:
+    set_device(nodes, "other-ids")
+    for node in nodes.values():
+        node.doctor["device-unit"] = (0, "LoadState=loaded\nActiveState=inactive\nUnitFileState=enabled")
+        node.doctor["device-tool"] = (1, "")
+        log_timeouts(node)
+    found = (await examined(nodes, UNKNOWN)).findings
+    assert {finding.code for finding in found} == {"qdevice-not-running"}
+    assert not [item for finding in found for item in finding.evidence if "logged 3 times" in item.text]
 
 
 async def test_host_without_a_login_is_reported_as_not_examined(nodes: Nodes) -> None:

@@ -29,6 +29,8 @@ _SYMPTOMS = {
     "pacemaker-unknown": ("pacemaker",),
 }
 """Findings that do not give a cause, with the beginnings of the names of the programs that may have logged it."""
+_RETRIED = ("qnetd-unreachable", "qnetd-hung-up", "qnetd-silent")
+"""The messages after which corosync-qdevice connects again instead of exiting."""
 
 
 def problem_evidence(problem: LoggedProblem) -> Evidence:
@@ -172,7 +174,7 @@ def with_logged_reason(context: DiagnosisContext, finding: Finding) -> Finding:
         for node in context.nodes
         if (node.name in names or not names) and not node.is_frozen
         for problem in logged_problems(node)
-        if problem.program.startswith(_SYMPTOMS[finding.code]) and _can_explain(problem)
+        if problem.program.startswith(_SYMPTOMS[finding.code]) and _can_explain(problem, finding)
     ]
     if not problems:
         return finding
@@ -186,7 +188,9 @@ def with_logged_reason(context: DiagnosisContext, finding: Finding) -> Finding:
     )
 
 
-def _can_explain(problem: LoggedProblem) -> bool:
+def _can_explain(problem: LoggedProblem, finding: Finding) -> bool:
+    if finding.code == "qdevice-not-running" and problem.key in _RETRIED:
+        return False
     if _is_symptom(problem.message) or problem.key == "quorum-lost":
         return False
     return problem.is_ongoing or (problem.is_error and problem.age <= _MAX_REASON_AGE)
