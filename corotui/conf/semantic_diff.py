@@ -211,8 +211,9 @@ def _running_options(running: Mapping[str, str], after: Cmap, release: Version) 
 
 def _nodes(old: _Settings, new: _Settings, release: Version) -> Iterator[SettingChange]:
     knet = _is_knet(old, new, release)
-    old_nodes = {_identity(node): node for node in old.nodes}
-    new_nodes = {_identity(node): node for node in new.nodes}
+    by_id = _has_unique_ids(old.nodes) and _has_unique_ids(new.nodes)
+    old_nodes = {_identity(node, by_id=by_id): node for node in old.nodes}
+    new_nodes = {_identity(node, by_id=by_id): node for node in new.nodes}
     old_links = _links(old.nodes)
     new_links = _links(new.nodes)
     added = [node for key, node in new_nodes.items() if key not in old_nodes]
@@ -283,8 +284,13 @@ def _links(nodes: Sequence[ConfNode]) -> set[int]:
     return {link for node in nodes for link in node.addresses}
 
 
-def _identity(node: ConfNode) -> object:
-    if node.nodeid is not None:
+def _has_unique_ids(nodes: Sequence[ConfNode]) -> bool:
+    ids = [node.nodeid for node in nodes if node.nodeid is not None]
+    return len(ids) == len(set(ids))
+
+
+def _identity(node: ConfNode, *, by_id: bool) -> object:
+    if by_id and node.nodeid is not None:
         return node.nodeid
     return node.name or tuple(sorted(node.addresses.items()))
 

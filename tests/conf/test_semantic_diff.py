@@ -150,6 +150,13 @@ def test_apply_method_of_encryption_change_depends_on_secauth(old: str, new: str
     assert diff_documents(before, after, release=parse_version(version)).apply_method == needs
 
 
+@pytest.mark.parametrize("is_reversed", [False, True])
+def test_duplicate_nodeid_is_the_only_change(is_reversed: bool) -> None:
+    files = [VALID, conf(nodes=(node(1), node(2).replace("nodeid: 2", "nodeid: 1"), node(3)))]
+    old, new = reversed(files) if is_reversed else files
+    assert [change.what for change in diff_documents(parse(old), parse(new)).changes] == ["nodeid of node2"]
+
+
 def test_added_or_removed_nodeid_is_reported_as_set_or_unset() -> None:
     bare = conf(nodes=(node(1), node(2), node(3).replace("nodeid: 3", "")))
     (added,) = diff_documents(parse(bare), parse(VALID)).changes
