@@ -35,12 +35,17 @@ def practice(parser: Parser) -> None:
 
 
 def _tour(parser: Parser) -> Parser:
-    return parser.add_subcommand(
+    tour = parser.add_subcommand(
         "tour",
         summary="Take a guided tour of the console",
         description="Starts a practice cluster and guides you through setting it up, breaking it and fixing it.",
-        examples={"corotui practice tour": "Start the tour"},
+        examples={
+            "corotui practice tour": "Start the tour",
+            "corotui practice tour --pacemaker": "Start the tour with Pacemaker resources",
+        },
     )
+    _add_shape_options(tour)
+    return tour
 
 
 def _up(parser: Parser) -> Parser:
