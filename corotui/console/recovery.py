@@ -13,6 +13,7 @@ from corotui.console.session import Session
 from corotui.workflow.state import WorkflowState
 
 _OUTPUT_LINES = 8
+_KEYS = {"c": "continue", "x": "undo", "F": "forget"}
 
 
 def stop_gradually(console: Session, question: str, consequence: str) -> None:
@@ -44,7 +45,8 @@ def choose_recovery(console: Session) -> None:
             console.background.start(choices[key])
 
     title = state.interrupted if reboot is None else reboot.title
-    sheet = Sheet(f"{title} was interrupted", render, n="cancel", c="continue", x="undo", F="forget")
+    keys = {key: name for key, name in _KEYS.items() if name in _explanations(state)}
+    sheet = Sheet(f"{title} was interrupted", render, n="cancel", **keys)
     console.open_dialog(sheet, answered)
 
 
@@ -53,8 +55,7 @@ def _explanations(state: WorkflowState) -> dict[str, str]:
     if state.is_test_interrupted:
         return {
             "continue": "Remove the fault and bring the nodes back. No further case runs.",
-            "undo": "The same as continue.",
-            "forget": "End the test without changing any node, for example if a node is lost.",
+            "forget": "End the test without changing any node or writing a report. The fault ends by itself.",
         }
     if reboot is None:
         return {
