@@ -176,7 +176,7 @@ def test_qdevice_without_vote_warns_with_vote_counts() -> None:
     [finding] = ring.findings
     assert (finding.code, finding.severity) == ("qdevice-no-vote", Severity.WARNING)
     assert all(value in finding.what for value in ("10.77.1.4", "2 votes", "node1, node2"))
-    assert re.findall(r"\d+", finding.why) == ["3", "5", "3"]
+    assert re.findall(r"\w*\d+", finding.why) == ["node1", "3", "5", "3"]
     assert [(item.node, "registered" in item.text) for item in finding.evidence] == [("node1", True), ("node2", False)]
     assert "not voting" in finding.evidence[1].text
     # An unrelated rollout is not rolled back just because the quorum device is down.
