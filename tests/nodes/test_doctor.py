@@ -160,15 +160,24 @@ async def assert_no_faults(practice: PracticeCluster, shells: Shells) -> None:
     assert {finding.code for finding in found} <= {SLOW_NODE, TOOL_HUNG, RECENTLY_LOST}, found
 
 
+async def wait_until_stops_are_past(practice: PracticeCluster) -> None:
+    """Earlier tests stop the shared nodes, and the doctor rightly reports several stops within a minute."""
+    query = 'date -d "$(systemctl show corosync -p ActiveEnterTimestamp --value)" +%s'
+    started = max(int(inside(practice, node.name, query)) for node in practice.nodes)
+    await asyncio.sleep(max(0.0, started + 62 - time.time()))
+
+
 async def test_healthy_cluster_has_no_findings(ring: PracticeCluster) -> None:
     async with opened(ring) as shells:
         await wait_until_healthy(ring, shells)
+        await wait_until_stops_are_past(ring)
         await assert_no_faults(ring, shells)
 
 
 async def test_doctor_reports_only_transient_findings_after_restart(ring: PracticeCluster) -> None:
     async with opened(ring) as shells:
         await wait_until_healthy(ring, shells)
+        await wait_until_stops_are_past(ring)
         inside(ring, VICTIM, "systemctl restart corosync")
         found = (await examine(shells, cluster=Directory.open(ring.directory).read_cluster(), conf=None)).findings
         codes = {finding.code for finding in found} - {RECENTLY_LOST}
