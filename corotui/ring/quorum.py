@@ -92,7 +92,7 @@ def running_rules(views: Sequence[NodeView], node_count: int) -> QuorumRules:
         node_count=node_count,
         needed=max((view.quorum or 0 for view in counting), default=None),
         expected=max((view.expected_votes for view in views if view.expected_votes is not None), default=None),
-        device_votes=max(map(_device_votes, counting), default=0),
+        device_votes=min((votes for votes in map(_device_votes, counting) if votes), default=0),
         device_algorithm="" if device is None else device.algorithm,
         wait_for_all="WaitForAll" in flags,
         tie_breaker_node=preferred_node(views) if "AutoTieBreaker" in flags else "",

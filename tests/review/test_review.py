@@ -22,7 +22,7 @@ from corotui.review.failures import list_failures
 from corotui.review.model import FencingMethod
 from corotui.review.text import describe_failure
 from corotui.ring.model import LinkView, NodeView
-from corotui.ring.quorum import critical_members
+from corotui.ring.quorum import critical_members, running_rules
 from corotui.stack.model import Stack
 from corotui.stack.sbd import Sbd
 from tests.support.reviews import DB, DEVICE, cluster, node_facts, review
@@ -192,6 +192,11 @@ def test_only_the_node_with_the_vote_of_the_quorum_device_survives_alone(voter, 
     assert critical_members(ring) == [voter]
     (finding,) = [finding for finding in result.findings if finding.code == "failure-loses-quorum"]
     assert [remedy.title for remedy in finding.remedies] == ["restore the vote of the quorum device"]
+
+
+def test_lowest_vote_count_of_the_quorum_device_applies():
+    first, second = cluster(2, device=DEVICE).views
+    assert running_rules([first, replace(second, device=replace(DEVICE, votes=2))], 2).device_votes == 1
 
 
 def test_tie_breaker_saves_only_the_lowest_node():
