@@ -30,6 +30,7 @@ def choose_recovery(console: Session) -> None:
     """Prompt for the kind of recovery. Each kind shows its own plan afterwards."""
     state = console.state
     reboot = state.interrupted_reboot
+    explanations = _explanations(state)
     choices = {
         "c": partial(changes.recover, console),
         "x": partial(changes.recover, console, undo=True),
@@ -37,7 +38,7 @@ def choose_recovery(console: Session) -> None:
     }
 
     def render(context: RenderContext) -> list[Row]:
-        rows = [row for name, text in _explanations(state).items() for row in context.text(text, first=name.ljust(10))]
+        rows = [row for name, text in explanations.items() for row in context.text(text, first=name.ljust(10))]
         return sections([] if reboot is None else render_interruption(reboot, context, _OUTPUT_LINES), rows)
 
     def answered(key: str) -> None:
@@ -45,7 +46,7 @@ def choose_recovery(console: Session) -> None:
             console.background.start(choices[key])
 
     title = state.interrupted if reboot is None else reboot.title
-    keys = {key: name for key, name in _KEYS.items() if name in _explanations(state)}
+    keys = {key: name for key, name in _KEYS.items() if name in explanations}
     sheet = Sheet(f"{title} was interrupted", render, n="cancel", **keys)
     console.open_dialog(sheet, answered)
 
@@ -55,7 +56,7 @@ def _explanations(state: WorkflowState) -> dict[str, str]:
     if state.is_test_interrupted:
         return {
             "continue": "Remove the fault and bring the nodes back. No further case runs.",
-            "forget": "End the test without changing any node or writing a report. The fault ends by itself.",
+            "forget": "End the test without changing any node or writing a report. The fault ends automatically.",
         }
     if reboot is None:
         return {

@@ -52,11 +52,12 @@ from corotui.messages import start_reasons
 from corotui.ring import pmxcfs
 from corotui.ring.links import LINK_DOWN, LINK_MISSING
 from corotui.ring.membership import unchecked_findings
+from corotui.ring.qdevice import UNREACHABLE
 
 _MAX_EVIDENCE = 8
 _PACKET_CODES = frozenset({"silent-drop", LINK_DOWN, "path-mtu-small", PACKET_LOSS})
 _LINK_SYMPTOMS = (LINK_DOWN, PACKET_LOSS, SETTLING)
-_DEVICE_SYMPTOMS = (*qnetd.SYMPTOMS, "qnetd-unreached", "qnetd-unreachable")
+_DEVICE_SYMPTOMS = (*qnetd.SYMPTOMS, "qnetd-unreached", UNREACHABLE)
 _NO_CAUSE_CODES = frozenset({SETTLING, UNEXPLAINED})
 _PROBLEM_SEVERITIES = (Severity.ERROR, Severity.WARNING)
 _PROBE_CURRENT = 60.0
