@@ -29,7 +29,7 @@ _PUBLIC_PARAMETERS = re.compile(
 """The parameters that are known to hold no secret. All others are dropped."""
 _FENCING_OPTIONS = re.compile(r"pcmk_\w+|delay|timeout")
 _COLLECTIONS = ("group", "clone", "master", "bundle")
-_DEFAULT_TIMEOUT = 20.0  # seconds, for an action without a timeout
+DEFAULT_TIMEOUT = 20.0  # seconds, for an action without a timeout
 _SEPARATOR = re.compile(r"[\s,;]+")
 _MAP_ENTRY = re.compile(r"(?:\\.|[^\s;])+")
 _MAP_PART = re.compile(r"((?:\\.|[^\\:=])*+)([:=]?)")
@@ -46,6 +46,8 @@ class Primitive:
     """All parameters, including passwords."""
     is_undecided: bool = False
     """True if a parameter depends on a rule that could not be evaluated."""
+    operations: Sequence[Mapping[str, str]] = ()
+    """The settings of each configured operation, without the operation defaults."""
 
 
 def read_primitives(root: ET.Element, sets: PairSets) -> Iterator[Primitive]:
@@ -66,9 +68,10 @@ def read_primitives(root: ET.Element, sets: PairSets) -> Iterator[Primitive]:
         elif element.tag == "primitive":
             agent = ":".join(filter(None, (attribute_of(sources[-1], part) for part in ("class", "provider", "type"))))
             parameters = _values(sets, sources, "instance_attributes")
-            config = _config(sets, sources, meta, parameters, action_defaults)
+            operations = list(_operations(sets, sources))
+            config = _config(sets, sources, meta, parameters, [action_defaults | item for item in operations])
             is_undecided = any(sets.undecided(source.findall("instance_attributes")) for source in sources)
-            yield Primitive(name, agent, replace(config, agent=agent), parameters, is_undecided)
+            yield Primitive(name, agent, replace(config, agent=agent), parameters, is_undecided, operations)
 
 
 def _values(sets: PairSets, sources: Sequence[ET.Element], tag: str) -> dict[str, str]:
@@ -109,12 +112,8 @@ def _config(
     sources: Sequence[ET.Element],
     meta: Mapping[str, Setting],
     parameters: Mapping[str, str],
-    action_defaults: Mapping[str, str],
+    actions: Sequence[Mapping[str, str]],
 ) -> ResourceConfig:
-    actions: list[dict[str, str]] = []
-    for source in sources:
-        for operations in source.findall("operations"):
-            actions += [_action(sets, action, action_defaults) for action in sets.resolve(operations)]
     monitors = list(filter(_is_recurring_monitor, actions))
     public = {}
     for name, value in parameters.items():
@@ -131,8 +130,11 @@ def _config(
     )
 
 
-def _action(sets: PairSets, action: ET.Element, defaults: Mapping[str, str]) -> dict[str, str]:
-    return {**defaults, **sets.values(action.findall("meta_attributes")), **action.attrib}
+def _operations(sets: PairSets, sources: Sequence[ET.Element]) -> Iterator[dict[str, str]]:
+    for source in sources:
+        for operations in source.findall("operations"):
+            for operation in sets.resolve(operations):
+                yield sets.values(operation.findall("meta_attributes")) | operation.attrib
 
 
 def _is_recurring_monitor(action: Mapping[str, str]) -> bool:
@@ -145,7 +147,7 @@ def _interval(monitor: Mapping[str, str]) -> float:
 
 
 def _detection_seconds(monitor: Mapping[str, str]) -> float:
-    return _interval(monitor) + (parse_seconds(monitor.get("timeout")) or _DEFAULT_TIMEOUT)
+    return _interval(monitor) + (parse_seconds(monitor.get("timeout")) or DEFAULT_TIMEOUT)
 
 
 def read_group_dependencies(root: ET.Element, sets: PairSets) -> Iterator[Dependency]:

@@ -92,6 +92,12 @@ class CibCopy:
         """The configuration, and the parts of the status that decide where resources run."""
         return _read_cib(self.root, self.history, time.time())
 
+    @cached_property
+    def configured_operations(self) -> Mapping[str, Sequence[Mapping[str, str]]]:
+        """The settings of each operation of each primitive, without the operation defaults."""
+        primitives = read_primitives(self.root, PairSets(self.root, time.time()))
+        return {primitive.name: primitive.operations for primitive in primitives}
+
     @property
     def decisive_attributes(self) -> tuple[NodeAttribute, ...]:
         """The transient attributes that decide where resources run: promotion scores, and those that rules use."""

@@ -53,6 +53,8 @@ class ActionResult:
     """The final state, or None if it is unknown."""
     abandoned: str = ""
     """What the action was waiting for when the operator ended the wait."""
+    timed_out: str = ""
+    """A sentence with the operations that Pacemaker did not finish in time."""
 
     @property
     def is_as_planned(self) -> bool:
@@ -111,6 +113,7 @@ def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:
     else:
         status = RolloutStatus.FAILED
         sentences += map(_error_sentence, result.errors)
+        sentences.append(result.timed_out)
         sentences += _describe_differences(result)
         sentences += _describe_places(plan, result)
         sentences.append(_describe_setting(plan, result))

@@ -81,6 +81,7 @@ class ActionRun:
             is_disturbed=supervisor.is_disturbed,
             outages=supervisor.downtime.latest if supervisor.is_disturbed else supervisor.downtime.ongoing,
             state=None if supervisor.is_blind or supervisor.last is None else supervisor.last.state,
+            timed_out=supervisor.waits.timed_out,
             abandoned=supervisor.waits.abandoned,
         )
         return describe_result(self._plan, result)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Collection
 
 from corotui.cluster.events import EventSink, Note
 from corotui.cluster.phrasing import format_list
@@ -11,10 +12,14 @@ from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import simulate
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.deviations import Deviation, DeviationKind, Sample
+from corotui.rollout.execute.deadline import ProgressDeadline
+from corotui.rollout.execute.waits import Waits
 from corotui.ssh.fanout import Shells
 
 _STALLED_AFTER = 2.0
 """Seconds for which a shutdown must make no progress before it is simulated."""
+_SHUTDOWN_SLACK = 90.0
+"""Seconds by which an operation may outlast its timeout before it counts as blocking a shutdown."""
 _VERBS = {
     "start": "starting",
     "stop": "stopping",
@@ -28,7 +33,9 @@ _MAX_NAMES = 6
 class ActionWatch:
     """Follows Pacemaker's actions through successive samples."""
 
-    def __init__(self, assumed: Assumptions, shells: Shells, report: EventSink) -> None:
+    def __init__(self, assumed: Assumptions, shells: Shells, report: EventSink, waits: Waits) -> None:
+        self._waits = waits
+        self._deadline: ProgressDeadline | None = None
         self._assumed = assumed
         self._shells = shells
         self._report = report
@@ -48,7 +55,27 @@ class ActionWatch:
             listed = format_list(names, most=_MAX_NAMES)
             self._report(Note(text=f"Pacemaker is {_VERBS[task]} {listed} on {self._assumed.own_name(node)}."))
 
-    async def blocked_shutdowns(self, sample: Sample) -> list[Deviation]:
+    async def blocked_shutdowns(self, sample: Sample, away: Collection[str]) -> list[Deviation]:
+        """Return the shutdowns that cannot finish on `away`, the nodes that the change has taken down."""
+        blocked = self._overdue_shutdowns(sample, away) or await self._idle_shutdowns(sample)
+        return [deviation for deviation in blocked if deviation.nodes[0] in away]
+
+    def _overdue_shutdowns(self, sample: Sample, away: Collection[str]) -> list[Deviation]:
+        """Return the shutdowns that wait for an operation which hangs, or which Pacemaker keeps repeating."""
+        stopping = [self._assumed.own_name(node.name) for node in sample.state.members if node.shutting_down]
+        if set(stopping).isdisjoint(away):
+            self._deadline = None
+            return []
+        if self._deadline is None:
+            self._deadline = ProgressDeadline(self._waits, _SHUTDOWN_SLACK)
+        self._deadline.update(sample.state, sample.cib)
+        awaited = self._deadline.awaited
+        if not awaited or not self._deadline.has_expired():
+            return []
+        subject = awaited[0].resource or awaited[0].node
+        return [Deviation(DeviationKind.SHUTDOWN_BLOCKED, subject, (name,)) for name in stopping]
+
+    async def _idle_shutdowns(self, sample: Sample) -> list[Deviation]:
         """Return the shutdowns that make no progress, and for which a simulation finds no further action."""
         is_stopping = any(node.shutting_down for node in sample.state.members)
         is_busy = sample.cib.history.has_pending_operations or bool(sample.state.pending_fencing)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
@@ -14,13 +15,13 @@ from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulation, simulate
+from corotui.rollout.execute.deadline import ProgressDeadline
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.waits import HaltedError, Waits
 from corotui.rollout.expectation import Expectation, unannounced_interruptions
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import NodePlan, ServiceAction
-from corotui.rollout.node import service
-from corotui.ssh.fanout import Shells, attempts
+from corotui.ssh.fanout import Shells
 
 IDLE_LIMIT = 90.0
 """How long to wait for Pacemaker while no resource agent is running, in seconds. An agent may need several monitor
@@ -72,23 +73,23 @@ async def observe_first(shells: Shells, names: Sequence[str], scenario: Scenario
 
 
 def observations(run: RolloutRun, scenario: Scenario) -> AsyncIterator[Observation | None]:
-    """Yield the observations of a rollout until Pacemaker has been idle for IDLE_LIMIT seconds."""
+    """Yield the observations of a rollout until their `ProgressDeadline`."""
     return observations_until_idle(partial(observe, run, scenario), run.supervisor.waits, PAUSE)
 
 
 async def observations_until_idle(
     query: Callable[[], Awaitable[Observation | None]], waits: Waits, pause: float
 ) -> AsyncIterator[Observation | None]:
-    """Yield the results of `query` until no resource agent has run for IDLE_LIMIT seconds."""
-    deadline = time.monotonic() + IDLE_LIMIT
-    async for _ in attempts(service.STOP_LIMIT, pause):
+    """Yield the results of `query` until their `ProgressDeadline`."""
+    deadline = ProgressDeadline(waits, IDLE_LIMIT)
+    while True:
         observation = await query()
+        if observation is not None:
+            deadline.update(observation.simulation.before, observation.cib)
         yield observation
-        if observation is not None and observation.cib.history.has_pending_operations:
-            deadline = time.monotonic() + IDLE_LIMIT
-            waits.extend(IDLE_LIMIT)
-        if time.monotonic() >= deadline:
+        if deadline.has_expired():
             return
+        await asyncio.sleep(pause)
 
 
 class AttributeWait:

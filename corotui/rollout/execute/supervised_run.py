@@ -158,7 +158,10 @@ def _findings(run: RolloutRun) -> list[str]:
     sentences = describe_downtime(outages, state)
     if supervisor.deviations and supervisor.is_blind:
         sentences.append("The current state of the services is unknown.")
-    return [*sentences, *describe_deviations(supervisor.deviations)]
+    sentences += describe_deviations(supervisor.deviations)
+    if supervisor.waits.timed_out:
+        sentences.append(supervisor.waits.timed_out)
+    return sentences
 
 
 def _reported(run: RolloutRun, outcome: Outcome, hold: Hold | None) -> Outcome:

@@ -98,7 +98,7 @@ class Supervisor:
         self._witnesses = Witnesses(self.shells)
         self._checks = InstanceChecks(self.shells, assumed, lambda name: name not in self.away)
         self._maintenance = None if assumed.pacemaker is None else assumed.pacemaker.maintenance
-        self._actions = ActionWatch(assumed, self.shells, report)
+        self._actions = ActionWatch(assumed, self.shells, report, self.waits)
         self._taken_down_at = time.time()
         self._phase = 0  # counts the changes of what is expected; a query that overlaps one is discarded
         self._ring_suspects: set[Deviation] = set()
@@ -341,7 +341,7 @@ class Supervisor:
     async def _detect_blocked_shutdown(self, sample: Sample) -> None:
         if self.shutdown_blocked.is_set():
             return
-        blocked = [found for found in await self._actions.blocked_shutdowns(sample) if found.nodes[0] in self.away]
+        blocked = await self._actions.blocked_shutdowns(sample, self.away)
         if blocked:
             self.record(blocked)
             self.shutdown_blocked.set()

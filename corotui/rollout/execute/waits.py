@@ -18,7 +18,7 @@ T = TypeVar("T")
 GRACE = 8.0
 """Seconds for which each wait continues after Ctrl+C. That is usually enough to bring a node back."""
 _PAUSE = 0.2
-_EXTENSION_STEP = 5.0
+_SMALLEST_CHANGE = 5.0  # seconds, of a displayed timeout
 
 
 class HaltedError(WorkError):
@@ -35,17 +35,19 @@ class Waits:
         self._active: list[Waiting] = []
         self.abandoned = ""
         """What the change was waiting for when the operator's interruption ended a wait, or ""."""
+        self.timed_out = ""
+        """A sentence with the operations that Pacemaker had not finished at the deadline of a wait, or ""."""
 
     def ignore_earlier_interruptions(self) -> None:
         """Let the following waits run until the operator interrupts again."""
         self._ignored = len(self._stop.interruptions)
         self.abandoned = ""
 
-    def extend(self, seconds: float) -> None:
-        """Report that the current wait may take this much longer from now, because the work makes progress."""
+    def set_remaining(self, seconds: float) -> None:
+        """Report that the current wait times out in this many seconds."""
         for waiting in self._active[-1:]:
             limit = time.time() - waiting.at + seconds
-            if limit > (waiting.limit or 0.0) + _EXTENSION_STEP:
+            if abs(limit - (waiting.limit or 0.0)) > _SMALLEST_CHANGE:
                 self._active[-1] = replace(waiting, limit=limit)
                 self._report(self._active[-1])
 
