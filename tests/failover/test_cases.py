@@ -21,6 +21,7 @@ from corotui.rollout.reboot.access import AccessPath
 from corotui.rollout.reboot.model import NodeCycle, ServiceMove
 from corotui.stack.consequences import Reset, ResetReason
 from tests.support import reviews
+from tests.support.changing_rings import healthy_ring, linked, ring
 from tests.support.cibs import STATEFUL, cib, device, primitive, promotable
 
 DB = primitive("db")
@@ -194,3 +195,16 @@ def test_device_that_has_failed_is_not_mistaken_for_missing_fencing() -> None:
     assert [refusals.has_failed_device(item) for item in (survey, failed)] == [False, True]
     advice = [next(refusals.refuse_cases(planned(item, FailoverCase.ISOLATE), item)) for item in (survey, failed)]
     assert advice[0].next_step != advice[1].next_step
+
+
+def test_degraded_cluster_is_refused_without_an_override() -> None:
+    survey = surveyed()
+    healthy = replace(survey, evidence=replace(survey.evidence, ring=healthy_ring(), facts={}))
+    assert list(refusals.refuse_cluster(healthy)) == []
+    link_down = ring(linked("node1", (1, "node2")), linked("node2", (1, "node1")), linked("node3"))
+    for degraded in (
+        replace(healthy, evidence=replace(healthy.evidence, ring=link_down)),
+        replace(healthy, sample=replace(survey.sample, state=replace(survey.sample.state, maintenance=True))),
+        replace(healthy, sample=None),
+    ):
+        assert [(item.code, item.override) for item in refusals.refuse_cluster(degraded)] == [("degraded", None)]

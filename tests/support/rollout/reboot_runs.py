@@ -1,0 +1,35 @@
+"""A reboot in progress without a journal or locks, for tests of single steps."""
+
+from __future__ import annotations
+
+from unittest.mock import AsyncMock, Mock
+
+from corotui.ring.expected import ExpectedRing
+from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.reboot.cycle_run import CycleContext, NodeAccess
+from corotui.rollout.reboot.model import NodeCycle, RebootPlan, RebootRequest
+from corotui.rollout.reboot.record import NodeProgress, RebootRecord
+from corotui.rollout.reboot.run import RebootRun
+from corotui.ssh.fanout import Shells, StopRequest
+from tests.support.fake_shell import FakeShell, always
+from tests.support.rollout.plan_builder import NAMES
+
+EXPECTED = ExpectedRing(NAMES, dict(enumerate(NAMES, 1)))
+
+
+def cycle_context() -> CycleContext:
+    """Return the context of three nodes that answer every command with their boot state."""
+    shells = Shells({name: FakeShell(always(f"Boot=new\nMachine={name}\n".encode()), name) for name in NAMES})
+    access = NodeAccess(shells, AsyncMock(), AsyncMock())
+    return CycleContext(JournaledRun(shells, Mock()), access, Mock(ensure=AsyncMock()), StopRequest())
+
+
+def record_of(cycle: NodeCycle, *progress: NodeProgress) -> RebootRecord:
+    """Return the record of a reboot of one node, which does not wait for a healthy cluster."""
+    return RebootRecord(RebootRequest(check_timeout=0), "job", "db", "", 0, (cycle,), nodes=progress)
+
+
+def reboot_run(cycle: NodeCycle, *progress: NodeProgress, assumed: Assumptions = NO_ASSUMPTIONS) -> RebootRun:
+    record = record_of(cycle, *progress)
+    return RebootRun(RebootPlan(record.request, assumed=assumed, expected_ring=EXPECTED), record, cycle_context())
