@@ -236,9 +236,9 @@ class Supervisor:
 
     async def check_members(self) -> bool:
         """Query only corosync. True if no deviation has been recorded."""
-        if not self.deviations and self.assumed.members:
+        if not self.is_disturbed and self.assumed.members:
             await self._query_members()
-        if not self.deviations and self._ring_suspects:
+        if not self.is_disturbed and self._ring_suspects:
             await self._query_members()
         return await self.check_latest()
 
