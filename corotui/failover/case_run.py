@@ -194,7 +194,7 @@ class CaseRun:
         run = restoration.run
         case = self._case
         async with run.step(CaseStep.RESTORE, "") as step:
-            if watch.runs_despite_fencing and case.moves:
+            if watch.runs_despite_fencing:
                 await self._reboot_survivor(watch, run)
             elif not self._is_observed and case.case is not FailoverCase.FENCE:
                 await restoration.wait_for_pacemaker()
@@ -209,9 +209,12 @@ class CaseRun:
             step.detail = f"{case.target} is back" if case.case.resets_node else "removed the fault"
 
     async def _reboot_survivor(self, watch: CaseWatch, run: CycleRun) -> None:
-        """The other nodes start the target's services, because they count it as fenced."""
+        """The other nodes count the target as fenced, so they start its services and take over its locks.
+
+        That is also unsafe if no service moves: they replay the journal of a file system that it still has mounted.
+        """
         target = self._case.target
-        self._test.note(f"corotui reboots {target}, so that no service runs twice.", is_warning=True)
+        self._test.note(f"corotui reboots {target}, because the other nodes count it as fenced.", is_warning=True)
         await faults.force_reboot(run.shell(target))
         cycle = next(cycle for cycle in self._test.record.cycles if cycle.node == target)
         find_old_boot = partial(ReturningNode(run, cycle).find_old_boot, watch.boots_of(target).before)
