@@ -20,6 +20,8 @@ class Election:
     """For each value of the mode parameter, the values of the node attribute with which a standby can be elected."""
     attribute: str
     """The name of the node attribute, in which {} stands for the resource ID."""
+    replicating: str
+    """The prefix of the attribute's values for a standby that follows the primary, whether it can be elected or not."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +73,12 @@ class AgentTraits:
         states = self.election.candidates.get(parameters.get(self.election.mode_parameter, ""), ())
         return attributes.get(self.election.attribute.format(resource)) in states
 
+    def is_replicating(self, resource: str, attributes: Mapping[str, str]) -> bool:
+        """True if these node attributes show that a standby follows the primary, whatever its score is."""
+        if self.election is None:
+            return False
+        return attributes.get(self.election.attribute.format(resource), "").startswith(self.election.replicating)
+
     def is_safe_score(self, score: int, parameters: Mapping[str, str]) -> bool:
         """False if an instance with this score has no current data of its own."""
         levels = self.score_levels
@@ -99,6 +107,7 @@ _AGENTS = {
             "rep_mode",
             {"sync": ("STREAMING|SYNC", "LATEST"), "async": ("STREAMING|SYNC", "STREAMING|ASYNC", "LATEST")},
             "{}-data-status",
+            "STREAMING|",
         ),
         synchronous_mode=("rep_mode", "sync"),
     ),

@@ -7,6 +7,7 @@ need a simulation, which the review and the doctor run.
 from __future__ import annotations
 
 from dataclasses import replace
+from enum import Enum, auto
 
 from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.cib import Cib
@@ -15,6 +16,16 @@ from corotui.pacemaker.resource_config import COMMAND_CONSTRAINTS, Location
 from corotui.pacemaker.services import is_connection
 from corotui.pacemaker.status import Ban, Pacemaker, PacemakerNode
 from corotui.pacemaker.values import INFINITY, is_true
+
+
+class _Fitness(Enum):
+    """What an agent reports about an unpromoted instance."""
+
+    PROMOTABLE = auto()
+    RESERVE = auto()
+    """The instance replicates, and the agent makes it promotable once it is needed, as pgsql does."""
+    UNFIT = auto()
+    UNSCORED = auto()
 
 
 def with_redundancy(state: Pacemaker, cib: Cib | None) -> Pacemaker:
@@ -43,6 +54,12 @@ def promotable_standbys(state: Pacemaker, cib: Cib) -> dict[str, tuple[str, ...]
     """Return the nodes whose unpromoted instance could be promoted now, for each promotable resource."""
     placement = _Placement(state, cib)
     return {item.name: placement.promotable_standbys(item) for item in state.resources if item.needs_promotion}
+
+
+def unfit_standbys(state: Pacemaker, cib: Cib, resource: Resource) -> list[str]:
+    """Return the nodes whose unpromoted instance lacks the primary's data, according to its agent."""
+    placement = _Placement(state, cib)
+    return [node for node in resource.working if node not in resource.promoted and placement.is_unfit(resource, node)]
 
 
 class _Placement:
@@ -122,13 +139,35 @@ class _Placement:
         """True if the instance on this node could be promoted."""
         if any(ban.node == node for ban in self._bans_of(resource)):
             return False
+        fitness = self._fitness(resource, node)
+        if fitness is _Fitness.UNSCORED:
+            return self._may_have_other_score(resource)
+        return fitness is _Fitness.PROMOTABLE
+
+    def is_unfit(self, resource: Resource, node: str) -> bool:
+        """True if the agent rejects the instance on this node. A ban is an operator's decision, and not a fault."""
+        fitness = self._fitness(resource, node)
+        if fitness is not _Fitness.UNSCORED:
+            return fitness is _Fitness.UNFIT
+        if all(self._cib.promotion_score(resource.name, other) is None for other in resource.working):
+            return False  # the agent sets no scores on these nodes
+        # The known agents give each healthy standby a score.
+        return traits_of(resource.agent).is_known or not self._may_have_other_score(resource)
+
+    def _fitness(self, resource: Resource, node: str) -> _Fitness:
         traits = traits_of(resource.agent)
         parameters = self._cib.config(resource.name).parameters
-        if traits.is_electable(resource.name, parameters, self._cib.attributes.get(node, {})):
-            return True
+        attributes = self._cib.attributes.get(node, {})
         score = self._cib.promotion_score(resource.name, node)
-        if score is not None:
-            return score >= 0 and traits.is_safe_score(score, parameters)
-        # The score can also come from a constraint, another member of the group, or the host of a container.
+        if traits.is_electable(resource.name, parameters, attributes):
+            return _Fitness.PROMOTABLE
+        if score is not None and score >= 0 and traits.is_safe_score(score, parameters):
+            return _Fitness.PROMOTABLE
+        if traits.is_replicating(resource.name, attributes):
+            return _Fitness.RESERVE
+        return _Fitness.UNSCORED if score is None else _Fitness.UNFIT
+
+    def _may_have_other_score(self, resource: Resource) -> bool:
+        """True if a score can come from a constraint, another member of the group, or the host of a container."""
         has_location = any(location.for_promotion or location.score > 0 for location in self._locations_of(resource))
         return has_location or len(resource.parents) > 1 or self._is_in_container(resource)

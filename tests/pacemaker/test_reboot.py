@@ -18,13 +18,16 @@ from corotui.rollout.reboot.scores import Probation, lasting_scores, unconfirmed
 from tests.support.cibs import (
     PAF,
     PAF_CONSTRAINTS,
+    STATEFUL,
     Tools,
     ban,
     cib,
     clone,
+    element,
     pairs,
     prefer,
     primitive,
+    promotable,
     scores,
     with_result,
 )
@@ -103,6 +106,40 @@ async def test_standby_with_a_negative_score_makes_the_cluster_degraded(tools: T
     found = await problems(tools, database(tools, 1001, 1000, -1000))
     assert found == [HealthProblem(HealthKind.STANDBY_UNFIT, "db", "node3")]
     assert [refusal.flag for refusal in refusals.refuse_problems(found)] == ["--allow-finding degraded"]
+
+
+@newest_only
+@pytest.mark.parametrize(
+    ("status", "unfit"),
+    [
+        ("STREAMING|ASYNC", []),
+        ("STREAMING|POTENTIAL", []),
+        ("DISCONNECT", ["node3"]),
+        ("CATCHUP|ASYNC", ["node3"]),
+        ("", ["node3"]),
+    ],
+)
+async def test_pgsql_standby_is_unfit_unless_it_streams(tools: Tools, status: str, unfit: list[str]) -> None:
+    attributes = {
+        "node1": {"master-db": 1000, "db-data-status": "LATEST"},
+        "node2": {"master-db": 100, "db-data-status": "STREAMING|SYNC"},
+        "node3": {"master-db": "-INFINITY", "db-data-status": status},
+    }
+    text = tools.started(cib(promotable("ocf:heartbeat:pgsql", {"rep_mode": "sync"}), attributes=attributes), 2)
+    assert await problems(tools, text) == [HealthProblem(HealthKind.STANDBY_UNFIT, "db", node) for node in unfit]
+
+
+@newest_only
+@pytest.mark.parametrize("constraints", ["", prefer("db-clone", "node1")], ids=["plain", "preferred-node"])
+async def test_standby_that_its_agent_has_not_scored_is_unfit(tools: Tools, constraints: str) -> None:
+    text = tools.started(cib(promotable(STATEFUL), constraints, attributes=scores(10, 5)), 2)
+    assert await problems(tools, text) == [HealthProblem(HealthKind.STANDBY_UNFIT, "db", "node3")]
+
+
+@newest_only
+async def test_standbys_of_an_agent_without_scores_are_fit(tools: Tools) -> None:
+    location = element("rsc_location", rsc="db-clone", node="node1", role="Promoted", score=100)
+    assert await problems(tools, tools.started(cib(promotable("ocf:local:db"), location), 2)) == []
 
 
 def test_score_from_before_the_reboot_counts_only_after_a_monitor_or_a_change() -> None:

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from corotui.cluster.finding import Severity
-from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.redundancy import unfit_standbys
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import Pacemaker
@@ -149,7 +149,7 @@ def _instance_problems(resource: Resource, state: Pacemaker, cib: Cib) -> Iterat
                 yield HealthProblem(HealthKind.INSTANCE_MISSING, name, member.name, text)
     if not resource.needs_promotion:
         return
-    unfit = _unfit_standbys(resource, cib)
+    unfit = unfit_standbys(state, cib, resource)
     for node in unfit:
         text = f"the standby of {name} on {node} is not fit for promotion"
         yield HealthProblem(HealthKind.STANDBY_UNFIT, name, node, text)
@@ -160,19 +160,3 @@ def _instance_problems(resource: Resource, state: Pacemaker, cib: Cib) -> Iterat
 def _hosts(resource: Resource, state: Pacemaker) -> list[str]:
     hosts = state.container_hosts
     return [hosts[node] for node in resource.nodes if node in hosts]
-
-
-def _unfit_standbys(resource: Resource, cib: Cib) -> list[str]:
-    """Return the standbys whose score shows that they lack the primary's data."""
-    traits = traits_of(resource.agent)
-    if traits.election is not None:
-        return []  # such an agent keeps healthy standbys at a negative score
-    parameters = cib.config(resource.name).parameters
-    unfit = []
-    for node in resource.working:
-        score = cib.promotion_score(resource.name, node)
-        if node in resource.promoted or score is None:
-            continue
-        if score < 0 or not traits.is_safe_score(score, parameters):
-            unfit.append(node)
-    return unfit
