@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock
@@ -14,7 +15,7 @@ from corotui.fencing import query
 from corotui.fencing.runner import AgentReply
 from corotui.pacemaker.cib_update import PATCH_COMMAND, make_patch
 from corotui.pacemaker.cib_xml import CibCopy
-from corotui.pacemaker.fence_edit import FenceEdit, read_device, with_fence_edit
+from corotui.pacemaker.fence_edit import DeviceDefinition, FenceEdit, read_device, with_fence_edit
 from corotui.rollout.fencing import agents
 from corotui.rollout.fencing import run as fencing_run
 from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY
@@ -85,6 +86,18 @@ def state(cluster: Machines, pacemaker: FilePacemaker) -> tuple[list[str], bool,
     return [item.name for item in config.devices], config.is_fencing_enabled, scripts
 
 
+def interrupt_after_update(run: CommandLine, cluster: Machines, *words: str) -> None:
+    """Run a change that loses its connection after its first update of the CIB."""
+    cluster["node1"].lost_after = PATCH_COMMAND
+    run(*words, "--yes", code=1)
+    cluster["node1"].lost_after = ""
+    cluster["node1"].lost = False
+
+
+def edit_by_hand(pacemaker: FilePacemaker, edit: FenceEdit) -> None:
+    pacemaker.path.write_bytes(with_fence_edit(pacemaker.cib, edit).xml)
+
+
 @newest_only
 def test_devices_are_added_changed_and_removed(
     run: CommandLine, cluster: Machines, pacemaker: FilePacemaker, tmp_path: Path
@@ -149,13 +162,46 @@ def test_lost_connection_after_the_update_is_recovered(
     flags: tuple[str, ...],
     result: object,
 ) -> None:
-    cluster["node1"].lost_after = PATCH_COMMAND
-    run(*ADD, password_file(tmp_path), "--yes", code=1)
+    interrupt_after_update(run, cluster, *ADD, password_file(tmp_path))
     assert (state(cluster, pacemaker), bool(cluster.interrupted)) == ((DEVICES, False, {"password.1.sh"}), True)
-    cluster["node1"].lost_after = ""
-    cluster["node1"].lost = False
     run("recover", "--yes", *flags)
     assert (state(cluster, pacemaker), cluster.interrupted) == (result, "")
+
+
+@newest_only
+@pytest.mark.parametrize("edit", ["address", "deletion"])
+def test_addition_whose_device_was_edited_meanwhile_is_not_finished_but_can_be_rolled_back(
+    run: CommandLine, cluster: Machines, pacemaker: FilePacemaker, tmp_path: Path, edit: str
+) -> None:
+    interrupt_after_update(run, cluster, *ADD, password_file(tmp_path))
+    added = read_device(pacemaker.cib, DEVICES[0])
+    corrected = replace(added, parameters={**added.parameters, "ip": "10.9.0.9"})
+    edit_by_hand(pacemaker, FenceEdit((corrected,)) if edit == "address" else FenceEdit(removes=(added.name,)))
+    assert refusal_codes(run, "recover") == ["fence-devices-edited"]
+    run("recover", "--undo")
+    assert (state(cluster, pacemaker), cluster.interrupted) == (([], False, set()), "")
+
+
+@newest_only
+def test_removal_is_not_reported_as_rolled_back_if_fencing_was_enabled_again(
+    run: CommandLine, cluster: Machines, pacemaker: FilePacemaker, tmp_path: Path
+) -> None:
+    run(*ADD, password_file(tmp_path), "--yes")
+    interrupt_after_update(run, cluster, "fencing", "remove", DEVICES[0], "--disable-fencing")
+    edit_by_hand(pacemaker, FenceEdit(enables=True))
+    assert refusal_codes(run, "recover") == ["fence-devices-edited"]
+    assert refusal_codes(run, "recover", "--undo") == ["no-rollback"]
+
+
+@newest_only
+def test_addition_that_has_not_reached_the_cib_is_closed_without_disabling_fencing(
+    run: CommandLine, cluster: Machines, pacemaker: FilePacemaker, tmp_path: Path
+) -> None:
+    pacemaker.before_changes("exit 124")
+    run(*ADD, password_file(tmp_path), "--yes", code=1)
+    edit_by_hand(pacemaker, FenceEdit((DeviceDefinition("other", "fence_bmc"),), enables=True))
+    run("recover", "--undo")
+    assert (state(cluster, pacemaker), cluster.interrupted) == ((["other"], True, set()), "")
 
 
 @newest_only

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 
+from corotui.cluster.commands import command
 from corotui.cluster.events import EventSink
 from corotui.cluster.phrasing import format_list
 from corotui.directory.directory import Directory
@@ -14,6 +15,7 @@ from corotui.rollout.approval import Approved, verify
 from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.fencing.addition import describe_unused
+from corotui.rollout.fencing.leftovers import describe_configuration, differing_devices
 from corotui.rollout.fencing.model import DEVICES, ENABLE, FencingPlan, FencingStep
 from corotui.rollout.fencing.record import FencingRecord, read_fencing_record
 from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, RemoveDevicesRequest
@@ -37,7 +39,11 @@ class InterruptedFencing:
     run_id: int
     title: str
     record: FencingRecord
-    is_rolling_back: bool = False
+    begun_steps: frozenset[str] = frozenset()
+
+    @property
+    def is_rolling_back(self) -> bool:
+        return UNDO in self.begun_steps
 
     @property
     def request(self) -> FencingRequest:
@@ -54,7 +60,8 @@ def interrupted_fencing(directory: Directory) -> InterruptedFencing | None:
         record = None if run is None else read_fencing_record(run.plan)
         if run is None or record is None:
             return None
-        return InterruptedFencing(run.id, run.title, record, journal.step_began(run.id, UNDO))
+        begun_steps = frozenset(entry.step for entry in journal.entries(run.id))
+        return InterruptedFencing(run.id, run.title, record, begun_steps)
 
 
 async def plan_fencing_recovery(
@@ -64,19 +71,21 @@ async def plan_fencing_recovery(
 
     A change that has not reached the CIB is always rolled back, because its passwords may not be on the nodes.
     """
-    edits = change.record.edits
     rolls_back = undo or change.is_rolling_back
     if isinstance(scene, Refusal):
         plan = FencingPlan(change.request, failed_checks=(scene,))
     else:
-        has_begun = bool(edits) and _is_in_effect(edits[0], scene.cib)
-        rolls_back = rolls_back or not has_begun
-        if not has_begun:
+        if not _has_traces(change, scene.cib):
+            rolls_back = True
             plan = FencingPlan(
                 change.request, ("Close it. The CIB does not have the change.",), "The CIB was not changed."
             )
+        elif rolls_back:
+            plan = _rollback(change, scene)
+        elif _is_in_effect(change.record.edits[0], scene.cib):
+            plan = _rest(change, scene)
         else:
-            plan = _rollback(change, scene) if rolls_back else _rest(change, scene)
+            plan = FencingPlan(change.request, failed_checks=(_refuse_edited(change, scene.cib),))
         plan = await with_simulation(plan, scene)
         plan = replace(plan, summary=(*plan.summary, *describe_unused(plan.unused_scripts)))
     checks = [replace(check, next_step=f"{check.next_step} {_CLOSE_INSTEAD}".lstrip()) for check in plan.failed_checks]
@@ -92,13 +101,35 @@ async def plan_fencing_recovery(
     )
 
 
+def _has_traces(change: InterruptedFencing, cib: CibCopy) -> bool:
+    """True if the CIB may have any part of the change. Someone may have edited the other parts since."""
+    record = change.record
+    if change.begun_steps.isdisjoint((DEVICES, ENABLE)):
+        return False
+    if record.inverse is None:  # a removal
+        (edit,) = record.edits
+        present = {device.name for device in cib.config.devices}
+        return not present.issuperset(edit.removes) or edit.enables == cib.config.is_fencing_enabled
+    if ENABLE in change.begun_steps and cib.config.is_fencing_enabled:
+        return True
+    return bool(differing_devices(record.inverse, cib))
+
+
 def _is_in_effect(edit: FenceEdit, cib: CibCopy) -> bool:
-    for device in edit.writes:
-        present = read_device(cib, device.name)
-        if present is None or present.parameters != device.parameters:
-            return False
-    is_removed = not any(device.name in edit.removes for device in cib.config.devices)
-    return is_removed and edit.enables in (None, cib.config.is_fencing_enabled)
+    return not differing_devices(edit, cib) and edit.enables in (None, cib.config.is_fencing_enabled)
+
+
+def _refuse_edited(change: InterruptedFencing, cib: CibCopy) -> Refusal:
+    """Finishing would either overwrite the other edit, or enable fencing with devices that no node has tested."""
+    what = (
+        f"{change.title} cannot be finished, because someone has edited the fencing configuration since. "
+        f"In the CIB, {describe_configuration(change.record, cib)}."
+    )
+    next_step = ""
+    if change.record.agent:
+        again = command("corotui", "fencing", "add", change.record.agent)
+        next_step = f"Run `corotui recover --undo` to roll back. To keep the edit, close the change and run `{again}`."
+    return Refusal("fence-devices-edited", what, next_step=next_step)
 
 
 def _rest(change: InterruptedFencing, scene: FencingScene) -> FencingPlan:
@@ -124,7 +155,8 @@ def _rollback(change: InterruptedFencing, scene: FencingScene) -> FencingPlan:
     inverse = change.record.inverse
     values = [value for device in (inverse.writes if inverse else ()) for value in device.parameters.values()]
     needed = list(filter(is_secret_path, values))
-    if inverse is None or any(path not in scripts for path in needed for scripts in scene.scripts.values()):
+    lacks_password = any(path not in scripts for path in needed for scripts in scene.scripts.values())
+    if inverse is None or lacks_password or not all(read_device(scene.cib, item.name) for item in inverse.writes):
         what = f"{change.title} cannot be rolled back, because the previous devices or passwords are gone."
         return FencingPlan(change.request, failed_checks=(Refusal("no-rollback", what),))
     summary = []
@@ -134,6 +166,8 @@ def _rollback(change: InterruptedFencing, scene: FencingScene) -> FencingPlan:
         summary.append(f"Restore the parameters of {format_list([device.name for device in inverse.writes], most=8)}.")
     if inverse.removes:
         summary.append(f"Remove {format_list(inverse.removes, most=8)}.")
+    if edited := differing_devices(change.record.edits[0], scene.cib):
+        summary.append(f"This discards the later edits of {format_list(edited, most=8)}.")
     result = "The previous configuration was restored."
     return FencingPlan(change.request, tuple(summary), result, steps=(FencingStep(UNDO, inverse),))
 
