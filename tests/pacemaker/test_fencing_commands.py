@@ -205,6 +205,33 @@ def test_addition_that_has_not_reached_the_cib_is_closed_without_disabling_fenci
 
 
 @newest_only
+@pytest.mark.parametrize("is_removal", [False, True])
+def test_forget_lists_devices_disabled_fencing_and_unused_passwords(
+    run: CommandLine, cluster: Machines, pacemaker: FilePacemaker, tmp_path: Path, is_removal: bool
+) -> None:
+    words = (*ADD, password_file(tmp_path))
+    if is_removal:
+        run(*words, "--yes")
+        words = ("fencing", "remove", *DEVICES, "--disable-fencing")
+    interrupt_after_update(run, cluster, *words)
+    before = state(cluster, pacemaker)
+    left = json.loads(run("recover", "--forget", "--yes", "--json").out.splitlines()[-1])["missing"]
+    assert all(word in left.get("Pacemaker", "") for word in (*DEVICES, "disabled"))
+    assert [node for node in left if "password.1.sh" in left[node]] == (list(cluster) if is_removal else [])
+    assert (state(cluster, pacemaker), cluster.interrupted) == (before, "")
+
+
+@newest_only
+def test_forget_closes_the_change_although_no_node_returns_the_cib(
+    run: CommandLine, cluster: Machines, pacemaker: FilePacemaker, tmp_path: Path
+) -> None:
+    interrupt_after_update(run, cluster, *ADD, password_file(tmp_path))
+    pacemaker.path.unlink()
+    left = json.loads(run("recover", "--forget", "--yes", "--json").out.splitlines()[-1])["missing"]
+    assert (list(left), cluster.interrupted) == (["Pacemaker"], "")
+
+
+@newest_only
 def test_update_that_times_out_is_left_for_recover(
     run: CommandLine, cluster: Machines, pacemaker: FilePacemaker, tmp_path: Path
 ) -> None:

@@ -5,22 +5,26 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
 from corotui.directory.directory import Directory
 from corotui.errors import FileError, NodeUnreachableError, RefusedError, WorkError
+from corotui.pacemaker.status import MAINTENANCE_OFF
 from corotui.rollout.execute.forget import plan_forget
 from corotui.rollout.execute.recovery import plan_recovery
 from corotui.rollout.execute.rollback import ALL_RESTORED
-from corotui.rollout.history.journal import Journal, RunState
+from corotui.rollout.history.journal import Journal, RunState, RunSubject
 from corotui.rollout.overrides import Override
 from corotui.rollout.plan.services import plan_service_change
+from corotui.rollout.qdevice.execute import DeviceChange, interrupted_change
 from corotui.rollout.requests import PlanOptions, ServiceRequest
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest
 from tests.support.rollout.approved import forget, recover
 from tests.support.rollout.crashing_rollout import DEAD
+from tests.support.rollout.fake_pacemaker import start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, ROLLED, STOPPED
 from tests.support.rollout.voting_ring import KilledError, commands, kill
@@ -233,6 +237,33 @@ async def test_rollout_can_be_forgotten_even_if_its_generation_was_modified(
     with pytest.raises(FileError, match=r"0001\.conf"):
         await machines.recover()
     assert (await forget(Shells(machines), directory)).status is RolloutStatus.FORGOTTEN
+
+
+@pytest.mark.parametrize("has_rollout", [False, True])
+async def test_forget_closes_interrupted_change_of_quorum_device(
+    machines: Machines, directory: Directory, has_rollout: bool
+) -> None:
+    if has_rollout:
+        crash_rollout(machines)
+    change = DeviceChange("add", "arbiter")
+    with Journal(directory, RunSubject.QUORUM_DEVICE) as journal:
+        journal.begin(change.title, change.to_json())
+    outcome = await forget(Shells(machines), directory)
+    assert (outcome.status, interrupted_change(directory), machines.interrupted) == (RolloutStatus.FORGOTTEN, None, "")
+    assert ("Quorum device" in outcome.problems, "node1" in outcome.problems) == (True, has_rollout)
+
+
+async def test_forget_lists_maintenance_mode_and_stopped_daemons(
+    running: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await start_fake_pacemaker(running, tmp_path, monkeypatch)
+    with pytest.raises((KilledError, BaseExceptionGroup)):
+        await running.apply(STOPPED, at(kill, "commit", state="done", node=None), allow=set(Override))
+    await running["node2"].run("systemctl stop pacemaker")
+    await running["node3"].run("systemctl stop corosync")
+    left = (await forget(Shells(running), running.directory)).problems
+    assert MAINTENANCE_OFF in left.get("Pacemaker", "")
+    assert [left[node].count("stopped") for node in running] == [0, 1, 2]
 
 
 async def test_recovery_inherits_overrides_of_interrupted_change(running: Machines) -> None:

@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from corotui.cluster.phrasing import format_list
+from corotui.errors import CorotuiError
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fence_edit import FenceEdit, read_device
+from corotui.pacemaker.query import fetch_cib
 from corotui.rollout.fencing.record import FencingRecord
+from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY, read_secret_scripts, used_secret_paths
+from corotui.ssh.fanout import Shells, on_nodes
 
 
 def differing_devices(edit: FenceEdit, cib: CibCopy) -> list[str]:
@@ -39,3 +45,29 @@ def describe_configuration(record: FencingRecord, cib: CibCopy) -> str:
         verb = "is" if len(names) == 1 else "are"
         clauses.append(f"{format_list(names)} {verb} {state}")
     return "; ".join(clauses)
+
+
+async def read_fencing_leftovers(record: FencingRecord, shells: Shells) -> tuple[tuple[str, str], ...]:
+    """Return the state of Pacemaker, and of each node with unused passwords, if the change is abandoned."""
+    cib = await _first_live_cib(shells)
+    if cib is None:
+        state = (
+            "no node returned the CIB, so the fence devices are unknown, fencing may be disabled, and unused password "
+            f"scripts may be left in {SECRET_DIRECTORY}"
+        )
+        return (("Pacemaker", state),)
+    left = [("Pacemaker", describe_configuration(record, cib))]
+    used = used_secret_paths(cib)
+    for node, scripts in (await on_nodes(shells, read_secret_scripts)).by_node.items():
+        if isinstance(scripts, CorotuiError):
+            left.append((node, f"the query failed, so unused password scripts may be left in {SECRET_DIRECTORY}"))
+        elif unused := sorted(scripts.keys() - used):
+            left.append((node, f"a password that no device uses is left in {format_list(unused)}"))
+    return tuple(left)
+
+
+async def _first_live_cib(shells: Shells) -> CibCopy | None:
+    for shell in shells.ok.values():
+        with suppress(CorotuiError):
+            return await fetch_cib(shell, live_only=True)
+    return None
