@@ -13,7 +13,7 @@ import pytest
 from corotui.errors import CommandError
 from corotui.fencing import query
 from corotui.fencing.runner import AgentReply
-from corotui.pacemaker.cib_update import PATCH_COMMAND, make_patch
+from corotui.pacemaker.cib_update import PATCH_COMMAND, CibChangedError, make_patch, update_configuration
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fence_edit import DeviceDefinition, FenceEdit, read_device, with_fence_edit
 from corotui.rollout.fencing import agents
@@ -265,3 +265,27 @@ async def test_patch_removes_all_references_and_fails_after_a_concurrent_change(
     config = pacemaker.cib.config
     assert ([item.name for item in config.devices], [level.index for level in config.levels]) == (["bmc"], [1])
     assert ([item.resource for item in config.locations], config.orders) == (["bmc"], ())
+
+
+@newest_only
+@pytest.mark.parametrize("counter", ["admin_epoch", "epoch"])
+async def test_update_is_refused_if_the_configuration_has_changed_since_it_was_read(
+    cluster: Machines, pacemaker: FilePacemaker, counter: str
+) -> None:
+    before = pacemaker.cib
+    pacemaker.path.write_text(pacemaker.path.read_text().replace(f' {counter}="', f' {counter}="9', 1))
+    with pytest.raises(CibChangedError):
+        await update_configuration(cluster["node1"], before, with_fence_edit(before, FenceEdit(enables=True)))
+    assert pacemaker.changes == []
+
+
+@newest_only
+def test_removal_of_part_of_a_fencing_level_is_refused(
+    run: CommandLine, pacemaker: FilePacemaker, tools: Tools
+) -> None:
+    level = element("fencing-level", target="node1", index=1, devices="pdu-a,pdu-b")
+    devices = device("pdu-a") + device("pdu-b") + device("bmc")
+    text = cib(primitive("db"), devices=devices, sections=f"<fencing-topology>{level}</fencing-topology>")
+    pacemaker.path.write_text(tools.started(text))
+    assert refusal_codes(run, "fencing", "remove", "pdu-a") == ["fence-level-split"]
+    assert plan_of(run, "fencing", "remove", "pdu-a", "pdu-b")["refusals"] == []
