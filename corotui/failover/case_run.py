@@ -95,7 +95,9 @@ class CaseRun:
         result = CaseResult(self._case, watch.began, self._configuration, watch.boots)
         remaining = tuple(case for case in test.record.remaining if case.choice != self._case.choice)
         test.update(results=(*test.record.results, result), remaining=remaining, is_open=True)
-        restoration = Restoration(test.record, self._case, test.context, self._see)
+        restoration = Restoration(
+            test.record, self._case, test.context, self._see, resets=self._run.supervisor.assumed.resets
+        )
         late: list[CaseProblem] = []
         is_complete = False
         try:

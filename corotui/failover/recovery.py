@@ -8,40 +8,72 @@ from dataclasses import replace
 from corotui.cluster.phrasing import format_list
 from corotui.failover.execute import FailoverContext, run_to_end
 from corotui.failover.logged import add_log_evidence
-from corotui.failover.model import CaseStep
-from corotui.failover.record import InterruptedTest, interrupted_test
+from corotui.failover.model import CasePlan, CaseStep
+from corotui.failover.record import FailoverRecord, InterruptedTest, interrupted_test
 from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_places
 from corotui.rollout.approval import Approved
 from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
+from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact, worst_impacts
 from corotui.rollout.model import Outcome
+from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.plan.rejoin import predict_rejoin
+from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot.cycle_run import CycleContext
 from corotui.rollout.status import RolloutStatus
+from corotui.ssh.fanout import Shells
+from corotui.stack.unknowns import unknown_impact
 
 _MAX_NAMES = 8
+_INTERRUPTING = (ServiceEffect.INTERRUPTED, ServiceEffect.SWITCHES_OVER, ServiceEffect.RESTARTS)
 
 
-def plan_test_recovery(test: InterruptedTest, members: Collection[str], *, undo: bool) -> RecoveryPlan:
-    """Return the plan that ends the test. `members` are the nodes of the quorate partition. Pure."""
+async def plan_test_recovery(
+    test: InterruptedTest, situation: Situation | None, shells: Shells, *, undo: bool
+) -> RecoveryPlan:
+    """Return the plan that ends the test. `situation` is None if it could not be read. Changes nothing."""
     current = test.record.current
     if current is None:
         steps = ("No fault is in effect. Close the test; no node is changed.",)
         return RecoveryPlan(RecoveryAction.CLEAN_UP, test.run_id, test.title, undo, failover_steps=steps)
     case = current.plan
-    absent = tuple(node for node in test.record.expected_ring.nodes if node not in members)
+    impact = await _predict(test.record, situation, shells)
+    returning = [ServiceImpact(move.service, ServiceEffect.SWITCHES_OVER) for move in case.returning]
+    impact = replace(impact, services=worst_impacts([*impact.services, *returning]))
     sentences = [f"Remove the fault of the case {case.title}, if it has not ended yet."]
-    if absent:
-        sentences.append(f"Wait for {format_list(absent, most=_MAX_NAMES)}, and start the stack there.")
+    if impact.started:
+        sentences.append(f"Wait for {format_list(impact.started, most=_MAX_NAMES)}, and start the stack there.")
     sentences += [f"After that, {clause}." for clause in describe_places(case.returning, "will be")]
     sentences.append("No further case is run.")
-    impact = Impact(QuorumImpact(QuorumEffect.KEPT if members else QuorumEffect.REGAINED), started=absent)
+    inherited = _inherited(case, impact)
     return RecoveryPlan(
-        RecoveryAction.ROLL_BACK, test.run_id, test.title, undo, impact, failover_steps=tuple(sentences)
+        RecoveryAction.ROLL_BACK, test.run_id, test.title, undo, impact, inherited, failover_steps=tuple(sentences)
     )
+
+
+async def _predict(record: FailoverRecord, situation: Situation | None, shells: Shells) -> Impact:
+    nodes = record.expected_ring.nodes
+    if situation is None:
+        risk = unknown_impact("the state of the nodes could not be read", "Run `corotui doctor` to find the reason.")
+        return Impact(started=nodes, risks=(risk,))
+    with_pacemaker = [cycle.node for cycle in record.cycles if cycle.runs_pacemaker]
+    # The stack starts on the nodes that respond, whether the others return or not.
+    impact = await predict_rejoin(situation, shells, situation.inputs.names, with_pacemaker)
+    if not impact.resets and len(situation.inputs.names) < len(nodes):
+        impact = await predict_rejoin(situation, shells, nodes, with_pacemaker)
+    return replace(impact, started=tuple(node for node in nodes if node not in situation.current.members))
+
+
+def _inherited(case: CasePlan, impact: Impact) -> Overrides:
+    """The approval of the test covers only the services that its case interrupts."""
+    announced = {move.service for move in (*case.moves, *case.returning)}
+    for item in impact.services:
+        if item.effect in _INTERRUPTING and item.service not in announced:
+            return NO_OVERRIDES
+    return NO_OVERRIDES if impact.lasting_outages else Overrides(frozenset({Override.PACEMAKER}))
 
 
 async def recover_test(
@@ -58,7 +90,7 @@ async def recover_test(
         steps = JournaledRun(access.shells, journal, found.run_id, context.report)
         test = FailoverRun(found.record, CycleContext(steps, access, lock, context.stop), context.on_record)
         test.update(stop="")
-        outcome = await run_to_end(test, _restore(test))
+        outcome = await run_to_end(test, _restore(test, approved.plan.impact))
     if test.record.stop:
         return outcome
     # The exit code is that of the recovery, also if the case had failed.
@@ -66,12 +98,12 @@ async def recover_test(
     return replace(outcome, status=RolloutStatus.UNDONE, what=f"The failover test was ended. {what}")
 
 
-async def _restore(test: FailoverRun) -> None:
+async def _restore(test: FailoverRun, impact: Impact) -> None:
     current = test.record.current
     if current is None:
         await add_log_evidence(test)
         return
-    restoration = Restoration(test.record, current.plan, test.context)
+    restoration = Restoration(test.record, current.plan, test.context, resets=[reset.node for reset in impact.resets])
     run = restoration.run
     async with run.step(CaseStep.RESTORE, "") as step:
         await restoration.wait_for_pacemaker()

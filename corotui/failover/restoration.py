@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 
 from corotui.cluster.events import Note
@@ -47,12 +47,16 @@ class Restoration:
         plan: CasePlan,
         context: CycleContext,
         on_sample: Callable[[Sample], None] | None = None,
+        *,
+        resets: Collection[str] = (),
     ) -> None:
+        """`resets` are the nodes whose fencing the operator has approved."""
         self._plan = plan
         self._cycles = record.cycles
         self._reset_nodes = plan.nodes if plan.case.resets_node else ()
         names = {cycle.node: cycle.pacemaker_name for cycle in record.cycles if cycle.pacemaker_name}
-        watched = Supervised(Assumptions(pacemaker_names=names), record.expected_ring, (), on_sample=on_sample)
+        assumed = Assumptions(pacemaker_names=names, resets=frozenset(resets))
+        watched = Supervised(assumed, record.expected_ring, (), on_sample=on_sample)
         self.run = CycleRun(context, watched, boot_timeout=record.boot_timeout, check_timeout=record.check_timeout)
         self.run.supervisor.take_down(filter(None, [plan.target]))
         self.states: dict[str, BootState] = {}

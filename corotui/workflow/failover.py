@@ -18,10 +18,10 @@ from corotui.failover.record import FailoverRecord, InterruptedTest, past_result
 from corotui.failover.recovery import plan_test_recovery, recover_test
 from corotui.failover.report_file import check_failover_report_path, replacement_warnings
 from corotui.failover.survey import survey_cluster
-from corotui.ring.query import query_ring
 from corotui.rollout.approval import Approved
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.plan.situation import take_situation
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
@@ -76,8 +76,14 @@ class FailoverTests(Operations):
     async def plan_recovery(self, test: InterruptedTest, *, undo: bool) -> RecoveryPlan:
         """Return the plan that ends an interrupted test."""
         self.shells.forget_failures()
-        ring = await query_ring(await self.shells.open(), test.record.expected_ring)
-        return plan_test_recovery(test, ring.members if ring.quorate else (), undo=undo)
+        await self.nodes.refresh_facts()
+        shells = await self.shells.open()
+        state = self.state
+        try:
+            situation = await take_situation(shells, state.cluster, state.conf, state.facts, list(shells.ok))
+        except* CorotuiError:  # a node may be going down, and the fault must still be removable
+            situation = None
+        return await plan_test_recovery(test, situation, shells, undo=undo)
 
     async def recover(self, approved: Approved[RecoveryPlan]) -> Outcome:
         """Run the approved recovery of a test."""

@@ -26,12 +26,15 @@ from corotui.ring.expected import ExpectedRing
 from corotui.rollout.execute.forget import plan_forget
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.plan.recovery import RecoveryAction
+from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.workflow import Workflow
+from tests.support import stacks
 from tests.support.described_documents import assert_described
+from tests.support.rollout.plan_builder import inputs_of
 
 NAMES = ("node1", "node2")
 FENCE = CasePlan(CaseChoice(FailoverCase.FENCE, "node1"), ("node1",), "node1", lifetime=110)
@@ -57,7 +60,11 @@ async def test_another_process_finds_the_interrupted_test_and_what_it_leaves(tmp
     test = interrupted_test(directory)
     assert test.record == OPEN
     assert Workflow(directory, prompter=NonInteractive()).local.read_journal()["is_test_interrupted"]
-    plan = plan_test_recovery(test, ["node2"], undo=False)
+    assert (await plan_test_recovery(test, None, Shells({}), undo=False)).impact.is_unknown
+    snapshots = stacks.cluster(stacks.PAIR, 2, stopped=("node1",))
+    ring = stacks.ring_of(snapshots)
+    situation = Situation(inputs_of(stacks.PAIR, snapshots, ring=ring), ring)
+    plan = await plan_test_recovery(test, situation, Shells({}), undo=False)
     assert (plan.action, plan.impact.started) == (RecoveryAction.ROLL_BACK, ("node1",))
     assert [node for node, _ in (await plan_forget(Shells({}), directory)).left] == ["node1"]
     with Journal(directory) as journal:

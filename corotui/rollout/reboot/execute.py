@@ -36,6 +36,7 @@ from corotui.rollout.reboot.run import RebootRun
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import StopRequest, run_to_safe_point
 from corotui.ssh.lock import lock_nodes
+from corotui.stack.consequences import IMPACT_UNKNOWN
 
 _LAST_QUERY_LIMIT = 15.0
 
@@ -79,7 +80,7 @@ def _new_record(plan: RebootPlan, cluster: str, operator: str) -> RebootRecord:
 
 
 def with_plan(record: RebootRecord, plan: RebootPlan) -> RebootRecord:
-    """Return the record with a newly approved plan. The override of a degraded cluster covers no later problem."""
+    """Return the record with a newly approved plan. An accepted fault or unknown state covers no later one."""
     overrides = all_overrides(plan) | record.inherited
     moving = [move.service for cycle in plan.cycles for move in (*cycle.leaving, *cycle.returning)]
     return replace(
@@ -89,7 +90,7 @@ def with_plan(record: RebootRecord, plan: RebootPlan) -> RebootRecord:
         tolerated=plan.tolerated,
         skipped=(*record.skipped, *plan.skipped),
         allows_moves=Override.PACEMAKER in overrides.checks,
-        allowed_findings=tuple(sorted(overrides.findings - {DEGRADED})),
+        allowed_findings=tuple(sorted(overrides.findings - {DEGRADED, IMPACT_UNKNOWN})),
         made=(),
     )
 

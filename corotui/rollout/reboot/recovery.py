@@ -25,7 +25,8 @@ from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
-from corotui.rollout.plan.resets import stack_of
+from corotui.rollout.plan.rejoin import predict_rejoin
+from corotui.rollout.plan.resets import stack_of, with_resets
 from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot.cycle_run import CycleContext
@@ -36,6 +37,7 @@ from corotui.rollout.reboot.plan_text import describe_guest_moves, describe_move
 from corotui.rollout.reboot.planner import plan_reboot
 from corotui.rollout.reboot.proxmox_state import read_ha
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, read_reboot
+from corotui.rollout.reboot.refusals import refuse_impact
 from corotui.rollout.reboot.run import RebootRun
 from corotui.rollout.reboot.system import read_boot_state
 from corotui.ssh.fanout import Shells
@@ -117,12 +119,17 @@ async def _plan_rest(
     names = tuple(cycle.node for cycle in cycles)
     stays = set(out).isdisjoint((*started, *restarted))
     impact = Impact(
-        QuorumImpact(QuorumEffect.KEPT if situation.current.quorate else QuorumEffect.REGAINED),
+        QuorumImpact(QuorumEffect.KEPT if situation.current.quorate else QuorumEffect.ABSENT),
         started=started,
         restarted=restarted,
         services=tuple(_service_impacts(cycles)),
         rollback=Rollback.NONE if undo else Rollback.STOP,
     )
+    if restarted and situation.current.quorate:  # without quorum, the run stops no node
+        impact = with_resets(impact, predictor.context)
+        checks += refuse_impact(impact)
+    if current is not None:
+        impact = await _with_rejoin(impact, cycles[0], current, situation, shells)
     assumed = assumptions_of(impact, predictor.context)
     known = {cycle.node: cycle.pacemaker_name for cycle in record.cycles if cycle.pacemaker_name}
     members = tuple(dict.fromkeys((*assumed.members, *names)))
@@ -139,6 +146,22 @@ async def _plan_rest(
         reachable=situation.inputs.names,
         assumed=replace(assumed, members=members, pacemaker_names={**known, **assumed.pacemaker_names}),
         expected_ring=expected,
+    )
+
+
+async def _with_rejoin(
+    impact: Impact, cycle: NodeCycle, progress: NodeProgress, situation: Situation, shells: Shells
+) -> Impact:
+    """Return the impact with the resets and risks of the current node's return."""
+    is_only_released = impact.rollback is Rollback.NONE and not progress.is_stopped
+    names = () if is_only_released else (cycle.node,)
+    start = await predict_rejoin(situation, shells, names, names if cycle.runs_pacemaker else ())
+    return replace(
+        impact,
+        quorum=start.quorum,
+        layers=start.layers,
+        resets=tuple(dict.fromkeys((*start.resets, *impact.resets))),
+        risks=tuple(dict.fromkeys((*start.risks, *impact.risks))),
     )
 
 

@@ -5,17 +5,26 @@ from __future__ import annotations
 import asyncio
 import time
 
+from corotui.cluster.commands import command
+from corotui.cluster.phrasing import format_list
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, WorkError
 from corotui.ring.membership import describe_membership_problem
+from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
 from corotui.rollout.reboot.cycle_run import CycleRun
 from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.system import BootState, read_boot_state
+from corotui.stack.model import StackQuery
+from corotui.stack.query import fetch_stack
+from corotui.stack.resets import predict_resets
+from corotui.stack.transition import CorosyncSettings, Transition
 
 _BOOT_JOBS_LIMIT = 180.0
 """Seconds to wait for the end of a boot once sshd responds. One hung unit keeps a system in "starting" permanently."""
 _JOIN_LIMIT = 120.0
+_PEER_LIMIT = 30.0
+"""Seconds to wait for a peer that Pacemaker would fence. The peer may be starting too."""
 _QUERY_LIMIT = 10.0
 LOGIN_PAUSE = 3.0
 """Seconds after a refused login. pam_nologin refuses logins during a boot, and frequent failures can get one banned."""
@@ -98,11 +107,48 @@ class ReturningNode:
         await run.until(f"{self._node} to join the cluster", _JOIN_LIMIT, self._find_absence)
 
     async def start_pacemaker(self) -> None:
-        """Start Pacemaker if the node ran it. Call this only on a member, because Pacemaker fences unseen nodes."""
-        if self._cycle.runs_pacemaker:
-            start = service.start_pacemaker(self.daemons(ServiceAction.START), self._shell)
-            limit = service.START_LIMIT + self._cycle.start_delay
-            await self._run.wait(f"Pacemaker to start on {self._node}", limit, start)
+        """Start Pacemaker if the node ran it. Raises WorkError instead if that would cause an unannounced fencing."""
+        if not self._cycle.runs_pacemaker:
+            return
+        try:
+            await self._run.until(f"the peers of {self._node}", _PEER_LIMIT, self._find_fencing)
+        except HaltedError:
+            raise
+        except WorkError as error:
+            line = command("corotui", "start", self._node)
+            what = f"{error.what}. Pacemaker was not started. Start the missing nodes, or review the plan of `{line}`"
+            raise WorkError(what, node=self._node, changed="") from None
+        start = service.start_pacemaker(self.daemons(ServiceAction.START), self._shell)
+        limit = service.START_LIMIT + self._cycle.start_delay
+        await self._run.wait(f"Pacemaker to start on {self._node}", limit, start)
+
+    async def _find_fencing(self) -> str:
+        """Return the fencing that a start of Pacemaker would cause, and that the approved plan does not have."""
+        run = self._run
+        expected = run.expected_ring
+        view = next(view for view in (await run.query_ring()).nodes if view.name == self._node)
+        if not view.members:
+            return f"{self._node} does not report its membership"
+        accepted = (*view.members, *run.supervisor.assumed.resets)
+        absent = [name for name in expected.nodes if name not in accepted]
+        if not absent:
+            return ""
+        stack = await fetch_stack(run.access.shells.for_nodes(name for name in expected.nodes if name in view.members))
+        if any(node.runs_pacemaker for node in stack.nodes.values()):
+            return ""  # that Pacemaker decides about the absent nodes, with or without this one
+        unreadable = stack.of(self._node).unreadable
+        if self._node not in stack.nodes or StackQuery.CIB in unreadable or StackQuery.SCRIPT in unreadable:
+            return f"the CIB cannot be read, so Pacemaker might fence {format_list(absent)}"
+        transition = Transition(
+            view.members,
+            CorosyncSettings({name: number for number, name in expected.names.items()}),
+            present=view.members,
+            pacemaker_starts=(self._node,),
+            # A quorum device votes some seconds after corosync has started.
+            is_quorate_after=view.quorate or bool(expected.device_votes),
+        )
+        fenced = [reset.node for reset in predict_resets(stack, transition) if reset.node not in accepted]
+        return f"Pacemaker would fence {format_list(fenced)}, which the plan did not announce" if fenced else ""
 
     async def _find_absence(self) -> str:
         ring = await self._run.query_ring()

@@ -1,0 +1,36 @@
+"""Predicts the return of nodes that an interrupted change has taken down, with the rules of `start`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
+from corotui.rollout.plan.prediction import Predictor
+from corotui.rollout.plan.resets import plan_context, stack_of, with_resets
+from corotui.rollout.plan.services import make_service_plan
+from corotui.rollout.plan.situation import Situation
+from corotui.rollout.plan.votes import is_quorate_with
+from corotui.rollout.requests import ServiceRequest
+from corotui.ssh.fanout import Shells
+
+
+async def predict_rejoin(
+    situation: Situation, shells: Shells, names: Sequence[str], with_pacemaker: Collection[str]
+) -> Impact:
+    """Return the impact of starting what is stopped on these nodes. Unlike for `start`, they may be unreachable."""
+    inputs = situation.inputs
+    stack = stack_of(inputs.snapshots)
+    started = tuple(name for name in names if name not in inputs.in_ring)
+    pacemaker_starts = tuple(name for name in names if name in with_pacemaker and not stack.of(name).runs_pacemaker)
+    if situation.current.quorate:
+        effect = QuorumEffect.KEPT
+    elif is_quorate_with(inputs, (*inputs.in_ring, *started), forms_again=True):
+        effect = QuorumEffect.REGAINED
+    else:
+        effect = QuorumEffect.ABSENT
+    start = make_service_plan(situation, (), ServiceRequest("start"))
+    context = replace(plan_context(start, inputs), pacemaker_starts=pacemaker_starts)
+    impact = with_resets(Impact(QuorumImpact(effect), started=started), context)
+    predictor = Predictor(impact, context, start.node_names)
+    return predictor.impact_with(await predictor.predict(shells))
