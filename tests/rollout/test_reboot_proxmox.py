@@ -319,6 +319,16 @@ async def test_recovery_after_a_kill_at_any_request(undoes: bool) -> None:
     assert number > 30
 
 
+async def test_recovery_does_not_restart_a_container_that_arrived_before_the_maintenance_began() -> None:
+    proxmox = cluster()
+    reboot = await reboot_of(proxmox)
+    reboot.record = reboot.record.with_progress(NodeProgress("node1", is_drained=True))
+    proxmox.guests["ct:300"] = FakeGuest("node1")
+    with pytest.raises(WorkError):
+        await reboot.node().run()
+    assert (proxmox.changes, reboot.record.current) == ([], None)
+
+
 async def recovery_of(
     progress: NodeProgress, *, moved: tuple[str, ...] = (), stopped: tuple[str, ...] = (), undo: bool = False
 ) -> RecoveryPlan:

@@ -51,7 +51,11 @@ class NodeReboot:
         """
         if self._progress.is_out:
             await self._resume()
-        else:
+            if self._progress.after is None and await self._drain.has_ended():
+                self._run.record = self._run.record.with_returned(self._node)
+                self._run.save()
+                self._run.supervisor.expect_back([self._node])
+        if not self._progress.is_out:
             await self._check()
         try:
             if self._progress.after is None:

@@ -23,7 +23,8 @@ from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.actions.run import AGENT_LIMIT
 from corotui.rollout.execute.settling import ATTRIBUTE_LIMIT, IDLE_LIMIT, Observation, observe_first
 from corotui.rollout.impact_text import describe_actions
-from corotui.rollout.node.service import STOP_LIMIT
+from corotui.rollout.model import NodePlan
+from corotui.rollout.node.service import STOP_LIMIT, runs_pacemaker
 from corotui.rollout.reboot.cycle_run import SurpriseError
 from corotui.rollout.reboot.health import BUSY, UNKNOWN_STATE, HealthKind, describe_problems, pacemaker_problems
 from corotui.rollout.reboot.model import NodeCycle, ServiceMove
@@ -39,6 +40,9 @@ _MAX_NAMES = 4
 class Drain(Protocol):
     """Empties one node. An obstacle is a clause that says why a wait is not over, or ""."""
 
+    async def has_ended(self) -> bool:
+        """True if the node can run services, although an earlier process has begun to empty it. Raises WorkError."""
+
     async def find_obstacle(self) -> str:
         """Return why the node cannot be emptied as planned now. The cluster is known to be healthy."""
 
@@ -53,7 +57,10 @@ class Drain(Protocol):
 
 
 class NoDrain:
-    """The drain of a node on which nothing manages services, or that an operator has put in standby."""
+    """The drain of a node on which nothing manages services."""
+
+    async def has_ended(self) -> bool:
+        return False
 
     async def find_obstacle(self) -> str:
         return ""
@@ -68,6 +75,22 @@ class NoDrain:
         return ""
 
 
+class KeptStandby(NoDrain):
+    """The drain of a node that an operator has put in standby, and can take out of it at any time."""
+
+    def __init__(self, run: RebootRun, cycle: NodeCycle) -> None:
+        self._cycle = cycle
+        self._standby = StandbyDrain(run, cycle)
+
+    async def has_ended(self) -> bool:
+        return await self._standby.has_ended()
+
+    async def empty(self) -> str:
+        if await self.has_ended():
+            raise SurpriseError(f"{self._cycle.node} was not stopped, because its standby has ended")
+        return ""
+
+
 class StandbyDrain:
     """The drain of a Pacemaker node."""
 
@@ -78,6 +101,7 @@ class StandbyDrain:
         self._standby = Scenario(sets_standby=(self._name,))
         self._end_of_standby = Scenario(ends_standby=(self._name,))
         self._last: Observation | None = None
+        self._was_set = False  # True if the standby of an earlier process is in effect
         self._active_at = 0.0  # when Pacemaker was last seen working, or was last given work
         self._old_scores: dict[str, int] | None = None
         self._settled_at: float | None = None  # when Pacemaker was first seen idle after the release
@@ -90,6 +114,21 @@ class StandbyDrain:
     async def _observe(self, scenario: Scenario) -> Observation | None:
         self._last = await observe_first(self._run.access.shells, self._nodes, scenario)
         return self._last
+
+    async def has_ended(self) -> bool:
+        node = self._cycle.node
+        if not await runs_pacemaker(NodePlan(node), self._run.shell(node)):
+            return False
+        await self._run.until("the state of Pacemaker", IDLE_LIMIT, self._find_unknown)
+        assert self._last is not None
+        self._was_set = self._is_in_standby(self._last.simulation.before)
+        return not self._was_set
+
+    async def _find_unknown(self) -> str:
+        return "" if await self._observe(Scenario()) else UNKNOWN_STATE.text
+
+    def _is_in_standby(self, state: Pacemaker) -> bool:
+        return any(node.name == self._name and node.standby for node in state.members)
 
     async def find_obstacle(self) -> str:
         now = await self._observe(self._standby)
@@ -110,9 +149,12 @@ class StandbyDrain:
     async def empty(self) -> str:
         run = self._run
         moves: tuple[ServiceMove, ...] = ()
-        if self._last is not None:  # None if an earlier process has set the standby
-            moves = moves_of(self._last.simulation)
-        await self._switch(self._standby, moves)
+        if self._was_set:
+            self._active_at = time.monotonic()
+        else:
+            if self._last is not None:  # None if Pacemaker is stopped on the node
+                moves = moves_of(self._last.simulation)
+            await self._switch(self._standby, moves)
         await run.until(f"the services to leave {self._cycle.node}", STOP_LIMIT, self._find_remaining)
         sample = run.supervisor.last
         return describe_made(moves, sample.state) if sample and moves else "no service was interrupted"
@@ -154,8 +196,7 @@ class StandbyDrain:
         names = [resource.name for resource in state.service_resources if self._name in resource.nodes]
         if names:
             return f"{self._name} still runs {format_list(names, most=_MAX_NAMES)}"
-        is_in_standby = any(node.name == self._name and node.standby for node in state.members)
-        return "" if is_in_standby else f"{self._name} is not in standby"
+        return "" if self._is_in_standby(state) else f"{self._name} is not in standby"
 
     def _find_down(self, state: Pacemaker, cib: Cib) -> str:
         """Return the services that are down, although the plan has a successor for them."""

@@ -110,6 +110,8 @@ class RebootPlan:
     """The nodes that are left alone, because they need no reboot and there is no command."""
     tolerated: tuple[HealthProblem, ...] = ()
     """The problems that the cluster already has. Approving the plan accepts them, so the run does not wait for them."""
+    returned: str = ""
+    """In a recovery, the node that the journal has as out of service although it is in service, or ""."""
     boot_ids: tuple[str, ...] = ()
     reachable: tuple[str, ...] = ()
     """The nodes that responded. In a recovery, the current node may be missing."""

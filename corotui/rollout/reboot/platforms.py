@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from corotui.rollout.reboot.departure import Departure, StackDeparture
-from corotui.rollout.reboot.drain import Drain, NoDrain, StandbyDrain
+from corotui.rollout.reboot.drain import Drain, KeptStandby, NoDrain, StandbyDrain
 from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.proxmox_departure import ProxmoxDeparture
 from corotui.rollout.reboot.proxmox_drain import MaintenanceDrain
@@ -15,7 +15,9 @@ def drain_for(run: RebootRun, cycle: NodeCycle) -> Drain:
     """Return the way in which the services leave a node."""
     if cycle.is_proxmox:
         return MaintenanceDrain(run, cycle)
-    if cycle.pacemaker_name and not cycle.keeps_standby:
+    if cycle.keeps_standby:
+        return KeptStandby(run, cycle)
+    if cycle.pacemaker_name:
         return StandbyDrain(run, cycle)
     return NoDrain()
 

@@ -70,6 +70,13 @@ class MaintenanceDrain:
         self._pause = HaPause(PauseMethod.MAINTENANCE, (cycle.ha_name,))
         self._watch = MigrationWatch()
 
+    async def has_ended(self) -> bool:
+        if not self._cycle.ha_name or self._run.record.progress_of(self._node).is_stopped:
+            return False  # the departure checks such a node
+        if await has_queued_request(self._shell, self._cycle.ha_name):
+            return False
+        return not is_set_aside(await read_ha(self._shell))
+
     async def find_obstacle(self) -> str:
         return await _or_failure(self._find_difference)
 

@@ -107,6 +107,10 @@ class RebootRecord:
         nodes = {other.node: other for other in (*self.nodes, progress)}
         return replace(self, nodes=tuple(nodes.values()))
 
+    def with_returned(self, node: str) -> RebootRecord:
+        """Return the record with a node that is in service again before its reboot, and so needs a new check."""
+        return self.with_progress(replace(self.progress_of(node), is_drained=False, is_stopped=False, rebooted_from=""))
+
     @property
     def remaining(self) -> tuple[NodeCycle, ...]:
         """The cycles that are not finished."""

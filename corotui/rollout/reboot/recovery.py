@@ -22,7 +22,7 @@ from corotui.rollout.execute.settling import observe_first
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, Rollback, ServiceEffect, ServiceImpact
 from corotui.rollout.model import Outcome
-from corotui.rollout.overrides import Override, Refusal
+from corotui.rollout.overrides import Override, Overrides, Refusal
 from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.rejoin import predict_rejoin
@@ -32,12 +32,12 @@ from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot.cycle_run import CycleContext
 from corotui.rollout.reboot.execute import RebootContext, run_to_end, with_plan
 from corotui.rollout.reboot.model import NodeCycle, RebootPlan
-from corotui.rollout.reboot.moves import moves_of
+from corotui.rollout.reboot.moves import moves_of, unannounced_moves
 from corotui.rollout.reboot.plan_text import describe_guest_moves, describe_moves, plan_sentences, quoted_command
 from corotui.rollout.reboot.planner import plan_reboot
 from corotui.rollout.reboot.proxmox_state import read_ha
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, read_reboot
-from corotui.rollout.reboot.refusals import refuse_impact
+from corotui.rollout.reboot.refusals import NO_SUCCESSOR, refuse_impact
 from corotui.rollout.reboot.run import RebootRun
 from corotui.rollout.reboot.system import read_boot_state
 from corotui.ssh.fanout import Shells
@@ -71,6 +71,9 @@ async def plan_reboot_recovery(
 ) -> RecoveryPlan:
     """Return the plan that continues the reboot or, with `undo`, brings its node back and ends it. Changes nothing."""
     record = reboot.record
+    returned = "" if undo else await _find_returned(record, situation, shells)
+    if returned:
+        record = record.with_returned(returned)
     if record.current is None and record.settling is None and record.remaining and not undo:
         names = [cycle.node for cycle in record.remaining]
         plan = await plan_reboot(record.request, names, situation, shells, expected, record.tolerated)
@@ -84,11 +87,36 @@ async def plan_reboot_recovery(
         reboot.title,
         undo,
         plan.impact,
-        record.inherited,
+        _inherited(record, plan),
         plan.fingerprint,
         tuple(replace(check, next_step=f"{check.next_step} {_END_INSTEAD}".lstrip()) for check in plan.failed_checks),
-        reboot=replace(plan, summary=(*done, *plan.summary)),
+        reboot=replace(plan, summary=(*done, *plan.summary), returned=returned),
     )
+
+
+async def _find_returned(record: RebootRecord, situation: Situation, shells: Shells) -> str:
+    """Return the current node if it can run services although its reboot is still to come, or "".
+
+    The journal has the standby before Pacemaker has it, and an operator may end it.
+    """
+    current = record.current
+    if current is None or current.node not in situation.inputs.in_ring:
+        return ""
+    stack = stack_of(situation.inputs.snapshots)
+    name = stack.of(current.node).pacemaker_name
+    members = stack.status.members if stack.status else ()
+    is_in_service = any(node.name == name and not node.standby and not node.shutting_down for node in members)
+    return current.node if is_in_service and await _will_leave(current, shells, undo=False) else ""
+
+
+def _inherited(record: RebootRecord, plan: RebootPlan) -> Overrides:
+    """Return the overrides that still apply. Those for interruptions cover only as many as were approved."""
+    approved = [move for cycle in record.remaining for move in (*cycle.leaving, *cycle.returning)]
+    moves = [move for cycle in plan.cycles for move in (*cycle.leaving, *cycle.returning)]
+    for position, move in enumerate(moves):
+        if unannounced_moves([move], approved, moves[:position]):
+            return Overrides(findings=record.inherited.findings - {NO_SUCCESSOR})
+    return record.inherited
 
 
 async def _plan_rest(
@@ -107,7 +135,7 @@ async def _plan_rest(
     shown = list(cycles)
     if current is not None:
         cycle = await _with_return(cycles[0], current, situation, shells)
-        if cycle.returning and not record.allows_moves:
+        if cycle.returning:
             what = f"When {cycle.node} returns, Pacemaker would {describe_moves(cycle.returning)}."
             checks.append(Refusal("pacemaker", what, None, "Use --allow-pacemaker to proceed.", Override.PACEMAKER))
         cycles[0] = cycle
@@ -283,6 +311,8 @@ async def recover_reboot(
 def _resumed(reboot: InterruptedReboot, plan: RebootPlan) -> RebootRecord:
     """Return the record with the plan of a recovery. It keeps the other nodes, but not their interruptions."""
     record = reboot.record
+    if plan.returned:
+        record = record.with_returned(plan.returned)
     others = [cycle for cycle in record.cycles if cycle.node not in (*plan.names, *plan.skipped)]
     cycles = (*plan.cycles, *(replace(cycle, leaving=(), returning=()) for cycle in others))
     record = replace(with_plan(record, plan), cycles=cycles)

@@ -18,9 +18,10 @@ from tests.support.rollout.plan_builder import NAMES
 EXPECTED = ExpectedRing(NAMES, dict(enumerate(NAMES, 1)))
 
 
-def cycle_context() -> CycleContext:
-    """Return the context of three nodes that answer every command with their boot state."""
-    shells = Shells({name: FakeShell(always(f"Boot=new\nMachine={name}\n".encode()), name) for name in NAMES})
+def cycle_context(shells: Shells | None = None) -> CycleContext:
+    """Return the context of three nodes, which by default answer every command with their boot state."""
+    if shells is None:
+        shells = Shells({name: FakeShell(always(f"Boot=new\nMachine={name}\n".encode()), name) for name in NAMES})
     access = NodeAccess(shells, AsyncMock(), AsyncMock())
     return CycleContext(JournaledRun(shells, Mock()), access, Mock(ensure=AsyncMock()), StopRequest())
 
@@ -30,6 +31,8 @@ def record_of(cycle: NodeCycle, *progress: NodeProgress) -> RebootRecord:
     return RebootRecord(RebootRequest(check_timeout=0), "job", "db", "", 0, (cycle,), nodes=progress)
 
 
-def reboot_run(cycle: NodeCycle, *progress: NodeProgress, assumed: Assumptions = NO_ASSUMPTIONS) -> RebootRun:
+def reboot_run(
+    cycle: NodeCycle, *progress: NodeProgress, assumed: Assumptions = NO_ASSUMPTIONS, shells: Shells | None = None
+) -> RebootRun:
     record = record_of(cycle, *progress)
-    return RebootRun(RebootPlan(record.request, assumed=assumed, expected_ring=EXPECTED), record, cycle_context())
+    return RebootRun(RebootPlan(record.request, assumed=assumed, expected_ring=EXPECTED), record, cycle_context(shells))
