@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto
@@ -24,6 +25,7 @@ _PROBE_RESULTS = (0, 7, 8, 190, 191)  # running, stopped, promoted or degraded, 
 _RUNNING = ("0", "8")  # the results of a probe that finds a resource running or promoted
 _NOT_RUNNING = "7"
 _MAX_REASON = 240
+_TRANSITION_KEY = re.compile(r"\d+:(?P<transition>\d{1,12}):\d+:(?P<dc>.+)", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +88,8 @@ class CibHistory:
     """The time of the newest operation, in Unix seconds by its node's clock."""
     found_active: frozenset[tuple[str, str]] = frozenset()
     """The pairs of a resource and a node on which a probe has found it running."""
+    stale: frozenset[tuple[str, str, str]] = frozenset()
+    """The resource, node and task of each record that is still marked as pending, although its operation has ended."""
 
     @property
     def has_pending_operations(self) -> bool:
@@ -100,7 +104,8 @@ def read_history(root: ET.Element) -> CibHistory:
     operations = set()
     probed: dict[str, set[str]] = {}
     failures: list[AgentAction] = []
-    pending = []
+    pending: list[AgentAction] = []
+    stale: list[AgentAction] = []
     locks = {}
     found_active = set()
     last_change = parse_int(root.get("execution-date")) or 0  # the scheduler's saved inputs have this time
@@ -120,7 +125,8 @@ def read_history(root: ET.Element) -> CibHistory:
                 if task in ("start", "stop", "promote", "demote"):
                     operations.add(RecordedOperation(resource, node, task, entry.get("call-id", "")))
                 if entry.get("op-status") == _PENDING:
-                    pending.append(_action(resource, node, entry))
+                    records = stale if _is_stale(entry, history) else pending
+                    records.append(_action(resource, node, entry))
                     continue
                 probed[node].add(resource)
                 if task == "monitor" and entry.get("interval") == "0" and entry.get("rc-code") in _RUNNING:
@@ -136,7 +142,35 @@ def read_history(root: ET.Element) -> CibHistory:
         locks,
         last_change,
         frozenset(found_active),
+        frozenset((action.resource, action.node, action.task) for action in stale),
     )
+
+
+def _is_stale(pending: ET.Element, history: ET.Element) -> bool:
+    """True if the operation of a pending record has ended. Pacemaker 2.0.5 leaves that of a failed first monitor.
+
+    A node runs the operations of a resource one at a time, so the result of a later one shows that too.
+    """
+    for entry in history:
+        if entry.get("op-status") == _PENDING:
+            continue
+        if parse_int(entry.get("interval")):
+            if all(entry.get(name) == pending.get(name) for name in ("transition-key", "interval")):
+                return True
+        elif _is_later(entry, pending):
+            return True
+    return False
+
+
+def _is_later(entry: ET.Element, other: ET.Element) -> bool:
+    """A pending record has no call ID. The transitions of one DC are numbered, which is more exact than the clock."""
+    key = _TRANSITION_KEY.fullmatch(entry.get("transition-key", ""))
+    other_key = _TRANSITION_KEY.fullmatch(other.get("transition-key", ""))
+    if key and other_key and key["dc"] == other_key["dc"]:
+        return int(key["transition"]) > int(other_key["transition"])
+    at = parse_int(entry.get("last-rc-change"))
+    other_at = parse_int(other.get("last-rc-change"))
+    return bool(at and other_at and at > other_at)
 
 
 def read_operations(root: ET.Element) -> tuple[AgentOperation, ...]:
@@ -150,7 +184,8 @@ def read_operations(root: ET.Element) -> tuple[AgentOperation, ...]:
             for entry in history:
                 action = _action(resource, node, entry)
                 if entry.get("op-status") == _PENDING:
-                    operations[action] = OperationResult.PENDING
+                    if not _is_stale(entry, history):
+                        operations[action] = OperationResult.PENDING
                 elif (entry in failed or _has_failed(entry)) and _is_failure(action):
                     operations[action] = OperationResult.FAILED
                 elif entry.get("op-status") != _CANCELLED and entry.get("rc-code") != _NOT_RUNNING:

@@ -13,7 +13,7 @@ from itertools import pairwise
 from corotui.cluster.text import parse_int
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_xml import CibCopy
-from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.resource import PendingAction, Resource
 from corotui.pacemaker.resource_config import DependencyKind
 from corotui.pacemaker.services import is_connection
 from corotui.pacemaker.status import Pacemaker
@@ -22,6 +22,30 @@ from corotui.pacemaker.values import UNPROMOTED_ROLES, is_true
 
 _Role = tuple[str, bool]
 """A resource, and whether its promotion rather than its start is meant."""
+_TASKS = {
+    PendingAction.STARTING: ("start",),
+    PendingAction.STOPPING: ("stop",),
+    PendingAction.MIGRATING: ("migrate_to", "migrate_from"),
+    PendingAction.PROMOTING: ("promote",),
+    PendingAction.DEMOTING: ("demote",),
+}
+
+
+def without_stale_records(
+    state: Pacemaker, history: History, stale: Collection[tuple[str, str, str]]
+) -> tuple[Pacemaker, History]:
+    """Remove the actions that crm_mon shows as pending only because of the records in `CibHistory.stale`."""
+    resources = []
+    for resource in state.resources:
+        transitions = dict(resource.transitions)
+        for node, action in resource.transitions.items():
+            if any((resource.name, node, task) in stale for task in _TASKS[action]):
+                del transitions[node]
+        resources.append(replace(resource, transitions=transitions))
+    current = {}
+    for name, items in history.items():
+        current[name] = [item for item in items if not item.is_pending or (name, item.node, item.task) not in stale]
+    return replace(state, resources=tuple(resources)), current
 
 
 def with_probe_states(state: Pacemaker, history: History, copy: CibCopy | None) -> Pacemaker:

@@ -18,7 +18,7 @@ from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.redundancy import with_redundancy
 from corotui.pacemaker.service_names import with_service_names
 from corotui.pacemaker.status import Ban, Failure, Pacemaker, PacemakerNode, PacemakerStatus, Ticket
-from corotui.pacemaker.status_inference import with_dependencies, with_probe_states
+from corotui.pacemaker.status_inference import with_dependencies, with_probe_states, without_stale_records
 from corotui.pacemaker.status_resources import History, read_history, read_resources
 from corotui.pacemaker.values import attribute_of, flag_of, parse_score, parse_xml, resource_id
 
@@ -66,6 +66,8 @@ def parse_status(text: bytes | str, now: float, copy: CibCopy | None = None) -> 
     cib = None if copy is None else copy.config
     if cib is not None:
         state = replace(state, watchdog_fencing=cib.relies_on_watchdog)
+    if copy is not None and copy.history.stale:
+        state, history = without_stale_records(state, history, copy.history.stale)
     state = with_service_names(state, cib)
     state = with_probe_states(state, history, copy)
     state = with_dependencies(state, cib)
