@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import time
 from dataclasses import dataclass
+from datetime import datetime
 from xml.etree import ElementTree as ET
 
 from corotui.pacemaker.cib import Cib
+from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.values import version_numbers
 
 MOVE_PREFIX = "corotui-move-"
 """The prefix of the constraint IDs. The constraints of `crm_resource` have another one, and are the operator's."""
 MOVE_LIFETIME = 3600
-"""Seconds after which a constraint loses its effect, in case corotui cannot remove it. A move waits half as long."""
+"""Seconds after which a constraint loses its effect, in case corotui cannot remove it."""
 _PROMOTED_SCHEMA = (3, 7)
 """The first CIB schema that accepts the role Promoted. Earlier schemas call it Master."""
 
@@ -53,6 +55,20 @@ class MoveConstraint:
 
 
 def move_constraints(cib: Cib, resource: str) -> tuple[str, ...]:
-    """Return the IDs of corotui's own constraints on a resource."""
+    """Return the IDs of corotui's own constraints on a resource. The ban is first, because it does more harm."""
     locations = [location for location in cib.locations if location.resource == resource]
-    return tuple(location.name for location in locations if location.name.startswith(MOVE_PREFIX))
+    return tuple(sorted(location.name for location in locations if location.name.startswith(MOVE_PREFIX)))
+
+
+def read_preference(cib: CibCopy, resource: str) -> tuple[str, float] | None:
+    """Return the node to which a move draws a resource, and the Unix time at which the move began (0 if unknown)."""
+    name = MoveConstraint(resource, "").name
+    parts = {element.get("id"): element for element in cib.root.iterfind("configuration/constraints/*/rule/*")}
+    node = parts.get(f"{name}-node")
+    if node is None:
+        return None
+    try:
+        began = datetime.fromisoformat(parts[f"{name}-end"].attrib["end"]).timestamp() - MOVE_LIFETIME
+    except (KeyError, ValueError):
+        began = 0.0
+    return node.get("value", ""), began

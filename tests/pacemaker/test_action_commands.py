@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import json
+import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -17,13 +19,13 @@ from corotui.rollout.actions import run as action_run
 from corotui.rollout.actions.model import CHANGE
 from corotui.rollout.actions.requests import MoveRequest, StandbyRequest
 from corotui.rollout.approval import all_overrides, approve
-from corotui.rollout.execute import waits
+from corotui.rollout.execute import settling, waits
 from corotui.rollout.history.journal import RESOURCES, Journal, RunState
 from corotui.rollout.outside_changes import read_baseline
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.workflow import Workflow
-from tests.support.cibs import Tools, cib, pairs, primitive, with_result
+from tests.support.cibs import Tools, cib, edited, pairs, primitive, with_result
 from tests.support.command_line import CommandLine, run
 from tests.support.described_documents import _described_documents
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
@@ -147,6 +149,80 @@ def test_constraint_that_cannot_be_removed_is_left_to_recover(
     assert run.json("recover", *options)["result"] == result
     assert (constraints(pacemaker), last_state(cluster)) == ([], result)
     assert is_on(run, node)
+
+
+def with_running_start(text: str) -> str:
+    """Return a CIB in which node3 is starting db."""
+    return with_result(text, "db", "node3", "start", 0, -1, **{"op-status": "-1", "rc-code": "193"})
+
+
+def with_retried_start(text: str) -> str:
+    return with_running_start(with_result(text, "db", "node3", "start", 1, **{"last-rc-change": f"{time.time():.0f}"}))
+
+
+def with_lost_target(text: str) -> str:
+    return edited(text, "status/node_state[@uname='node3']", in_ccm="false", crmd="offline")
+
+
+def after_constraint(patch: pytest.MonkeyPatch, action: Callable[[], object]) -> None:
+    """Call `action` when a move has added its constraint. Pacemaker does nothing more until the next command."""
+    run_commands = action_run.ActionRun._run_commands
+
+    async def run_and_act(self: action_run.ActionRun, step: Any, copy: Any) -> None:
+        await run_commands(self, step, copy)
+        if step.scenario.adds_constraints:
+            action()
+
+    patch.setattr(action_run.ActionRun, "_run_commands", run_and_act)
+
+
+def edit_cib(pacemaker: FilePacemaker, edit: Callable[[str], str]) -> None:
+    pacemaker.path.write_text(edit(pacemaker.path.read_text()))
+
+
+def kill_corotui() -> None:
+    raise KilledError
+
+
+def interrupt_move(run: CommandLine) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        after_constraint(patch, kill_corotui)
+        with pytest.raises(KilledError):
+            run("move", "db", "node3", *ALLOWED)
+
+
+@pytest.fixture
+def _no_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Fail if a wait for Pacemaker keeps polling, which would last until its deadline."""
+    polls: list[object] = []
+
+    def has_expired(deadline: object) -> bool:
+        polls.append(deadline)
+        assert polls.count(deadline) < 15
+        return False
+
+    monkeypatch.setattr(settling.ProgressDeadline, "has_expired", has_expired)
+    monkeypatch.setattr(action_run, "_PAUSE", 0.1)
+
+
+@newest_only
+@pytest.mark.usefixtures("_no_deadline")
+@pytest.mark.parametrize("fault", [with_retried_start, with_lost_target])
+def test_move_gives_up_when_its_target_fails(
+    cluster: Machines, pacemaker: FilePacemaker, run: CommandLine, monkeypatch: pytest.MonkeyPatch, fault: Any
+) -> None:
+    after_constraint(monkeypatch, lambda: edit_cib(pacemaker, fault))
+    assert run.json("move", "db", "node3", *ALLOWED, code=1)["down_services"] == []
+    assert (constraints(pacemaker), last_state(cluster)) == ([], RunState.FAILED)
+
+
+@newest_only
+@pytest.mark.usefixtures("_no_deadline")
+def test_recover_gives_up_a_move_whose_target_has_failed(pacemaker: FilePacemaker, run: CommandLine) -> None:
+    interrupt_move(run)
+    edit_cib(pacemaker, with_retried_start)
+    assert run.json("recover")["down_services"] == []
+    assert constraints(pacemaker) == []
 
 
 @newest_only

@@ -58,6 +58,8 @@ class ActionPlan:
     assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
     """The state that the cluster is compared with while the plan runs."""
     expected_ring: ExpectedRing | None = field(default=None, compare=False, repr=False)
+    gives_up: bool = False
+    """True if the plan only removes the constraints of a move whose target has failed."""
 
     @property
     def title(self) -> str:
@@ -89,6 +91,8 @@ class ActionPlan:
     @property
     def fingerprint(self) -> Fingerprint:
         """A summary of the plan's inputs and actions. Comparing two summaries shows whether the plan is out of date."""
+        if self.gives_up:  # Pacemaker may keep changing its state until the constraints are gone
+            return {"the state of Pacemaker": tuple(step.scenario for step in self.steps), "the impact": NO_IMPACT}
         return {"the state of Pacemaker": self.steps, "the impact": self.impact}
 
     def to_json(self) -> dict[str, object]:

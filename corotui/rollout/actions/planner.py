@@ -33,6 +33,7 @@ from corotui.rollout.actions.requests import (
 )
 from corotui.rollout.actions.settings import plan_cleanup, plan_maintenance, plan_standby
 from corotui.rollout.actions.subjects import Subjects
+from corotui.rollout.actions.target import interrupted_setback
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import Impact, Rollback
 from corotui.rollout.overrides import Refusal
@@ -71,11 +72,16 @@ async def plan_action(request: ActionRequest, situation: Situation, shells: Shel
 
 
 async def plan_with(
-    forecaster: Forecaster, request: ActionRequest, situation: Situation, shells: Shells, patience: float = 0.0
+    forecaster: Forecaster,
+    request: ActionRequest,
+    situation: Situation,
+    shells: Shells,
+    patience: float = 0.0,
+    moving: str = "",
 ) -> ActionPlan:
     """Return the plan whose steps `forecaster` chooses, or a refusal if Pacemaker's state cannot be read."""
     predictor = settings_predictor(situation)
-    subjects = await read_subjects(situation, predictor, shells, patience)
+    subjects = await read_subjects(situation, predictor, shells, patience, moving)
     if isinstance(subjects, Refusal):
         return ActionPlan(request, failed_checks=(subjects,))
     shell = shells.shell(subjects.state.asked)
@@ -88,12 +94,12 @@ async def plan_with(
 
 
 async def read_subjects(
-    situation: Situation, predictor: Predictor, shells: Shells, patience: float = 0.0
+    situation: Situation, predictor: Predictor, shells: Shells, patience: float = 0.0, moving: str = ""
 ) -> Subjects | Refusal:
     """Return Pacemaker's state, or a refusal if it cannot be read.
 
     A simulation does not complete the operations that are running, so this waits up to `patience` seconds for them,
-    and for the election of a DC.
+    and for the election of a DC. It does not wait if the target of the resource `moving` has failed.
     """
     source = _source(predictor)
     if source is None:
@@ -102,6 +108,8 @@ async def read_subjects(
         state, cib = await fetch_state_and_cib(shells.shell(source))
         is_starting = state is not None and state.standing is PacemakerStatus.STARTING
         if not is_starting and (cib is None or not cib.history.has_pending_operations):
+            break
+        if state is not None and cib is not None and interrupted_setback(moving, state, cib):
             break
     if state is None or state.standing is not PacemakerStatus.KNOWN or cib is None:
         return _refuse_unread(source, state)
@@ -225,6 +233,8 @@ def with_impact(forecast: Forecast, subjects: Subjects, predictor: Predictor) ->
     if simulations:
         is_uncertain = has_election(simulations) or any(simulation.probed for simulation in simulations)
         is_exact = bool(plan.moved_resource) or not is_uncertain  # a move to any other node has failed
+        if plan.gives_up:
+            is_exact = False
         expectations = [Expectation(placements_of(item.after), is_exact, item.outages) for item in simulations]
         steps = tuple(replace(step, expectation=item) for step, item in zip(steps, expectations, strict=True))
         warnings += agent_warnings(simulations)

@@ -20,6 +20,7 @@ from corotui.rollout.actions.move import release_step
 from corotui.rollout.actions.planner import Forecast, Simulate, forecast_action, forecast_steps, plan_with
 from corotui.rollout.actions.record import ActionRecord, read_record
 from corotui.rollout.actions.subjects import Subjects
+from corotui.rollout.actions.target import interrupted_setback
 from corotui.rollout.approval import Approved, verify
 from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
@@ -64,7 +65,9 @@ async def plan_action_recovery(
 ) -> RecoveryPlan:
     """Return the plan that finishes the action or, with `undo`, reverts it. Changes nothing."""
     forecaster = partial(forecast_recovery, action, undo)
-    plan = await plan_with(forecaster, action.record.request, situation, shells, _PATIENCE)
+    plan = await plan_with(
+        forecaster, action.record.request, situation, shells, _PATIENCE, action.record.moved_resource
+    )
     other = _FINISH_INSTEAD if undo else _CLOSE_INSTEAD
     return RecoveryPlan(
         RecoveryAction.ROLL_BACK if undo else RecoveryAction.FINISH,
@@ -91,6 +94,8 @@ async def forecast_recovery(
         return await forecast_action(record.inverse, subjects, run_scheduler)
     if not record.moved_resource and not action.is_applied:
         return await forecast_action(record.request, subjects, run_scheduler)
+    if setback := interrupted_setback(record.moved_resource, subjects.state, subjects.cib):
+        return await forecast_steps(_plan_to_give_up(record, subjects, setback), subjects, run_scheduler)
     steps = [ActionStep(CHANGE, "Wait until Pacemaker has finished its actions.", Scenario())]
     result = "Pacemaker has finished its actions."
     if record.moved_resource:
@@ -99,6 +104,17 @@ async def forecast_recovery(
         result = "No constraint is left."
     plan = ActionPlan(record.request, tuple(steps), result, moved_resource=record.moved_resource)
     return await forecast_steps(plan, subjects, run_scheduler)
+
+
+def _plan_to_give_up(record: ActionRecord, subjects: Subjects, setback: str) -> ActionPlan:
+    return ActionPlan(
+        record.request,
+        (release_step(move_constraints(subjects.cib.config, record.moved_resource)),),
+        f"The move was given up, because {setback}. No constraint is left.",
+        (f"The move cannot be finished, because {setback}.",),
+        moved_resource=record.moved_resource,
+        gives_up=True,
+    )
 
 
 async def recover_action(

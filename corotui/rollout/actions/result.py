@@ -51,6 +51,8 @@ class ActionResult:
     outages: tuple[ServiceDowntime, ...] = ()
     state: Pacemaker | None = None
     """The final state, or None if it is unknown."""
+    setback: str = ""
+    """A clause that says why a move was given up."""
     abandoned: str = ""
     """What the action was waiting for when the operator ended the wait."""
     timed_out: str = ""
@@ -59,7 +61,7 @@ class ActionResult:
     @property
     def is_as_planned(self) -> bool:
         """True if no command has failed, and no step has had another result than planned."""
-        return not self.errors and not self.differences
+        return not self.errors and not self.differences and not self.setback
 
 
 def is_in_effect(scenario: Scenario, state: Pacemaker, cib: CibCopy) -> bool:
@@ -93,6 +95,8 @@ def repeated_failures(scenario: Scenario, cib: CibCopy) -> tuple[Difference, ...
 def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:
     """Return the outcome of an action. It says where the services are, and whether the action is in effect."""
     sentences = [*describe_downtime(result.outages, result.state), *describe_deviations(result.deviations)]
+    if result.setback and not result.needs_recovery:
+        sentences.append(f"The move was given up, because {result.setback}.")
     revert = ""
     next_step = _RUN_DOCTOR
     if not result.has_changed:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Coroutine
 from contextlib import suppress
@@ -10,15 +11,18 @@ from functools import partial
 from typing import TypeVar
 
 from corotui.cluster.events import ProgressState
+from corotui.cluster.phrasing import format_list
 from corotui.errors import CommandError, CorotuiError, WorkError
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.commands import scenario_commands
 from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.actions.model import APPLIED, RELEASE, ActionPlan, ActionStep
 from corotui.rollout.actions.requests import MaintenanceRequest
 from corotui.rollout.actions.result import ActionResult, describe_result, is_in_effect, repeated_failures
-from corotui.rollout.actions.subjects import constraint_subject
-from corotui.rollout.deviations import Deviation, DeviationKind
+from corotui.rollout.actions.subjects import constraint_subject, hosts_of
+from corotui.rollout.actions.target import MoveTarget
+from corotui.rollout.deviations import Deviation, DeviationKind, Sample
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.settling import IDLE_LIMIT, Observation, observations_until_idle, observe_first
 from corotui.rollout.execute.supervision import Supervised, Supervisor
@@ -32,6 +36,8 @@ T = TypeVar("T")
 
 AGENT_LIMIT = 30.0
 """How long an idle Pacemaker may differ from the plan, in seconds. Agents update their scores in their next monitor."""
+_RECOVERED_AFTER = 10.0
+"""Seconds for which the service of a failed move must work, if Pacemaker is still busy with the failed instance."""
 _PAUSE = 1.0
 _COMMAND_LIMIT = 120.0
 _QUERY_LIMIT = 45.0
@@ -48,10 +54,15 @@ class ActionRun:
         self._plan = plan
         self._steps = steps
         self._stop = stop
-        watched = Supervised(plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="")
+        watched = Supervised(
+            plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="", on_sample=self._watch_target
+        )
         self._supervisor = Supervisor(watched, steps.shells, steps.report, stop)
         self._result = ActionResult()
         self._before = History()
+        self._target: MoveTarget | None = None
+        self._is_pinned = False  # True while the constraints of a move may exist
+        self._release_now = asyncio.Event()
 
     @property
     def has_changed(self) -> bool:
@@ -71,6 +82,8 @@ class ActionRun:
         async with supervisor.watching():
             cib = await self._check_cluster()
             if cib is not None:
+                self._target = MoveTarget.of_plan(self._plan, cib)
+                self._is_pinned = self._target is not None
                 for step in self._plan.steps:
                     await self._run_step(step, cib)
             with suppress(HaltedError):
@@ -87,16 +100,36 @@ class ActionRun:
         return describe_result(self._plan, result)
 
     @property
+    def _has_given_up(self) -> bool:
+        return self._release_now.is_set() or self._plan.gives_up
+
+    @property
     def _nodes(self) -> list[str]:
         """The nodes that can run a command or a query, those without a known problem first."""
         supervisor = self._supervisor
         avoided = supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
+        if self._target is not None and self._has_given_up:
+            avoided.add(supervisor.assumed.own_name(self._target.node))
         planned = {node for node, _ in self._plan.commands}
         return sorted(supervisor.assumed.pacemaker_names, key=lambda name: (name in avoided, name not in planned))
 
     async def _wait(self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
         """Wait for `work`. The next safe point of a move is its end, so only a second Ctrl+C ends its waits."""
-        return await self._supervisor.waits.wait(what, limit, work, is_patient=bool(self._plan.moved_resource))
+        unless = self._release_now if self._is_pinned else None
+        return await self._supervisor.waits.wait(
+            what, limit, work, unless=unless, is_patient=bool(self._plan.moved_resource)
+        )
+
+    def _watch_target(self, sample: Sample) -> None:
+        """End the waits of a move as soon as its target fails. The constraints would make Pacemaker try it again."""
+        if self._target is None or not self._is_pinned or self._has_given_up:
+            return
+        if setback := self._target.setback(sample.state, sample.cib):
+            self._give_up(setback)
+
+    def _give_up(self, setback: str) -> None:
+        self._result.setback = setback
+        self._release_now.set()
 
     async def _check_cluster(self) -> CibCopy | None:
         """Return the current CIB, or None if the action must not begin."""
@@ -108,7 +141,11 @@ class ActionRun:
         if supervisor.last is None:
             supervisor.record([Deviation(DeviationKind.UNKNOWN)])
             return None
-        return None if supervisor.is_disturbed or self._stop.requested else supervisor.last.cib
+        # A failure is one more reason to remove the constraints of an earlier move.
+        only_releases = self._plan.moved_resource and not self._plan.steps[0].scenario.adds_constraints
+        if self._stop.requested or (supervisor.is_disturbed and not only_releases):
+            return None
+        return supervisor.last.cib
 
     async def _read_start(self) -> None:
         self._before = await read_first_history(self._supervisor.shells, self._nodes)
@@ -119,6 +156,8 @@ class ActionRun:
         if step.name == RELEASE and not await self._may_release(step):
             self._result.needs_recovery = True
             return
+        if step.name == RELEASE:
+            self._is_pinned = False
         steps.report_step(step.name, ProgressState.RUNNING)
         try:
             await self._run_commands(step, cib)
@@ -138,6 +177,8 @@ class ActionRun:
         A removal in the middle of a switchover makes Pacemaker switch back, because the former primary still has the
         highest promotion score. With PAF, that promotion fails. The removal is then left to `recover`.
         """
+        if self._has_given_up:
+            return True
         waits = self._supervisor.waits
         if not self._result.errors and not waits.abandoned:
             with suppress(HaltedError):
@@ -150,6 +191,11 @@ class ActionRun:
         try:
             differences = await self._wait("Pacemaker to finish its actions", IDLE_LIMIT, self._until_idle(step))
         except HaltedError:
+            differences = None
+        if self._is_pinned and self._result.setback:
+            report(ProgressState.FAILED, detail=self._result.setback)
+            return
+        if differences is None:
             report(ProgressState.DONE, detail="did not wait for Pacemaker")
             return
         if step.name == RELEASE and Difference(DifferenceKind.NO_EFFECT) in differences:
@@ -160,7 +206,7 @@ class ActionRun:
         elif Difference(DifferenceKind.UNVERIFIED) in differences:
             report(ProgressState.FAILED, detail="Pacemaker is still busy or is not responding")
         else:  # after an earlier failure, a step cannot reach its planned state
-            report(ProgressState.DONE, detail="Pacemaker is idle")
+            report(ProgressState.DONE, detail="" if self._has_given_up else "Pacemaker is idle")
 
     async def _run_commands(self, step: ActionStep, cib: CibCopy) -> None:
         """Run the commands of a step. Only the removal of constraints is repeated on other nodes after an error."""
@@ -180,14 +226,22 @@ class ActionRun:
         raise failure
 
     async def _observe(self, scenario: Scenario) -> Observation | None:
-        return await observe_first(self._supervisor.shells, self._nodes, scenario)
+        now = await observe_first(self._supervisor.shells, self._nodes, scenario)
+        if now is not None:
+            self._watch_target(Sample(now.simulation.before, now.cib))
+        return now
 
     async def _until_idle(self, step: ActionStep) -> tuple[Difference, ...]:
         """Wait until two successive queries show an idle Pacemaker, and return how its state differs from the plan."""
         supervisor = self._supervisor
         differences: tuple[Difference, ...] = ()
         idle_since = None
+        unrecovered_at = time.monotonic()
         async for now in observations_until_idle(partial(self._observe, Scenario()), supervisor.waits, _PAUSE):
+            if now is None or not self._has_recovered(step, now):
+                unrecovered_at = time.monotonic()
+            elif time.monotonic() - unrecovered_at >= _RECOVERED_AFTER:
+                return ()
             if now is None or now.is_busy or now.simulation.actions:
                 differences = (Difference(DifferenceKind.UNVERIFIED),)
                 idle_since = None
@@ -200,11 +254,34 @@ class ActionRun:
             if idle_since is None:
                 idle_since = time.monotonic()
                 continue
+            if self._is_pinned and await self._is_blocking_services():
+                break
             has_failed = bool(failures) or supervisor.is_disturbed or not self._result.is_as_planned
             may_recover = bool(supervisor.downtime.unplanned) and not failures
             if not differences or (has_failed and not may_recover) or time.monotonic() - idle_since >= AGENT_LIMIT:
                 break
         return differences
+
+    def _has_recovered(self, step: ActionStep, now: Observation) -> bool:
+        """True if a move was given up, its service works, and Pacemaker has only other instances left to handle."""
+        if self._target is None or self._is_pinned or not self._has_given_up or self._supervisor.downtime.unplanned:
+            return False
+        state = now.simulation.before
+        service = self._target.service(state)
+        if service is None or not service.is_working or not is_in_effect(step.scenario, state, now.cib):
+            return False
+        hosts = hosts_of(service, state)
+        return not any(action.interrupts and action.node in hosts for action in now.simulation.actions)
+
+    async def _is_blocking_services(self) -> bool:
+        """Give the move up if an idle Pacemaker leaves a service down that it would run without the constraints."""
+        down = self._supervisor.downtime.unplanned
+        released = await self._observe(self._plan.steps[-1].scenario) if down else None
+        if released is not None and not released.is_busy and not self._has_given_up:
+            gained = _working(released.simulation.after) - _working(released.simulation.before)
+            if blocked := sorted(gained.intersection(down)):
+                self._give_up(f"its constraint kept {format_list(blocked)} down")
+        return self._has_given_up
 
     def _misplaced(self, step: ActionStep, now: Observation) -> tuple[Difference, ...]:
         if step.expectation is None:
@@ -238,7 +315,11 @@ class ActionRun:
             fenced = set(map(supervisor.assumed.own_name, newly_fenced(self._before, after)))
             unplanned = sorted(fenced - supervisor.assumed.resets)
             supervisor.record(Deviation(DeviationKind.FENCING, nodes=(name,)) for name in unplanned)
-        elif expectation is not None:
+        elif expectation is not None and not self._has_given_up:
             known = self._result.differences
             found = history_differences(expectation, self._plan.impact, self._before, after, known)
             self._result.differences = tuple(dict.fromkeys(found))
+
+
+def _working(state: Pacemaker) -> set[str]:
+    return {service.name for service in state.services if service.is_working}
