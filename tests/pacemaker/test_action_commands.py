@@ -268,6 +268,27 @@ def test_maintenance_of_an_interrupted_rollout_is_left_to_recover(
 
 
 @newest_only
+@pytest.mark.parametrize("answers", [0, 2])
+def test_constraint_stays_while_pacemaker_cannot_be_queried(
+    cluster: Machines, pacemaker: FilePacemaker, run: CommandLine, monkeypatch: pytest.MonkeyPatch, answers: int
+) -> None:
+    queries = []
+
+    async def observe(*arguments: Any) -> settling.Observation | None:
+        queries.append(arguments)
+        if len(queries) <= answers:
+            return await settling.observe_first(*arguments)
+        return None
+
+    monkeypatch.setattr(action_run, "observe_first", observe)
+    monkeypatch.setattr(action_run, "IDLE_LIMIT", 0.0)
+    monkeypatch.setattr(settling.ProgressDeadline, "has_expired", lambda _: len(queries) > answers)
+    done = run.json("move", "db", "node3", *ALLOWED, code=1)
+    assert [difference["kind"] for difference in done["differences"]] == ["unverified"]
+    assert (constraints(pacemaker), last_state(cluster)) == ([f"{MOVE_PREFIX}db-to"], RunState.OPEN)
+
+
+@newest_only
 def test_action_does_not_hide_a_failed_rollout(cluster: Machines, pacemaker: FilePacemaker, run: CommandLine) -> None:
     with Journal(cluster.directory) as journal:
         journal.end(journal.runs(1)[0].id, RunState.FAILED)

@@ -58,6 +58,7 @@ class ActionRun:
             plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="", on_sample=self._watch_target
         )
         self._supervisor = Supervisor(watched, steps.shells, steps.report, stop)
+        self._is_blind = False  # True if the last observation has failed
         self._result = ActionResult()
         self._before = History()
         self._target: MoveTarget | None = None
@@ -172,7 +173,7 @@ class ActionRun:
         await self._follow_pacemaker(step)
 
     async def _may_release(self, step: ActionStep) -> bool:
-        """Wait until the constraints can be removed. False if the operator has ended a wait of the move.
+        """Wait until the constraints can be removed. False if it is unknown whether the switchover is over.
 
         A removal in the middle of a switchover makes Pacemaker switch back, because the former primary still has the
         highest promotion score. With PAF, that promotion fails. The removal is then left to `recover`.
@@ -180,10 +181,21 @@ class ActionRun:
         if self._has_given_up:
             return True
         waits = self._supervisor.waits
-        if not self._result.errors and not waits.abandoned:
-            with suppress(HaltedError):
+        with suppress(HaltedError):
+            if self._result.errors:  # the command may have taken effect anyway
+                await self._wait("Pacemaker to finish its actions", IDLE_LIMIT, self._until_idle(self._plan.steps[0]))
+            if not waits.abandoned and not self._is_blind:
                 await self._wait("the placement to be stable", IDLE_LIMIT, self._until_stable(step))
-        return not waits.abandoned
+        if self._release_now.is_set():
+            return True
+        if waits.abandoned:
+            return False
+        if self._is_blind and step.expectation is None:  # the operator has accepted a plan without a simulation
+            sample = await self._supervisor.check_services()
+            self._is_blind = sample is None or sample.state.in_transition
+        if self._is_blind and not self._result.differences:
+            self._result.differences = (Difference(DifferenceKind.UNVERIFIED),)
+        return not self._is_blind
 
     async def _follow_pacemaker(self, step: ActionStep) -> None:
         """Wait for Pacemaker's reaction to a step, and report the step's result."""
@@ -227,6 +239,7 @@ class ActionRun:
 
     async def _observe(self, scenario: Scenario) -> Observation | None:
         now = await observe_first(self._supervisor.shells, self._nodes, scenario)
+        self._is_blind = now is None
         if now is not None:
             self._watch_target(Sample(now.simulation.before, now.cib))
         return now
@@ -293,7 +306,11 @@ class ActionRun:
         removal = Scenario(removes_constraints=step.scenario.removes_constraints)
         async for _ in attempts(IDLE_LIMIT, _PAUSE):
             now = await self._observe(removal)
-            if now is None or step.expectation is None or self._is_down(now):
+            if step.expectation is None:
+                return
+            if now is None:
+                continue
+            if self._is_down(now):
                 return  # the removal may be what a service that is down needs
             interrupts = any(action.interrupts for action in now.simulation.actions)
             if not interrupts or not any(placement_differences(step.expectation, now.simulation.after)):
