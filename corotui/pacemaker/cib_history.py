@@ -194,6 +194,13 @@ def read_operations(root: ET.Element) -> tuple[AgentOperation, ...]:
     return tuple(AgentOperation(action, operations[action]) for action in newest_first)
 
 
+def node_attributes(root: ET.Element, node: str) -> Iterator[NodeAttribute]:
+    """Yield the transient attributes of a node, which may be a remote or guest node."""
+    for state in root.iterfind("status/node_state"):
+        if state.get("uname") == node:
+            yield from _transient_attributes(node, state)
+
+
 def _transient_attributes(node: str, state: ET.Element) -> Iterator[NodeAttribute]:
     for pair in state.iterfind("transient_attributes/instance_attributes/nvpair"):
         yield NodeAttribute(node, pair.get("name", ""), pair.get("value", ""))

@@ -236,7 +236,7 @@ def attributes_in_rules(root: ET.Element) -> set[str]:
         for key in ("attribute", "score-attribute", "node-attribute", "target-attribute"):
             if key in element.attrib:
                 names.add(attribute_of(element, key))
-    return {name for name in names if name and not name.startswith("#")}
+    return {name for name in names if name and not name.startswith(("#", FAIL_COUNT))}
 
 
 def _node_attributes(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 import time
+from dataclasses import replace
 from functools import partial
 from xml.etree import ElementTree as ET
 
@@ -11,6 +12,7 @@ import pytest
 
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.errors import UsageError
+from corotui.pacemaker.cib_history import NodeAttribute
 from corotui.pacemaker.moves import MOVE_LIFETIME, MoveConstraint
 from corotui.pacemaker.offline import local_shell
 from corotui.pacemaker.simulation import simulate
@@ -88,7 +90,8 @@ async def test_switchover_assumes_that_the_new_primary_gets_the_highest_score(
 ) -> None:
     plan = await plan_of(tools, paf(1001, 1000, 990), request_)
     assert (outcomes(plan), required_flags(plan)) == ({"db": ("switches-over", node)}, (PACEMAKER,))
-    assert plan.steps[0].scenario.adds_constraints == (MoveConstraint("db-clone", node, for_promotion=True),)
+    (constraint,) = plan.steps[0].scenario.adds_constraints
+    assert replace(constraint, fail_counts=()) == MoveConstraint("db-clone", node, for_promotion=True)
     assert plan.inverse == MoveRequest("db", "node1")
 
 
@@ -228,3 +231,40 @@ async def test_constraint_loses_its_effect_after_its_lifetime(tools: Tools, age:
 @pytest.mark.parametrize(("schema", "role"), [("pacemaker-3.5", "Master"), ("pacemaker-3.10", "Promoted")])
 def test_constraint_uses_a_role_that_the_schema_accepts(schema: str, role: str) -> None:
     assert MoveConstraint("db", "node2", for_promotion=True).to_xml(schema)[0].get("role") == role
+
+
+@pytest.mark.parametrize(
+    ("operation", "before", "after", "primary"),
+    [
+        ("db#promote_0", None, 1, "node1"),
+        ("db#monitor_16000", None, 1, "node1"),
+        ("vip#start_0", None, "INFINITY", "node1"),
+        ("db#promote_0", 9, 10, "node1"),
+        ("db#promote_0", 9, 9, "node3"),
+        ("other#start_0", None, 1, "node3"),
+    ],
+)
+async def test_constraint_loses_its_effect_after_a_new_failure_on_the_target(
+    tools: Tools, operation: str, before: int | None, after: object, primary: str
+) -> None:
+    name = f"fail-count-{operation}"
+    monitor = element("op", name="monitor", interval="16s")
+    database = clone("db-clone", primitive("db", STATEFUL, inner=f"<operations>{monitor}</operations>"), promotable=1)
+    attributes = scores(1001, 1000, 990)
+    if before:
+        attributes["node3"] = {**attributes["node3"], name: before}
+    text = cib(database + primitive("vip", "ocf:heartbeat:IPaddr2"), PAF_CONSTRAINTS, attributes=attributes)
+    plan = await plan_of(tools, text, MoveRequest("db", "node3"))
+    simulation = await tools.simulate(
+        tools.started(text),
+        adds_constraints=plan.steps[0].scenario.adds_constraints,
+        gains_attributes=(NodeAttribute("node3", name, str(after)),),
+    )
+    assert [service.main.promoted for service in simulation.after.services if service.is_working] == [(primary,)]
+
+
+@pytest.mark.parametrize(("tools", "schema"), [("2.1", "pacemaker-3.5"), ("3.0", "pacemaker-4.0")], indirect=["tools"])
+async def test_constraint_keeps_its_effect_if_an_earlier_fail_count_expires(tools: Tools, schema: str) -> None:
+    constraint = MoveConstraint("db", "node2", fail_counts=(("fail-count-db#start_0", 2),))
+    simulation = await tools.simulate(edited(on_node1(), ".", validate_with=schema), adds_constraints=(constraint,))
+    assert [action.node for action in simulation.actions] == ["node2"]

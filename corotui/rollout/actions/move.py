@@ -1,7 +1,8 @@
 """Plans a move: whether it is possible, which constraints it needs, and whether the service stays. Pure.
 
 A move draws the service to its target with a constraint, and removes the constraint afterwards. A preference does less
-harm than a ban if it is left behind, because Pacemaker can still recover the service on any other node.
+harm than a ban if it is left behind, because Pacemaker can still recover the service on any other node. It also loses
+its effect if the service fails on the target.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_history import NodeAttribute
-from corotui.pacemaker.moves import MoveConstraint, move_constraints
+from corotui.pacemaker.moves import MoveConstraint, move_constraints, watched_fail_counts
 from corotui.pacemaker.redundancy import can_promote
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.scenario import Scenario
@@ -84,7 +85,11 @@ class Move:
     def _constraint(self, node: str, *, is_ban: bool) -> MoveConstraint:
         if self.resource.needs_promotion:  # in a bundle, the role belongs to the container and not to its host
             node = instance_node(self.resource, node, self.subjects.state) or node
-        return MoveConstraint(constraint_subject(self.service), node, is_ban, self.resource.needs_promotion)
+        # A rule reads only the attributes of the node that it scores, so a ban cannot depend on the target.
+        fail_counts = () if is_ban else watched_fail_counts(self.subjects.cib, self.service.resources, node)
+        return MoveConstraint(
+            constraint_subject(self.service), node, is_ban, self.resource.needs_promotion, fail_counts
+        )
 
     def _with_constraints(self, *constraints: MoveConstraint) -> Scenario:
         return Scenario(removes_constraints=self.leftovers, adds_constraints=constraints)
@@ -107,6 +112,10 @@ class Move:
         warnings: tuple[str, ...] = ()
         if self.request.service not in (name, *self.resource.parents):
             warnings = (f"{self.request.service} is a part of the service {name}, which moves as a whole.",)
+        if any(constraint.is_ban for constraint in change.adds_constraints):
+            warnings += (
+                f"The move will ban {name} from {source}. If corotui is killed, run `corotui recover` to lift it.",
+            )
         subject = constraint_subject(self.service)
         return ActionPlan(
             self.request, steps, result, warnings, inverse=MoveRequest(name, source), moved_resource=subject
