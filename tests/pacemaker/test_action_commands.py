@@ -16,7 +16,7 @@ from corotui.errors import PlanChangedError
 from corotui.pacemaker.moves import MOVE_PREFIX
 from corotui.pacemaker.switches import STANDBY, is_switched_on
 from corotui.rollout.actions import run as action_run
-from corotui.rollout.actions.model import CHANGE
+from corotui.rollout.actions.model import CHANGE, RELEASE
 from corotui.rollout.actions.requests import MoveRequest, StandbyRequest
 from corotui.rollout.approval import all_overrides, approve
 from corotui.rollout.execute import settling, waits
@@ -368,6 +368,8 @@ async def test_only_a_second_interruption_leaves_a_move_to_recover(
     workflow = await open_workflow(cluster)
 
     def interrupt(event: Event) -> None:
+        if isinstance(event, StepChanged) and event.step == RELEASE:
+            monkeypatch.setattr(waits, "GRACE", 60.0)
         if isinstance(event, StepChanged) and (event.step, event.state) == (CHANGE, ProgressState.RUNNING):
             for _ in range(interruptions):
                 workflow.interrupt()
@@ -378,3 +380,41 @@ async def test_only_a_second_interruption_leaves_a_move_to_recover(
     assert (outcome.status, last_state(cluster)) == (status, state)
     assert bool(constraints(pacemaker)) == (state is RunState.OPEN)
     await workflow.close()
+
+
+async def interrupted_move(
+    cluster: Machines, patch: pytest.MonkeyPatch, interruptions: int, before: Callable[[], object] = lambda: None
+) -> RolloutStatus:
+    workflow = await open_workflow(cluster)
+
+    def interrupt() -> None:
+        before()
+        for _ in range(interruptions):
+            workflow.interrupt()
+
+    patch.setattr(action_run, "_REACTION_TIME", 0.0)
+    after_constraint(patch, interrupt)
+    plan = await workflow.actions.plan(MoveRequest("db", "node3"))
+    outcome = await workflow.actions.execute(approve(plan, all_overrides(plan), prompted=False))
+    await workflow.close()
+    return outcome.status
+
+
+@newest_only
+@pytest.mark.usefixtures("_no_deadline")
+async def test_interruption_aborts_a_move_whose_start_hangs(
+    cluster: Machines, pacemaker: FilePacemaker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    status = await interrupted_move(cluster, monkeypatch, 1, lambda: edit_cib(pacemaker, with_running_start))
+    assert (status, constraints(pacemaker), last_state(cluster)) == (RolloutStatus.INTERRUPTED, [], RunState.FAILED)
+
+
+@newest_only
+async def test_second_interruption_leaves_no_ban(
+    cluster: Machines, pacemaker: FilePacemaker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(action_run, "_PAUSE", 0.3)
+    edit_cib(pacemaker, lambda text: edited(text, ".//rsc_defaults//nvpair", value="INFINITY"))
+    assert await interrupted_move(cluster, monkeypatch, 2) is RolloutStatus.INTERRUPTED
+    assert f"{MOVE_PREFIX}db-from" in pacemaker.changes[0]
+    assert constraints(pacemaker) == [f"{MOVE_PREFIX}db-to"]

@@ -53,6 +53,8 @@ class ActionResult:
     """The final state, or None if it is unknown."""
     setback: str = ""
     """A clause that says why a move was given up."""
+    is_aborted: bool = False
+    """True if the operator has interrupted a move early enough to give it up."""
     abandoned: str = ""
     """What the action was waiting for when the operator ended the wait."""
     timed_out: str = ""
@@ -60,8 +62,8 @@ class ActionResult:
 
     @property
     def is_as_planned(self) -> bool:
-        """True if no command has failed, and no step has had another result than planned."""
-        return not self.errors and not self.differences and not self.setback
+        """True if no command has failed, and each step has had its planned result."""
+        return not (self.errors or self.differences or self.setback or self.is_aborted)
 
 
 def is_in_effect(scenario: Scenario, state: Pacemaker, cib: CibCopy) -> bool:
@@ -103,6 +105,10 @@ def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:
         status = RolloutStatus.FAILED if result.deviations or result.errors else RolloutStatus.INTERRUPTED
         sentences += [*map(_error_sentence, result.errors), f"The action did not begin. {NOTHING_CHANGED}"]
         next_step = "Run the command again to see a new plan."
+    elif result.is_aborted and not result.needs_recovery and not result.abandoned:
+        status = RolloutStatus.INTERRUPTED
+        sentences += ["The move was aborted.", *_describe_places(plan, result), _describe_setting(plan, result)]
+        next_step = _RUN_STATUS
     elif result.abandoned and not result.errors:
         status = RolloutStatus.INTERRUPTED
         sentences += [f"corotui stopped waiting for {result.abandoned}.", _describe_setting(plan, result)]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections.abc import Coroutine
 from contextlib import suppress
@@ -10,11 +11,12 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
-from corotui.cluster.events import ProgressState
+from corotui.cluster.events import Note, ProgressState
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CommandError, CorotuiError, WorkError
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.commands import scenario_commands
+from corotui.pacemaker.moves import MoveConstraint
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.actions.model import APPLIED, RELEASE, ActionPlan, ActionStep
@@ -39,6 +41,12 @@ AGENT_LIMIT = 30.0
 _RECOVERED_AFTER = 10.0
 """Seconds for which the service of a failed move must work, if Pacemaker is still busy with the failed instance."""
 _PAUSE = 1.0
+_REACTION_TIME = 5.0
+"""Seconds after a command in which Pacemaker may be about to demote, although its state does not show that yet."""
+_TOO_LATE = (
+    "The switchover has begun, and reversing it would prolong the outage. corotui will remove the constraint when the "
+    "switchover is complete, or if the target fails. Interrupt again to stop waiting."
+)
 _COMMAND_LIMIT = 120.0
 _QUERY_LIMIT = 45.0
 
@@ -64,6 +72,8 @@ class ActionRun:
         self._target: MoveTarget | None = None
         self._is_pinned = False  # True while the constraints of a move may exist
         self._release_now = asyncio.Event()
+        self._applied_at = math.inf
+        self._is_past_abort = False
 
     @property
     def has_changed(self) -> bool:
@@ -115,11 +125,9 @@ class ActionRun:
         return sorted(supervisor.assumed.pacemaker_names, key=lambda name: (name in avoided, name not in planned))
 
     async def _wait(self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
-        """Wait for `work`. The next safe point of a move is its end, so only a second Ctrl+C ends its waits."""
+        """Wait for `work`. While a move has constraints, `_watch_interruption` handles the first Ctrl+C."""
         unless = self._release_now if self._is_pinned else None
-        return await self._supervisor.waits.wait(
-            what, limit, work, unless=unless, is_patient=bool(self._plan.moved_resource)
-        )
+        return await self._supervisor.waits.wait(what, limit, work, unless=unless, is_patient=self._is_pinned)
 
     def _watch_target(self, sample: Sample) -> None:
         """End the waits of a move as soon as its target fails. The constraints would make Pacemaker try it again."""
@@ -127,6 +135,18 @@ class ActionRun:
             return
         if setback := self._target.setback(sample.state, sample.cib):
             self._give_up(setback)
+        elif self._stop.interruptions:
+            self._watch_interruption(self._target, sample.state)
+
+    def _watch_interruption(self, target: MoveTarget, state: Pacemaker) -> None:
+        """Abort the move, unless finishing it is the faster way to a working service."""
+        if target.is_reached(state) or target.is_switching_over(state):
+            if not self._is_past_abort:
+                self._steps.report(Note(text=_TOO_LATE, is_warning=True))
+            self._is_past_abort = True
+        elif not self._is_past_abort and time.monotonic() - self._applied_at >= _REACTION_TIME:
+            self._result.is_aborted = True
+            self._release_now.set()
 
     def _give_up(self, setback: str) -> None:
         self._result.setback = setback
@@ -156,6 +176,7 @@ class ActionRun:
         steps = self._steps
         if step.name == RELEASE and not await self._may_release(step):
             self._result.needs_recovery = True
+            await self._lift_ban(step, cib)
             return
         if step.name == RELEASE:
             self._is_pinned = False
@@ -168,6 +189,7 @@ class ActionRun:
             self._result.needs_recovery = is_unknown or step.name == RELEASE
             steps.report_step(step.name, ProgressState.FAILED, detail=error.what)
             return
+        self._applied_at = time.monotonic()
         self._result.needs_recovery = bool(step.scenario.adds_constraints)
         steps.journal.add_entries(steps.run_id, step.name, ProgressState.RUNNING, ("",), APPLIED)
         await self._follow_pacemaker(step)
@@ -219,6 +241,15 @@ class ActionRun:
             report(ProgressState.FAILED, detail="Pacemaker is still busy or is not responding")
         else:  # after an earlier failure, a step cannot reach its planned state
             report(ProgressState.DONE, detail="" if self._has_given_up else "Pacemaker is idle")
+
+    async def _lift_ban(self, step: ActionStep, cib: CibCopy) -> None:
+        """Remove the ban of a move that is left to `recover`. Unlike the preference, it can keep the service down."""
+        ban = MoveConstraint(self._plan.moved_resource, "", is_ban=True).name
+        if ban in step.scenario.removes_constraints:
+            try:
+                await self._run_commands(replace(step, scenario=Scenario(removes_constraints=(ban,))), cib)
+            except CorotuiError as error:
+                self._result.errors += (error,)
 
     async def _run_commands(self, step: ActionStep, cib: CibCopy) -> None:
         """Run the commands of a step. Only the removal of constraints is repeated on other nodes after an error."""

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.moves import read_preference
-from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.resource import PendingAction, Resource
 from corotui.pacemaker.resource_config import AgentAction
 from corotui.pacemaker.services import PacemakerService
 from corotui.pacemaker.status import Pacemaker
@@ -54,6 +54,24 @@ class MoveTarget:
         """True if clients can use the service on the target."""
         service = self.service(state)
         return service is not None and service.is_working and self._host(state) in hosts_of(service, state)
+
+    def is_switching_over(self, state: Pacemaker) -> bool:
+        """True between a demotion and the end of the switchover, and during a live migration.
+
+        Without the constraint, Pacemaker would switch back or restart the resource, which prolongs the outage.
+        """
+        service = self.service(state)
+        if service is None:
+            return False
+        for resource in state.service_resources:
+            if resource not in service.resources and resource.name not in self.companions:
+                continue
+            if PendingAction.MIGRATING in resource.transitions.values():
+                return True
+            has_left = not resource.promoted or self.node in resource.promoted
+            if resource.needs_promotion and has_left:
+                return True
+        return False
 
     def setback(self, state: Pacemaker, cib: CibCopy) -> str:
         """Return a clause that says why the move must be given up, or "" if it can continue."""
