@@ -85,9 +85,9 @@ def scenario_commands(scenario: Scenario, cib: CibCopy, now: float) -> Iterator[
         yield from _switch_commands(cib, node, STANDBY, "--update=on")
     for node in scenario.ends_standby:
         yield from _switch_commands(cib, node, STANDBY, "--delete")
-    yield from _cleanup_commands(scenario)
     for name in scenario.removes_constraints:
         yield _constraint_command("--delete", ET.Element("rsc_location", id=name))
+    yield from _cleanup_commands(scenario)
     if scenario.adds_constraints:
         section = ET.Element("constraints")
         schema = cib.root.get("validate-with", "")

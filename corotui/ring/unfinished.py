@@ -49,6 +49,7 @@ class UnfinishedChange:
     """The nodes on which the change keeps corosync from starting."""
     drained_nodes: tuple[str, ...] = ()
     """The nodes that the change keeps in standby."""
+    allows_cleanup: bool = False
 
     @property
     def summary(self) -> str:
@@ -68,6 +69,8 @@ class UnfinishedChange:
         why = "No other change can be applied until then."
         if self.allows_repairs:
             why = "One node may be out of service. Until then, only starts and everyday actions are possible."
+        elif self.allows_cleanup:
+            why = "Until then, only `corotui cleanup` is possible."
         return Finding(Severity.WARNING, CHANGE_INTERRUPTED, what, why=why, remedies=(_RECOVER,))
 
     def to_json(self) -> dict[str, object]:

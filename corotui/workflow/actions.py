@@ -53,7 +53,7 @@ class Actions(Operations):
         Raises UsageError for an unknown node or service, and the error of a member that is unreachable.
         """
         async with self.store.busy("planning the action"):
-            refusal = refuse_unfinished(self.directory, is_repair=True)
+            refusal = refuse_unfinished(self.directory, is_repair=True, is_cleanup=isinstance(request, CleanupRequest))
             if refusal is not None:
                 return ActionPlan(request, failed_checks=(refusal,))
             return await plan_action(request, *await self._take_situation())

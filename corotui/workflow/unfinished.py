@@ -28,7 +28,7 @@ def with_unfinished(ring: Ring, directory: Directory) -> Ring:
     return replace(ring, change=change, findings=with_change(ring.findings, change))
 
 
-def refuse_unfinished(directory: Directory, *, is_repair: bool = False) -> Refusal | None:
+def refuse_unfinished(directory: Directory, *, is_repair: bool = False, is_cleanup: bool = False) -> Refusal | None:
     """Refuse a plan during another change. Only `recover` may end the maintenance mode of such a change."""
     change = find_unfinished(directory, None)
     if change is None:
@@ -36,7 +36,7 @@ def refuse_unfinished(directory: Directory, *, is_repair: bool = False) -> Refus
     finding = change.finding
     if change.is_running:
         return Refusal(finding.code, finding.what, next_step="Wait until it has finished.")
-    if is_repair and change.allows_repairs:
+    if (is_repair and change.allows_repairs) or (is_cleanup and change.allows_cleanup):
         return None
     next_step = "Run `corotui recover` first."
     if change.holds_maintenance:
@@ -73,5 +73,6 @@ def _from_journal(directory: Directory) -> UnfinishedChange | None:
                     run.allows_repairs,
                     run.held_nodes,
                     run.drained_nodes,
+                    run.allows_cleanup,
                 )
     return None

@@ -13,7 +13,9 @@ import pytest
 
 from corotui.cluster.events import Event, ProgressState, StepChanged
 from corotui.errors import PlanChangedError
+from corotui.pacemaker.cib_history import NodeAttribute
 from corotui.pacemaker.moves import MOVE_PREFIX
+from corotui.pacemaker.scenario import Scenario, with_scenario
 from corotui.pacemaker.switches import STANDBY, is_switched_on
 from corotui.rollout.actions import run as action_run
 from corotui.rollout.actions.model import CHANGE, RELEASE
@@ -295,6 +297,26 @@ def test_action_does_not_hide_a_failed_rollout(cluster: Machines, pacemaker: Fil
     before = read_baseline(cluster.directory)
     run("standby", "node3", "--yes")
     assert read_baseline(cluster.directory) == before
+
+
+@newest_only
+@pytest.mark.parametrize(("node", "left"), [("node2", [f"{MOVE_PREFIX}db-to"]), ("node3", [])])
+def test_cleanup_is_possible_during_an_interrupted_move(
+    cluster: Machines, pacemaker: FilePacemaker, run: CommandLine, tools: Tools, node: str, left: list[str]
+) -> None:
+    interrupt_move(run)
+    edit_cib(
+        pacemaker, lambda text: with_result(text, "db", node, "start", 1, **{"last-rc-change": f"{time.time():.0f}"})
+    )
+    counted = Scenario(gains_attributes=(NodeAttribute(node, "fail-count-db#start_0", "INFINITY"),))
+    pacemaker.path.write_bytes(with_scenario(pacemaker.cib, counted, 0).xml)
+    edit_cib(pacemaker, tools.started)
+    for machine in cluster.values():
+        machine.install("crm_resource", """cibadmin --delete --xml-text '<lrm_rsc_op id="db_last_failure_0"/>'""")
+    assert run.json("cleanup", *ALLOWED)["result"] == "done"
+    assert constraints(pacemaker) == left
+    assert run.json("recover")["result"] == "done"
+    assert constraints(pacemaker) == []
 
 
 @newest_only

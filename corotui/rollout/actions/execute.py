@@ -8,6 +8,7 @@ from corotui.cluster.events import EventSink, ignore_event
 from corotui.directory.directory import Directory
 from corotui.rollout.actions.model import ActionPlan
 from corotui.rollout.actions.record import record_to_json
+from corotui.rollout.actions.requests import CleanupRequest
 from corotui.rollout.actions.run import ActionRun
 from corotui.rollout.approval import Approved, verify
 from corotui.rollout.execute.run import JournaledRun
@@ -37,7 +38,9 @@ async def execute_action(
         await verify(approved, plan_again)
         return Outcome(RolloutStatus.NOTHING, f"{plan.result} Nothing was changed.")
     with directory.lock(plan.request.command, report) as held, Journal(directory) as journal:
-        raise_if_interrupted(journal, is_repair=True)
+        interrupted = journal.unfinished_run()
+        if not (isinstance(plan.request, CleanupRequest) and interrupted is not None and interrupted.allows_cleanup):
+            raise_if_interrupted(journal, is_repair=True)
         async with lock_nodes(shells.for_nodes(shells.ok), held.holder, held.show_step):
             await verify(approved, plan_again)
             run_id = journal.begin(plan.title, record_to_json(plan, held.holder.operator))

@@ -19,9 +19,9 @@ from corotui.rollout.actions.requests import (
     StandbyRequest,
 )
 from corotui.rollout.approval import all_overrides
+from corotui.rollout.history.journal import EVERYDAY_ACTION
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
 
-_KEY = "everyday_action"
 _KINDS: Mapping[str, type[ActionRequest]] = {
     "standby": StandbyRequest,
     "unstandby": StandbyRequest,
@@ -49,13 +49,13 @@ def record_to_json(plan: ActionPlan, operator: str) -> dict[str, object]:
         "inverse": plan.inverse and _request_to_json(plan.inverse),
         "moved_resource": plan.moved_resource,
     }
-    return {_KEY: action, "overrides": sorted(all_overrides(plan).checks), "operator": operator}
+    return {EVERYDAY_ACTION: action, "overrides": sorted(all_overrides(plan).checks), "operator": operator}
 
 
 def read_record(saved: Mapping[str, Any]) -> ActionRecord | None:  # Any: JSON
     """Return the action of a run, or None if the run is not an action that this release can read."""
     try:
-        action = saved[_KEY]
+        action = saved[EVERYDAY_ACTION]
         request = _request_from_json(action["request"])
         inverse = action["inverse"] and _request_from_json(action["inverse"])
         checks = {Override.PACEMAKER} if Override.PACEMAKER in saved["overrides"] else set()

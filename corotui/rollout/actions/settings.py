@@ -6,12 +6,14 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
+from corotui.pacemaker.moves import move_constraints
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.switches import MAINTENANCE, STANDBY, is_switched_on
 from corotui.rollout.actions.model import CHANGE, ActionPlan, ActionStep
 from corotui.rollout.actions.requests import CleanupRequest, MaintenanceRequest, StandbyRequest
-from corotui.rollout.actions.subjects import Subjects
+from corotui.rollout.actions.subjects import Subjects, constraint_subject
+from corotui.rollout.actions.target import interrupted_setback
 from corotui.rollout.overrides import Refusal
 
 _MAX_NAMES = 8
@@ -126,10 +128,26 @@ def plan_cleanup(request: CleanupRequest, subjects: Subjects) -> ActionPlan:
     resources = tuple(dict.fromkeys(resource for resource, _ in failed))
     places = format_list(sorted({place for _, place in failed}), most=_MAX_NAMES)
     failures = f"the failures of {format_list(resources, most=_MAX_NAMES)} on {places}"
-    scenario = Scenario(cleans_up=resources, cleanup_node=node, cleans_up_all=selected is None)
+    constraints = _failed_move_constraints(subjects)
+    scenario = Scenario(
+        cleans_up=resources, cleanup_node=node, cleans_up_all=selected is None, removes_constraints=constraints
+    )
     warnings += _retry_warnings(resources, subjects.state)
-    step = ActionStep(CHANGE, f"Clear {failures}.", scenario)
+    what = f"Clear {failures}."
+    if constraints:
+        what = f"Remove the constraint {format_list(constraints)} of a failed move. {what}"
+    step = ActionStep(CHANGE, what, scenario)
     return ActionPlan(request, (step,), f"Cleared {failures}.", tuple(warnings))
+
+
+def _failed_move_constraints(subjects: Subjects) -> tuple[str, ...]:
+    """Return the constraints that would draw a service back to a failed target once its fail count is gone."""
+    constraints: list[str] = []
+    for resource in dict.fromkeys(map(constraint_subject, subjects.state.services)):
+        names = move_constraints(subjects.cib.config, resource)
+        if names and interrupted_setback(resource, subjects.state, subjects.cib):
+            constraints += names
+    return tuple(constraints)
 
 
 def _failed_instances(subjects: Subjects) -> set[tuple[str, str]]:

@@ -21,6 +21,7 @@ from corotui.errors import known_errors
 from corotui.rollout.model import Outcome
 from corotui.rollout.status import RolloutStatus
 
+EVERYDAY_ACTION: Final = "everyday_action"
 ALLOWS_REPAIRS: Final = "allows_repairs"
 HELD_NODES: Final = "held_nodes"
 DRAINED_NODES: Final = "drained_nodes"
@@ -77,6 +78,11 @@ class RunRecord:
     def allows_repairs(self) -> bool:
         """True if everyday actions and starts may run while this run is interrupted, so that its cause can be fixed."""
         return self.plan.get(ALLOWS_REPAIRS) is True
+
+    @property
+    def allows_cleanup(self) -> bool:
+        """True if failures may be cleared while this run is interrupted. They can be what its recovery waits for."""
+        return self.allows_repairs or EVERYDAY_ACTION in self.plan
 
     @property
     def held_nodes(self) -> tuple[str, ...]:
@@ -248,7 +254,7 @@ class Journal:
             f"{_SELECT_RUN} WHERE subject = ? AND state IN (?, ?) ORDER BY id DESC",
             (self._subject, RunState.RUNNING, RunState.OPEN),
         )
-        return next((earlier for earlier in map(_run_from_row, rows) if earlier.allows_repairs), None)
+        return next((earlier for earlier in map(_run_from_row, rows) if earlier.allows_cleanup), None)
 
     def entries(self, run_id: int, after: int = 0) -> tuple[JournalEntry, ...]:
         """Return the entries of a run in order, starting after the entry ID `after`."""
