@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 
 from corotui.cluster.phrasing import format_clock, format_list
 from corotui.pacemaker.status import Pacemaker
@@ -60,21 +60,38 @@ def describe_downtime(outages: Collection[ServiceDowntime], state: Pacemaker | N
     sentences = []
     for since, names in by_time.items():
         sentences.append(f"{format_list(names)} {'has' if len(names) == 1 else 'have'} been down since {since}.")
-    ended = [outage for outage in outages if outage.until is not None]
-    sentences += [_describe_ended(outage, state) for outage in ended[:_MAX_SENTENCES]]
+    ended: dict[str, list[ServiceDowntime]] = {}
+    for outage in outages:
+        if outage.until is not None:
+            ended.setdefault(outage.name, []).append(outage)
+    down = {outage.name for outage in outages if outage.until is None}
+    for name in list(ended)[:_MAX_SENTENCES]:
+        periods = _describe_periods(ended[name])
+        if name not in down:
+            sentences.append(_describe_ended(name, periods, state))
+        elif periods:
+            sentences.append(f"{name} was also down {periods}.")
     if len(ended) > _MAX_SENTENCES:
-        sentences.append(f"In total, {len(ended)} services were down and are up again.")
+        sentences.append(f"In total, {len(ended.keys() - down)} services were down and are up again.")
     return sentences
 
 
-def _describe_ended(outage: ServiceDowntime, state: Pacemaker | None) -> str:
+def _describe_periods(outages: Sequence[ServiceDowntime]) -> str:
+    periods = []
+    for outage in outages:
+        if outage.since is None or outage.until is None:
+            continue
+        periods.append(f"from {format_clock(outage.since)} or earlier until about {format_clock(outage.until)}")
+    return ", and ".join(periods)
+
+
+def _describe_ended(name: str, periods: str, state: Pacemaker | None) -> str:
     where = "is up again"
     for service in () if state is None else state.services:
-        if service.name == outage.name and service.main.promoted:
+        if service.name == name and service.main.promoted:
             where = f"is now promoted on {format_list(service.main.promoted, most=_MAX_NAMES)}"
-        elif service.name == outage.name and service.main.working:
+        elif service.name == name and service.main.working:
             where = f"is now running on {format_list(service.main.working, most=_MAX_NAMES)}"
-    if outage.since is None or outage.until is None:
-        return f"{outage.name} {where}."
-    period = f"from {format_clock(outage.since)} or earlier until about {format_clock(outage.until)}"
-    return f"{outage.name} was down {period}, and {where}."
+    if not periods:
+        return f"{name} {where}."
+    return f"{name} was down {periods}, and {where}."

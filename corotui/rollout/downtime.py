@@ -33,12 +33,13 @@ class DowntimeTracker:
         self._planned = planned
         self._began = began
         self._last: dict[str, ServiceDowntime] = {}
+        self._ended: list[ServiceDowntime] = []
         self._seen_down: dict[str, float] = {}
 
     @property
-    def latest(self) -> tuple[ServiceDowntime, ...]:
-        """The last outage of each service, whether or not it has ended."""
-        return tuple(self._last.values())
+    def outages(self) -> tuple[ServiceDowntime, ...]:
+        """All outages, whether or not they have ended. Those of one service are in order."""
+        return (*self._ended, *self.ongoing)
 
     @property
     def ongoing(self) -> tuple[ServiceDowntime, ...]:
@@ -70,8 +71,9 @@ class DowntimeTracker:
         down = down_services(self._assumed, sample, lost)
         ongoing = {outage.name for outage in self.ongoing}
         unknown = {service.name for service in sample.state.services if service.state is ServiceState.UNKNOWN}
-        for name in ongoing.difference(down, unknown):
+        for name in sorted(ongoing.difference(down, unknown)):
             self._last[name] = replace(self._last[name], until=now)
+            self._ended.append(self._last[name])
         for name in down:
             if name in self._seen_down and name not in ongoing:
                 self._last[name] = ServiceDowntime(name, self._down_since(name, sample, lost, suspected_at))

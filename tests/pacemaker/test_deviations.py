@@ -172,4 +172,4 @@ async def test_outage_begins_with_its_first_sign_and_ends_with_the_recovery(tool
     tracker.update(down, {}, lambda _: [failed_check])
     assert (tracker.ongoing, tracker.unplanned) == ((ServiceDowntime("db", failed_check),), ["db"])
     tracker.update(up, {}, lambda _: [])
-    assert (tracker.ongoing, tracker.latest) == ((), (ServiceDowntime("db", failed_check, up.state.taken_at),))
+    assert (tracker.ongoing, tracker.outages) == ((), (ServiceDowntime("db", failed_check, up.state.taken_at),))

@@ -99,11 +99,12 @@ class ActionRun:
                     await self._run_step(step, cib)
             with suppress(HaltedError):
                 await self._wait("the state of the services", _QUERY_LIMIT, self._verify())
+        went_well = self._result.is_as_planned and not supervisor.is_disturbed
         result = replace(
             self._result,
             deviations=tuple(supervisor.deviations),
             is_disturbed=supervisor.is_disturbed,
-            outages=supervisor.downtime.latest if supervisor.is_disturbed else supervisor.downtime.ongoing,
+            outages=supervisor.downtime.ongoing if went_well else supervisor.downtime.outages,
             state=None if supervisor.is_blind or supervisor.last is None else supervisor.last.state,
             timed_out=supervisor.waits.timed_out,
             abandoned=supervisor.waits.abandoned,

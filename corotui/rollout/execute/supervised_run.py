@@ -153,7 +153,7 @@ async def _verified(run: RolloutRun, outcome: Outcome, history: History) -> Outc
 def _findings(run: RolloutRun) -> list[str]:
     """Return the sentences with which the last message begins: the services that are down, then the deviations."""
     supervisor = run.supervisor
-    outages = supervisor.downtime.latest if supervisor.deviations else supervisor.downtime.ongoing
+    outages = supervisor.downtime.outages if supervisor.deviations else supervisor.downtime.ongoing
     state = supervisor.last.state if supervisor.last else None
     sentences = describe_downtime(outages, state)
     if supervisor.deviations and supervisor.is_blind:

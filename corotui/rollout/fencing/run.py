@@ -79,7 +79,7 @@ class FencingRun:
                 outcome = await self._after_error(error)
             with suppress(HaltedError):
                 await self._wait("the state of the services", _QUERY_LIMIT, supervisor.check_services())
-        outages = supervisor.downtime.latest if supervisor.is_disturbed else supervisor.downtime.ongoing
+        outages = supervisor.downtime.outages if supervisor.is_disturbed else supervisor.downtime.ongoing
         sentences = [*describe_downtime(outages), *describe_deviations(supervisor.deviations), outcome.what]
         if supervisor.is_disturbed and outcome.status is RolloutStatus.DONE:
             outcome = replace(outcome, status=RolloutStatus.FAILED, next_step="Run `corotui doctor`.")
