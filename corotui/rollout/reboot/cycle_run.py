@@ -9,16 +9,17 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import TypeVar
 
-from corotui.cluster.events import ProgressState, Purpose
+from corotui.cluster.events import ProgressState, Purpose, ignore_event
 from corotui.cluster.phrasing import format_age
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
 from corotui.ring.model import Ring
 from corotui.ring.query import query_ring
 from corotui.rollout.deviations import Sample
+from corotui.rollout.execute.deadline import ProgressDeadline
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.supervision import Supervised, Supervisor
-from corotui.rollout.execute.waits import HaltedError
-from corotui.rollout.reboot.health import UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
+from corotui.rollout.execute.waits import HaltedError, Waits
+from corotui.rollout.reboot.health import BUSY, UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.ssh.lock import ClusterLock
 from corotui.ssh.shell import Shell
@@ -93,6 +94,8 @@ class CycleRun:
         self.check_timeout = check_timeout
         self.ring: Ring | None = None
         """The last state that corosync reported."""
+        self.seen: Sample | None = None
+        """The last state that a wait has read from Pacemaker."""
         self.uses_pacemaker = bool(watched.assumed.pacemaker_names)
         self.tolerated: tuple[HealthProblem, ...] = ()
         """The problems that the operator has accepted."""
@@ -151,14 +154,32 @@ class CycleRun:
         if obstacle:
             raise WorkError(f"Gave up waiting for {what} after {format_age(limit)}: {obstacle}", changed="")
 
-    async def _poll(self, what: str, limit: float, find_obstacle: Callable[[], Awaitable[str]]) -> str:
+    async def follow_pacemaker(self, what: str, slack: float, find_obstacle: Callable[[], Awaitable[str]]) -> str:
+        """Wait until `find_obstacle` returns "", or until a `ProgressDeadline`. Return the last obstacle."""
+        return await self.wait(what, slack, self._poll(what, slack, find_obstacle, follows_progress=True))
+
+    async def _poll(
+        self, what: str, limit: float, find_obstacle: Callable[[], Awaitable[str]], *, follows_progress: bool = False
+    ) -> str:
+        waits = self.supervisor.waits
+        # The deadline reports nothing itself, because this wait has further obstacles and may have a fixed limit.
+        deadline = ProgressDeadline(Waits(ignore_event, self.stop), limit)
+        earlier = self.seen
         began = time.monotonic()
         while obstacle := await find_obstacle():
+            if self.seen is not None and self.seen is not earlier:
+                deadline.update(self.seen.state, self.seen.cib)
+            if deadline.obstacle:
+                obstacle = deadline.obstacle if obstacle == BUSY else f"{obstacle}; {deadline.obstacle}"
             elapsed = time.monotonic() - began
-            if elapsed >= limit:
+            remaining = limit - elapsed
+            if follows_progress:
+                remaining = deadline.remaining
+                waits.set_remaining(remaining)
+            if remaining <= 0:
                 break
             if elapsed >= _EXPLAIN_AFTER:
-                self.supervisor.waits.explain(obstacle, what)
+                waits.explain(obstacle, what)
             await asyncio.sleep(min(max(_SHORTEST_PAUSE, elapsed * _PAUSE_SHARE), _LONGEST_PAUSE))
         return obstacle
 
@@ -179,7 +200,10 @@ class CycleRun:
 
     async def query_services(self) -> Sample | None:
         """Return Pacemaker's state, or None if the cluster has no resources or no node reports them."""
-        return await self.supervisor.check_services() if self.uses_pacemaker else None
+        sample = await self.supervisor.check_services() if self.uses_pacemaker else None
+        if sample is not None:
+            self.seen = sample
+        return sample
 
     async def find_problems(self) -> list[HealthProblem]:
         """Return the problems that the cluster did not have when the plan was approved."""

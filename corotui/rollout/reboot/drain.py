@@ -13,6 +13,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
+from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
 from corotui.errors import WorkError
 from corotui.pacemaker.cib import Cib
@@ -21,10 +22,11 @@ from corotui.pacemaker.graph import ActionKind
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.actions.run import AGENT_LIMIT
+from corotui.rollout.deviations import Sample
 from corotui.rollout.execute.settling import ATTRIBUTE_LIMIT, IDLE_LIMIT, Observation, observe_first
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import NodePlan
-from corotui.rollout.node.service import STOP_LIMIT, runs_pacemaker
+from corotui.rollout.node.service import runs_pacemaker
 from corotui.rollout.reboot.cycle_run import SurpriseError
 from corotui.rollout.reboot.health import BUSY, UNKNOWN_STATE, HealthKind, describe_problems, pacemaker_problems
 from corotui.rollout.reboot.model import NodeCycle, ServiceMove
@@ -102,6 +104,7 @@ class StandbyDrain:
         self._end_of_standby = Scenario(ends_standby=(self._name,))
         self._last: Observation | None = None
         self._was_set = False  # True if the standby of an earlier process is in effect
+        self._has_timed_out = False  # True if the services did not leave in time
         self._active_at = 0.0  # when Pacemaker was last seen working, or was last given work
         self._old_scores: dict[str, int] | None = None
         self._settled_at: float | None = None  # when Pacemaker was first seen idle after the release
@@ -113,6 +116,8 @@ class StandbyDrain:
 
     async def _observe(self, scenario: Scenario) -> Observation | None:
         self._last = await observe_first(self._run.access.shells, self._nodes, scenario)
+        if self._last is not None:
+            self._run.seen = Sample(self._last.simulation.before, self._last.cib)
         return self._last
 
     async def has_ended(self) -> bool:
@@ -149,13 +154,14 @@ class StandbyDrain:
     async def empty(self) -> str:
         run = self._run
         moves: tuple[ServiceMove, ...] = ()
-        if self._was_set:
-            self._active_at = time.monotonic()
-        else:
+        if not self._was_set:
             if self._last is not None:  # None if Pacemaker is stopped on the node
                 moves = moves_of(self._last.simulation)
             await self._switch(self._standby, moves)
-        await run.until(f"the services to leave {self._cycle.node}", STOP_LIMIT, self._find_remaining)
+        awaited = f"the services to leave {self._cycle.node}"
+        if obstacle := await run.follow_pacemaker(awaited, IDLE_LIMIT, self._find_remaining):
+            self._has_timed_out = True
+            raise SurpriseError(f"The services did not move in time: {obstacle}")
         sample = run.supervisor.last
         return describe_made(moves, sample.state) if sample and moves else "no service was interrupted"
 
@@ -175,7 +181,6 @@ class StandbyDrain:
         run = self._run
         sample = await run.query_services()
         if sample is not None and sample.state.in_transition:
-            self._active_at = time.monotonic()
             return self._describe_remaining(sample.state) or BUSY
         if sample is None:
             obstacle = UNKNOWN_STATE.text
@@ -184,7 +189,7 @@ class StandbyDrain:
             obstacle = obstacle or await self._find_actions()
         if not obstacle:
             run.raise_if_disturbed()
-        elif time.monotonic() - self._active_at >= IDLE_LIMIT or await self._has_failed():
+        elif await self._has_failed():
             raise SurpriseError(f"The services did not move as planned: {obstacle}")
         return obstacle
 
@@ -217,8 +222,14 @@ class StandbyDrain:
     async def release(self) -> None:
         run = self._run
         self._active_at = time.monotonic()
-        limit = max(IDLE_LIMIT, run.request.check_timeout)
-        await run.until(f"Pacemaker to be ready for {self._cycle.node}", limit, self._find_release_obstacle)
+        node = self._cycle.node
+        if await run.follow_pacemaker(f"Pacemaker to be ready for {node}", IDLE_LIMIT, self._find_release_obstacle):
+            # Operations that do not end are no reason to keep the node out of service.
+            harm = UNKNOWN_STATE.text if self._last is None else self._find_harm(self._last)
+            if harm:
+                line = command("corotui", "unstandby", node)
+                what = f"The standby was not ended, because {harm}. To end it anyway, run `{line}`"
+                raise WorkError(what, node=node, changed="")
         assert self._last is not None
         self._old_scores = lasting_scores(self._last.cib.config, self._name)
         await self._switch(self._end_of_standby, moves_of(self._last.simulation))
@@ -230,19 +241,22 @@ class StandbyDrain:
         present, now = await asyncio.gather(query(Scenario()), self._observe(self._end_of_standby))
         if present is None or now is None:
             return UNKNOWN_STATE.text
+        if self._has_timed_out:
+            return self._find_harm(now)
         if present.is_busy or present.simulation.actions:
             self._active_at = time.monotonic()
             return BUSY
         is_awaited = time.monotonic() - self._active_at < AGENT_LIMIT and not run.supervisor.is_disturbed
         if is_awaited and (down := self._find_down(present.simulation.before, present.cib.config)):
             return down  # some agents choose the next primary only in a later monitor
+        return self._find_harm(now)
+
+    def _find_harm(self, now: Observation) -> str:
+        """Return what the simulated end of the standby would do beyond the plan."""
         working = {service.name for service in now.simulation.after.services if service.is_working}
         if any(service.name in working and not service.is_working for service in now.simulation.before.services):
             return ""  # a service that is down needs this node
-        obstacle = self._find_unannounced(now)
-        if obstacle and time.monotonic() - self._active_at >= IDLE_LIMIT:
-            raise WorkError(f"The standby was not ended, because {obstacle}", node=self._cycle.node, changed="")
-        return obstacle
+        return self._find_unannounced(now)
 
     async def find_unsettled(self) -> str:
         obstacle = await self._find_actions()

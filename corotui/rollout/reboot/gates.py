@@ -58,7 +58,7 @@ async def wait_until_healthy(
 async def wait_until_settled(run: CycleRun, find_obstacle: Callable[[], Awaitable[str]]) -> None:
     """Give the services some time to come to rest, so that the last message has their final state."""
     with suppress(WorkError):
-        await run.until("the services to settle", IDLE_LIMIT, find_obstacle)
+        await run.follow_pacemaker("the services to settle", IDLE_LIMIT, find_obstacle)
 
 
 async def pass_check(run: RebootRun, next_node: str, *, may_wait: bool) -> None:

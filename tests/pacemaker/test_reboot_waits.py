@@ -1,0 +1,62 @@
+"""The waits of a drain end, and its standby does not outlast them."""
+
+from __future__ import annotations
+
+import asyncio
+from unittest.mock import AsyncMock
+
+import pytest
+
+from corotui.pacemaker.cib_xml import CibCopy
+from corotui.rollout.assumptions import Assumptions
+from corotui.rollout.deviations import Sample
+from corotui.rollout.execute import deadline
+from corotui.rollout.execute.settling import Observation
+from corotui.rollout.reboot import drain
+from corotui.rollout.reboot.cycle_run import SurpriseError
+from corotui.rollout.reboot.model import NodeCycle, ServiceMove
+from corotui.rollout.reboot.run import RebootRun
+from tests.support.cibs import NODES, Tools, cib, edited, prefer, primitive
+from tests.support.rollout.reboot_runs import reboot_run
+
+pytestmark = [pytest.mark.nodes, pytest.mark.parametrize("tools", ["3.0"], indirect=True)]
+
+CYCLE = NodeCycle("node1", True, "node1", leaving=(ServiceMove("web", ("node1",), ("node2",)),))
+
+
+async def starting_forever(tools: Tools, monkeypatch: pytest.MonkeyPatch, failures: int = 0) -> RebootRun:
+    """Return a run in which node1 is in standby, and each query finds web starting on node2."""
+    attributes = {"node2": {"fail-count-web#start_0": failures}}
+    text = tools.started(cib(primitive("web"), prefer("web", "node2"), standby="node1", attributes=attributes))
+    text = edited(text, ".//lrm_rsc_op[@operation_key='web_start_0']", op_status=-1, rc_code=193, call_id=-1)
+    copy = CibCopy(text.encode())
+    simulation = await tools.simulate(copy)
+    assert simulation.before.in_transition
+    monkeypatch.setattr(drain, "observe_first", AsyncMock(return_value=Observation(copy, simulation, ())))
+    run = reboot_run(CYCLE, assumed=Assumptions(pacemaker_names={name: name for name in NODES}))
+    run.supervisor.check_services = AsyncMock(return_value=Sample(simulation.before, copy))
+    run.run_on_any = AsyncMock()
+    return run
+
+
+async def give_up(run: RebootRun) -> SurpriseError:
+    """Return the error of the drain, after which the standby must end."""
+    standby = drain.StandbyDrain(run, CYCLE)
+    async with asyncio.timeout(10):
+        with pytest.raises(SurpriseError) as raised:
+            await standby.empty()
+        await standby.release()
+    assert run.run_on_any.call_count == 2
+    return raised.value
+
+
+async def test_operation_that_outlasts_its_timeout_ends_the_standby(
+    tools: Tools, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(drain, "IDLE_LIMIT", 0.1)
+    monkeypatch.setattr(deadline, "operation_timeout", lambda *_: 1.0)
+    run = await starting_forever(tools, monkeypatch)
+    began = asyncio.get_running_loop().time()
+    error = await give_up(run)
+    assert asyncio.get_running_loop().time() - began > 1.0
+    assert deadline.AwaitedOperation("start", "node2", "web").text in error.what
