@@ -13,7 +13,7 @@ from corotui.failover.model import CasePlan
 from corotui.failover.observer import in_background
 from corotui.failover.power import PowerWatch
 from corotui.failover.record import FailoverRecord
-from corotui.rollout.assumptions import Assumptions
+from corotui.rollout.assumptions import Assumptions, Instance
 from corotui.rollout.deviations import Sample
 from corotui.rollout.execute.supervision import Supervised
 from corotui.rollout.execute.waits import HaltedError
@@ -24,6 +24,7 @@ from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.returning import ReturningNode
 from corotui.rollout.reboot.scores import Probation
 from corotui.rollout.reboot.system import BootState
+from corotui.rollout.reboot.takeover import fail_counts, stuck_services
 from corotui.ssh.fanout import on_each
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
@@ -66,10 +67,19 @@ class Restoration:
 
     async def wait_for_pacemaker(self) -> None:
         """Let Pacemaker finish its reaction, because a fault that ends in the middle of it causes a second failover."""
+        moved = [move.service for move in self._plan.moves]
+        known: dict[Instance, int] | None = None
 
         async def find_obstacle() -> str:
+            nonlocal known
             sample = await self.run.query_services()
-            return BUSY if sample is not None and (sample.state.in_transition or sample.state.pending_fencing) else ""
+            if sample is None:
+                return ""
+            if known is None:
+                known = fail_counts(sample)
+            if not sample.state.pending_fencing and stuck_services(sample, moved, known):
+                return ""  # the target may be able to run them
+            return BUSY if sample.state.in_transition else ""
 
         if not self._plan.case.is_harmless:
             await gates.wait_until_settled(self.run, find_obstacle)

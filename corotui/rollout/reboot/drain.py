@@ -15,7 +15,8 @@ from typing import Protocol
 
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
-from corotui.errors import WorkError
+from corotui.directory.files import LocalWriteError
+from corotui.errors import NodeUnreachableError, WorkError
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.commands import scenario_commands
 from corotui.pacemaker.graph import ActionKind
@@ -34,6 +35,7 @@ from corotui.rollout.reboot.moves import moves_of, unannounced_moves
 from corotui.rollout.reboot.plan_text import describe_made, describe_moves
 from corotui.rollout.reboot.run import RebootRun
 from corotui.rollout.reboot.scores import lasting_scores, unconfirmed_scores
+from corotui.rollout.reboot.takeover import stuck_services
 
 _COMMAND_LIMIT = 120.0
 _MAX_NAMES = 4
@@ -157,7 +159,12 @@ class StandbyDrain:
         if not self._was_set:
             if self._last is not None:  # None if Pacemaker is stopped on the node
                 moves = moves_of(self._last.simulation)
-            await self._switch(self._standby, moves)
+            try:
+                await self._switch(self._standby, moves)
+            except LocalWriteError:
+                raise
+            except (WorkError, NodeUnreachableError) as error:  # the standby may be in effect, so it must be ended
+                raise SurpriseError(error.what, node=error.node) from None
         awaited = f"the services to leave {self._cycle.node}"
         if obstacle := await run.follow_pacemaker(awaited, IDLE_LIMIT, self._find_remaining):
             self._has_timed_out = True
@@ -180,6 +187,8 @@ class StandbyDrain:
         """Return what keeps the node from being empty. Raises SurpriseError once Pacemaker has given up."""
         run = self._run
         sample = await run.query_services()
+        if run.supervisor.is_disturbed and (stuck := self._stuck_services(await self._observe(Scenario()))):
+            raise SurpriseError(f"The other nodes failed to take over {format_list(stuck, most=_MAX_NAMES)}")
         if sample is not None and sample.state.in_transition:
             return self._describe_remaining(sample.state) or BUSY
         if sample is None:
@@ -192,6 +201,15 @@ class StandbyDrain:
         elif await self._has_failed():
             raise SurpriseError(f"The services did not move as planned: {obstacle}")
         return obstacle
+
+    def _stuck_services(self, present: Observation | None) -> list[str]:
+        supervisor = self._run.supervisor
+        if present is None:
+            return []
+        sample = Sample(present.simulation.before, present.cib)
+        # Unless something has failed, a service without actions may be waiting for its agent to elect a primary.
+        actions = present.simulation.actions if supervisor.is_disturbed else None
+        return stuck_services(sample, self._run.record.moving, supervisor.assumed.fail_counts, actions)
 
     async def _has_failed(self) -> bool:
         """True if something has failed and Pacemaker has finished its reaction."""
@@ -241,7 +259,7 @@ class StandbyDrain:
         present, now = await asyncio.gather(query(Scenario()), self._observe(self._end_of_standby))
         if present is None or now is None:
             return UNKNOWN_STATE.text
-        if self._has_timed_out:
+        if self._has_timed_out or self._stuck_services(present):
             return self._find_harm(now)
         if present.is_busy or present.simulation.actions:
             self._active_at = time.monotonic()
