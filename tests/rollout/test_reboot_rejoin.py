@@ -11,6 +11,7 @@ from corotui.errors import WorkError
 from corotui.failover.model import CaseChoice, CasePlan, CaseResult, FailoverCase
 from corotui.failover.record import FailoverRecord, InterruptedTest
 from corotui.failover.recovery import plan_test_recovery
+from corotui.pacemaker.resource import Resource
 from corotui.rollout.approval import required_flags
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.node import service
@@ -102,3 +103,14 @@ async def test_pacemaker_is_not_started_if_it_would_fence_an_unannounced_node(
         with pytest.raises(WorkError):
             await node.start_pacemaker()
     assert service.start_pacemaker.called is starts
+
+
+@pytest.mark.parametrize(
+    ("kind", "hosts", "flags"),
+    [("reboot", (), ("--allow-finding degraded",)), ("reboot", ("node2",), ()), ("undo", (), ())],
+)
+async def test_recovery_needs_a_flag_to_keep_a_node_out_while_a_service_is_down(
+    kind: str, hosts: tuple[str, ...], flags: tuple[str, ...]
+) -> None:
+    snapshots = stacks.cluster(stopped=("node1",), cib=stacks.POWER, resources=(Resource("db", "ocf:x:y", hosts),))
+    assert required_flags(await recovery(kind, snapshots)) == flags

@@ -31,13 +31,14 @@ from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot.cycle_run import CycleContext
 from corotui.rollout.reboot.execute import RebootContext, run_to_end, with_plan
+from corotui.rollout.reboot.health import HealthKind, HealthProblem, pacemaker_problems
 from corotui.rollout.reboot.model import NodeCycle, RebootPlan
 from corotui.rollout.reboot.moves import moves_of, unannounced_moves
 from corotui.rollout.reboot.plan_text import describe_guest_moves, describe_moves, plan_sentences, quoted_command
 from corotui.rollout.reboot.planner import plan_reboot
 from corotui.rollout.reboot.proxmox_state import read_ha
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, read_reboot
-from corotui.rollout.reboot.refusals import NO_SUCCESSOR, refuse_impact
+from corotui.rollout.reboot.refusals import NO_SUCCESSOR, refuse_impact, refuse_problems
 from corotui.rollout.reboot.run import RebootRun
 from corotui.rollout.reboot.system import read_boot_state
 from corotui.ssh.fanout import Shells
@@ -158,6 +159,8 @@ async def _plan_rest(
         checks += refuse_impact(impact)
     if current is not None:
         impact = await _with_rejoin(impact, cycles[0], current, situation, shells)
+    outages = [] if undo else _new_outages(record, situation)
+    checks += refuse_problems(outages)
     assumed = assumptions_of(impact, predictor.context)
     known = {cycle.node: cycle.pacemaker_name for cycle in record.cycles if cycle.pacemaker_name}
     members = tuple(dict.fromkeys((*assumed.members, *names)))
@@ -170,11 +173,28 @@ async def _plan_rest(
         tuple(_describe_rest(record, shown, stays=stays, undo=undo)),
         failed_checks=tuple(checks),
         impact=impact,
-        tolerated=record.tolerated,
+        tolerated=(*record.tolerated, *outages),
         reachable=situation.inputs.names,
         assumed=replace(assumed, members=members, pacemaker_names={**known, **assumed.pacemaker_names}),
         expected_ring=expected,
     )
+
+
+def _new_outages(record: RebootRecord, situation: Situation) -> list[HealthProblem]:
+    """Return the unapproved outages that would last through the command and the reboot of a stopped node."""
+    current = record.current
+    stack = stack_of(situation.inputs.snapshots)
+    if current is None or not current.is_stopped or current.rebooted_from or current.after is not None:
+        return []  # the drain checks the services, or the node is already on its way back
+    if stack.status is None or stack.cib is None:
+        return []
+    planned = {move.service for move in record.remaining[0].leaving if not move.targets}
+    outages = []
+    for problem in pacemaker_problems(stack.status, stack.cib):
+        is_approved = problem.subject in planned or problem in record.tolerated
+        if problem.kind is HealthKind.SERVICE_DOWN and not is_approved:
+            outages.append(problem)
+    return outages
 
 
 async def _with_rejoin(
