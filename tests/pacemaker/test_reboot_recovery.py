@@ -1,7 +1,8 @@
-"""The recovery of a reboot whose node runs services again, on fake machines with Pacemaker's real tools."""
+"""The recovery of a reboot in a cluster that has changed since, on fake machines with Pacemaker's real tools."""
 
 from __future__ import annotations
 
+import asyncio
 import json
 from dataclasses import replace
 from pathlib import Path
@@ -10,6 +11,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from corotui.errors import WorkError
+from corotui.failover.model import CaseChoice, CasePlan, CaseResult, FailoverCase
+from corotui.failover.record import FailoverRecord
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.reboot import cycle_run, planner, returning
@@ -26,7 +29,7 @@ from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.rollout.file_pacemaker import FilePacemaker, start_file_pacemaker
 from tests.support.rollout.fixtures import Machines, conf, directory, formed, machines
 from tests.support.rollout.plan_builder import addressed_facts
-from tests.support.rollout.reboot_runs import reboot_run, record_of
+from tests.support.rollout.reboot_runs import EXPECTED, reboot_run, record_of
 from tests.support.rollout.voting_ring import running
 
 __all__ = ["conf", "directory", "formed", "machines", "run", "running"]
@@ -78,3 +81,25 @@ async def test_run_leaves_a_primary_alone_whose_standby_has_ended(
     with pytest.raises(WorkError):
         await NodeReboot(reboot, cycle).run()
     assert (pacemaker.changes, reboot.record.current) == ([], None)
+
+
+@pytest.mark.parametrize("kind", ["reboot", "failover-test"])
+@pytest.mark.parametrize(("is_readable", "code"), [(True, 0), (False, 4)])
+def test_recovery_of_a_stopped_node_is_refused_only_if_its_start_cannot_be_simulated(
+    run: CommandLine, running: Machines, pacemaker: FilePacemaker, tools: Tools, kind: str, is_readable: bool, code: int
+) -> None:
+    pacemaker.path.write_text(tools.started(cib(promotable(), attributes=scores(10, 5), offline="node3"), 2))
+    asyncio.run(running["node3"].run("systemctl stop pacemaker && systemctl stop corosync")).expect()
+    if not is_readable:
+        for machine in running.values():
+            machine.install("crm_simulate", "exit 1")
+    result = CaseResult(CasePlan(CaseChoice(FailoverCase.FENCE), ("node3",), "node3"), 0, "", ())
+    records = {
+        "reboot": record_of(CYCLE, replace(DRAINED, is_stopped=True)),
+        "failover-test": FailoverRecord("db", "", 0, (CYCLE,), EXPECTED, (), results=(result,), is_open=True),
+    }
+    with Journal(running.directory) as journal:
+        journal.end(journal.begin("Change", records[kind].to_json()), RunState.OPEN)
+    run("recover", "--dry-run", code=code)
+    if not is_readable:
+        run("recover", "--dry-run", "--allow-finding", "fencing-unknown")

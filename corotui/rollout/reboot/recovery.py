@@ -154,7 +154,7 @@ async def _plan_rest(
         services=tuple(_service_impacts(cycles)),
         rollback=Rollback.NONE if undo else Rollback.STOP,
     )
-    if restarted and situation.current.quorate:  # without quorum, the run stops no node
+    if restarted and situation.current.quorate and not undo:  # otherwise the run stops no node
         impact = with_resets(impact, predictor.context)
         checks += refuse_impact(impact)
     if current is not None:
