@@ -13,6 +13,7 @@ import pytest
 from hypothesis import settings
 
 from corotui.cluster.known_secrets import KNOWN_SECRETS
+from corotui.directory import hosts
 from tests.support.compiled_code import keep_compiled_code
 from tests.support.fake_dependencies import restore_dependencies
 from tests.support.safe_parsing import parse_without_garbage_collection
@@ -25,6 +26,9 @@ settings.load_profile("corotui")
 # Keep the hundreds of test clusters out of the user's list of known clusters.
 os.environ["XDG_STATE_HOME"] = tempfile.mkdtemp(prefix="corotui-tests-state-")
 atexit.register(shutil.rmtree, os.environ["XDG_STATE_HOME"], ignore_errors=True)
+
+# On a cluster node, commands without an argument would use that node's cluster.
+hosts.CONF_PATH = "/nonexistent/corosync.conf"
 
 keep_compiled_code()
 parse_without_garbage_collection()

@@ -25,6 +25,7 @@ from corotui.ring.model import NodeView
 from corotui.ssh.remote_script import OutputSection, new_sentinel, sentinel_line, split_sections
 from tests.support.assertions import assert_never_raises
 from tests.support.doctor_assertions import nodes_in
+from tests.support.isolation import isolated_path
 from tests.support.recorded_evidence import RecordedNode, conf_of, cut_off, findings, recorded_nodes
 from tests.support.ring_outputs import recorded
 
@@ -80,7 +81,7 @@ def test_route_lookup_uses_link_address_as_source(tmp_path):
     )
     (tmp_path / "ip").chmod(0o755)
     words = ["sh", "-s", "routes", "10.77.3.21 10.77.3.2", "10.78.3.2"]
-    output = subprocess.check_output(words, input=gather._ROUTES, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    output = subprocess.check_output(words, input=gather._ROUTES, env={"PATH": isolated_path(tmp_path)})
     assert output.decode().splitlines()[2:-1] == ["route get 10.77.3.2 from 10.77.3.21", "route get 10.78.3.2 "]
 
 
@@ -94,7 +95,7 @@ def _run_script(tmp_path: Path, conf: str) -> Mapping[str, OutputSection]:
         ["sh", "-s"],
         input=(sentinel_line(mark) + script).encode(),
         capture_output=True,
-        env={"PATH": f"{tmp_path}:{os.environ['PATH']}"},
+        env={"PATH": isolated_path(tmp_path)},
         timeout=60,
         check=False,
     )
@@ -126,7 +127,7 @@ def run_log_of(folder: Path, *words: str | Path, owner: int = 0) -> str:
         call, words = f'{call} >/dev/null; printf %s "$refused"', words[1:]
     done = subprocess.run(
         ["sh", "-c", f"{LOG_FUNCTIONS}\n{call}", "sh", *map(str, words)],
-        env={"PATH": f"{shims}:{os.environ['PATH']}"},
+        env={"PATH": isolated_path(shims)},
         capture_output=True,
         text=True,
         check=True,

@@ -12,6 +12,7 @@ from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.pacemaker import gather as pacemaker_gather
 from corotui.ring.model import NodeView
 from corotui.ssh.remote_script import FramedScript, OutputSection, describe_limits
+from tests.support.isolation import isolated_path
 
 
 def test_node_whose_profile_timed_out_has_a_message_with_the_tool() -> None:
@@ -44,6 +45,6 @@ def test_script_waits_for_journalctl_once(tmp_path: Path, script: FramedScript, 
         (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / name).chmod(0o755)
     text = script.script.text.replace("/run/systemd/system", str(tmp_path))
-    environment = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
+    environment = {"PATH": isolated_path(tmp_path)}
     subprocess.run(["sh", "-s", "name", *words], input=text.encode(), env=environment, capture_output=True, check=False)
     assert (tmp_path / "waits").read_text() == "\n"

@@ -18,6 +18,7 @@ from corotui.logs.kinds import LogKind
 from corotui.logs.model import GapKind
 from corotui.logs.parser import KEY_PHRASES, PROGRAMS
 from corotui.ssh.remote_script import new_sentinel, sentinel_line, with_functions
+from tests.support.isolation import isolated_path
 
 AGE = 86400
 MAX_LINES = 1000
@@ -65,7 +66,7 @@ class Machine:
         for path in ("/var/log", "/run/systemd/system", "/var/lib/pacemaker/cib"):
             script = script.replace(path, str(self.root))
         environment = {
-            "PATH": f"{self.root}:/usr/bin:/bin",
+            "PATH": isolated_path(self.root),
             "TZ": "JST-9",
             "phrases": "\n".join((*KEY_PHRASES, "ERROR: ")),
         }

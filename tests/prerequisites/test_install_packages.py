@@ -23,6 +23,7 @@ from corotui.prerequisites.packages import (
 )
 from corotui.source.package_managers import Dnf
 from tests.support.facts_builder import DEBIAN, facts, interface
+from tests.support.isolation import isolated_path
 
 ROCKY = Os("rocky", "9.3", "Rocky Linux 9.3", "rhel", "dnf", "x86_64")
 CENTOS_6 = Os("centos", "6.10", "CentOS 6.10", "rhel", "yum", "x86_64")
@@ -40,7 +41,7 @@ def node(os: Os, **changes: Any) -> NodeFacts:
 
 
 def run(line: str, path: Path) -> subprocess.CompletedProcess[str]:
-    environ = {"PATH": f"{path}:/usr/bin:/bin"}
+    environ = {"PATH": isolated_path(path)}
     return subprocess.run(["sh", "-c", line], env=environ, capture_output=True, text=True, check=False)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from hypothesis import given
@@ -21,8 +22,8 @@ from corotui.ring.qdevice import (
 )
 from corotui.ssh.remote_script import OutputSection
 from tests.support.assertions import assert_never_raises
-from tests.support.fake_shell import FakeShell, local_processes
 from tests.support.qdevice_outputs import FOLDER, NAMES, qdevice_reports, qdevice_sections
+from tests.support.rollout.machines import Machine
 
 HEALTHY = qdevice_reports("healthy")[0]
 HANDSHAKES = json.loads((FOLDER.parent / "qnetd_handshake.json").read_text())
@@ -233,7 +234,7 @@ def test_qdevice_output_parsers_never_raise_exceptions(text: str) -> None:
     assert_never_raises(lambda _: find_qdevice_faults([parse_report("a", sections)], text, ()), text)
 
 
-async def test_qdevice_status_script_succeeds_on_node_without_quorum_device() -> None:
+async def test_qdevice_status_script_succeeds_on_node_without_quorum_device(tmp_path: Path) -> None:
     """The script runs in the local sh."""
-    report = parse_report("a", await SCRIPT.run(FakeShell(local_processes())))
+    report = parse_report("a", await SCRIPT.run(Machine("a", tmp_path)))
     assert (report.error, report.configured, report.installed) == ("", False, False)

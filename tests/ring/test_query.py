@@ -18,6 +18,7 @@ from corotui.ring.query import SCRIPT, fetch_report, query_ring
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection, sentinel_line, split_sections
 from tests.support.fake_shell import FakeShell, local_processes
+from tests.support.isolation import isolated_path
 from tests.support.ring_outputs import framed, recorded, ring_shell, sections_317
 
 
@@ -46,7 +47,7 @@ async def test_node_whose_shell_does_not_run_the_query_script_is_reported_with_t
 
 
 async def test_script_runs_in_plain_sh_without_corosync() -> None:
-    shell = FakeShell(local_processes(environ={"PATH": "/usr/bin:/bin"}, inherit=False))
+    shell = FakeShell(local_processes(environ={"PATH": isolated_path()}, inherit=False))
     done = await SCRIPT.script.run(shell, head=sentinel_line("mark"))
     found = split_sections(done.stdout, "mark")
     assert done.stderr == b""
@@ -55,7 +56,7 @@ async def test_script_runs_in_plain_sh_without_corosync() -> None:
 
 
 async def test_query_without_links_runs_only_the_tools_for_the_membership() -> None:
-    shell = FakeShell(local_processes(environ={"PATH": "/usr/bin:/bin"}, inherit=False))
+    shell = FakeShell(local_processes(environ={"PATH": isolated_path()}, inherit=False))
     report = await fetch_report(shell, with_links=False)
     assert "quorumtool" in report.sections
     assert {"stats", "cfgtool"}.isdisjoint(report.sections)

@@ -22,7 +22,6 @@ from corotui.rollout.overrides import Override
 from corotui.rollout.requests import DEFAULT_OPTIONS, KeyChoice, PlanOptions, StartOrder
 from corotui.ssh.file_scripts import sha256_of
 from tests.support.assertions import assert_never_raises
-from tests.support.fake_shell import FakeShell, local_processes
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import CONF, NAMES, actions, codes, planned, ring_conf
@@ -185,7 +184,7 @@ async def test_snapshot_reports_authkey_file_attributes_and_missing_directories(
     key.write_bytes(b"text\n" * 40)
     key.chmod(0o640)
     found = await take_snapshot(
-        FakeShell(local_processes(), "node1"),
+        Machine("node1", tmp_path / "machine"),
         key_path=str(key),
         directories=(
             str(folder / "a" / "b"),

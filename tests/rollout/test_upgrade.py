@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,7 +11,6 @@ from hypothesis import strategies as st
 
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.events import Event, Note
-from corotui.cluster.model import Node
 from corotui.errors import CommandTimeoutError, RefusedError, WorkError
 from corotui.facts.model import NodeFacts, Os
 from corotui.rollout.execute.run import plan_from_json, plan_to_json
@@ -28,11 +26,11 @@ from corotui.source.trial import check_new_corosync
 from corotui.source.upgrade import InstalledPackage, PackageSwap
 from corotui.source.versions import QUERY_APT, PackageVersions, parse_versions, query_versions
 from corotui.ssh.fanout import Shells, StopRequest
-from corotui.ssh.local import LocalShell
 from corotui.ssh.shell import Shell
 from tests.support.fake_shell import FakeShell, always
 from tests.support.next_release import FOLDER
 from tests.support.rollout.fixtures import Machines, at
+from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, quorum
 from tests.support.rollout.voting_ring import KilledError, commands
 
@@ -61,26 +59,26 @@ MADISON = f"""shift; for name; do echo " $name | {NEW} | https://deb.example/deb
 
 
 @pytest.fixture
-def tools(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A directory at the front of PATH with stubs for a Debian system that has two corosync packages."""
-    for name, body in (("dpkg-query", DPKG), ("apt-cache", MADISON)):
-        (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
-        (tmp_path / name).chmod(0o755)
-    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    return tmp_path
+def tools(tmp_path: Path) -> Path:
+    """The programs of a fake machine, with stubs for a Debian system that has two corosync packages."""
+    machine = Machine("node", tmp_path)
+    machine.install("dpkg-query", DPKG)
+    machine.install("apt-cache", MADISON)
+    machine.install("dpkg", f'[ "$*" = "--compare-versions 3.1.7-1 lt {OLD}" ]')
+    return tmp_path / "bin"
 
 
 async def test_apt_query_covers_all_packages_in_one_call(tools: Path) -> None:
     query = tools / "asked"
     (tools / "apt-cache").write_text(f"#!/bin/sh\necho x >>{query}\n{MADISON}\n")
-    versions = parse_versions((await QUERY_APT.run(LocalShell(Node("node", "localhost")))).expect().text)
+    versions = parse_versions((await QUERY_APT.run(Machine("node", tools.parent))).expect().text)
     assert versions == PackageVersions({"corosync": OLD, "libcfg7": OLD}, {"corosync": (NEW,), "libcfg7": (NEW,)})
     assert query.read_text() == "x\n"
 
 
 async def test_older_version_in_repository_is_chosen_only_on_request(tools: Path) -> None:
     (tools / "apt-cache").write_text(f"#!/bin/sh\n{MADISON.replace(NEW, '3.1.7-1')}\n")
-    versions = parse_versions((await QUERY_APT.run(LocalShell(Node("node", "localhost")))).expect().text)
+    versions = parse_versions((await QUERY_APT.run(Machine("node", tools.parent))).expect().text)
     assert choose_version({"a": versions}, "") == OLD
     assert choose_version({"a": versions}, "3.1.7-1") == "3.1.7-1"
 
@@ -89,7 +87,7 @@ async def test_older_version_in_repository_is_chosen_only_on_request(tools: Path
 async def test_killed_package_tool_raises_timeout_with_its_name(tools: Path, tool: str) -> None:
     (tools / tool).write_text("#!/bin/sh\nkill -9 $$\n")  # as `timeout -k` does
     with pytest.raises(CommandTimeoutError, match=tool):
-        await QUERY_APT.run(LocalShell(Node("node", "localhost")))
+        await QUERY_APT.run(Machine("node", tools.parent))
 
 
 UDPU = "error   [MAIN  ] Invalid transport type. Should be knet"
@@ -129,7 +127,7 @@ async def test_new_corosync_is_tested_before_any_node_stops(
         f"cat {(FOLDER / f'version.{build}.txt').resolve()}" if build else "echo libknet.so.9: cannot open; exit 127"
     )
     offer_build(tools, f"case $1 in -v) {version} ;; *) {test} ;; esac")
-    query = check_new_corosync(LocalShell(Node("node1", "localhost")), tool, NEW, [f"corosync={NEW}"])
+    query = check_new_corosync(Machine("node1", tools.parent), tool, NEW, [f"corosync={NEW}"])
     if not expected:
         assert await query == ""
         return
@@ -150,7 +148,7 @@ async def test_trial_that_could_not_run_returns_the_reason(tools: Path, tool: st
     if not script:
         for name in ("dnf", "dpkg-deb"):
             (tools / name).write_text("#!/bin/sh\necho no mirror >&2\nexit 1\n")
-    assert reason in await check_new_corosync(LocalShell(Node("node1", "localhost")), tool, NEW, ["corosync"])
+    assert reason in await check_new_corosync(Machine("node1", tools.parent), tool, NEW, ["corosync"])
 
 
 async def test_yum_versions_are_read_from_wrapped_lines_without_epoch(tools: Path) -> None:
@@ -163,7 +161,7 @@ async def test_yum_versions_are_read_from_wrapped_lines_without_epoch(tools: Pat
         (tools / name).write_text(f"#!/bin/sh\n{body}\n")
         (tools / name).chmod(0o755)
     facts = NodeFacts(node="a", taken_at=1.0, os=Os(id="centos", package_tool="yum"))
-    versions = await query_versions(facts, LocalShell(Node("a", "localhost")))
+    versions = await query_versions(facts, Machine("a", tools.parent))
     assert versions.installable_versions() == ("2.4.5-7.el7_9.2", "2.4.5-7.el7")
     assert not versions.can_download_installed
 

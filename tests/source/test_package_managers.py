@@ -13,6 +13,7 @@ from corotui.facts.model import Os
 from corotui.prerequisites.rpm_repositories import OPTIONS
 from corotui.source import package_managers
 from corotui.source.package_managers import Apt, Dnf, PackageManager, Prefix, Zypper, error_summary, package_manager_for
+from tests.support.isolation import isolated_path
 from tests.support.source.fake_build_node import DEBIAN
 
 ALL: tuple[PackageManager, ...] = (Apt(), Dnf("dnf"), Dnf("yum"), Zypper(), Prefix())
@@ -58,7 +59,7 @@ def test_apt_restore_uses_one_transaction(tmp_path: Path, known: bool, installed
         (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
         (tmp_path / name).chmod(0o755)
     line = Apt().restore(["corotui-libqb", "libnss3"], {"libqb100": "2.0.6-2"})
-    subprocess.run(["sh", "-c", line], check=True, env={"PATH": f"{tmp_path}:/usr/bin:/bin"})
+    subprocess.run(["sh", "-c", line], check=True, env={"PATH": isolated_path(tmp_path)})
     assert (tmp_path / "calls").read_text().strip().endswith(f"--purge {words}corotui-libqb- libnss3-")
     assert Apt().restore([], {}) == ":"
 
@@ -86,7 +87,7 @@ def test_dnf_reinstalls_different_build_of_same_version(tmp_path: Path, installe
         (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
         (tmp_path / name).chmod(0o755)
     line = Dnf("dnf").install(["/x/corosync-3.1.7-1.x86_64.rpm"])
-    subprocess.run(["sh", "-c", line], check=True, env={"PATH": f"{tmp_path}:/usr/bin:/bin"})
+    subprocess.run(["sh", "-c", line], check=True, env={"PATH": isolated_path(tmp_path)})
     assert (tmp_path / "calls").read_text().split() == calls
 
 
@@ -179,7 +180,7 @@ def test_apt_list_installed_includes_half_installed_packages(tmp_path: Path) -> 
         check=True,
         capture_output=True,
         text=True,
-        env={"PATH": f"{tmp_path}:/usr/bin:/bin"},
+        env={"PATH": isolated_path(tmp_path)},
     )
     assert done.stdout == "broken 5\nheld 6\nunpacked 1\nwhole 2\n"
 

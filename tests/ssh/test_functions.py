@@ -16,6 +16,7 @@ from corotui.ssh.file_scripts import COMMIT, NO_LOCK, ROLL_BACK, SUMS
 from corotui.ssh.remote_script import WHILE_RUNNING, FramedScript, RemoteScript, with_functions
 from tests.support.fake_proc import fake_proc, fake_process
 from tests.support.fake_shell import FakeShell, Reply, Request, local_processes
+from tests.support.isolation import isolated_path
 
 SHELLS = [shell for shell in (("sh",), ("bash", "--posix"), ("busybox", "ash")) if shutil.which(shell[0])]
 
@@ -87,7 +88,7 @@ async def test_corosync_tool_is_run_only_while_the_daemon_is_running(
     tool.write_text("#!/bin/sh\necho answered\n")
     tool.chmod(0o755)
     fake_process(proc, 10, name)
-    run = local_processes(environ={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    run = local_processes(environ={"PATH": isolated_path(tmp_path)})
 
     async def on_proc(request: Request) -> Reply:
         return await run(replace(request, stdin=(request.stdin or b"").replace(b"PROC=/proc", f"PROC={proc}".encode())))
@@ -132,7 +133,7 @@ def test_query_fails_unless_the_same_daemon_runs_before_and_after(
 async def test_checksum_timeout_changes_no_file(tmp_path: Path, script: RemoteScript) -> None:
     (tmp_path / "sha256sum").write_text("#!/bin/sh\nexec sleep 100\n")
     (tmp_path / "sha256sum").chmod(0o755)
-    run = local_processes(environ={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    run = local_processes(environ={"PATH": isolated_path(tmp_path)})
 
     async def with_short_timeout(request: Request) -> Reply:
         return await run(replace(request, stdin=(request.stdin or b"").replace(b"limit 10 sha", b"limit 1 sha")))

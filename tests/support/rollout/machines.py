@@ -22,6 +22,7 @@ from corotui.ring.model import NodeView, Ring
 from corotui.ssh.local import LocalShell
 from corotui.ssh.shell import LineSession
 from tests.support.fake_shell import FakeShell, Reply, Request, local_processes
+from tests.support.isolation import isolated_path, redirected
 
 _NO_RESOURCES = Path(__file__).parents[2] / "fixtures" / "pacemaker" / "no-resources.xml"
 CRM_MON = f"[ \"$1\" != --output-as=xml ] || exec cat {_NO_RESOURCES}; echo '  * Node {{name}}: online:'"
@@ -46,7 +47,7 @@ head -c 256 /dev/urandom > "$3"
 case $1 in show|is-enabled) ;; *) echo "$*" >> "$ROOT/systemctl.log" ;; esac
 daemon() {
   mkdir -p "$ROOT/proc/$1" && cd "$ROOT/proc/$1" && echo $2 | tee comm > cmdline
-  echo "$1 ($2) S 1" > stat && ln -sf /usr/sbin/$2 exe && ln -sfn / root
+  echo "$1 ($2) S 1" > stat && ln -sf "$ROOT/usr/sbin/$2" exe && ln -sfn / root
 }
 case "$1 $2" in
 "start pacemaker") daemon 8 pacemakerd; exit ;;
@@ -74,6 +75,7 @@ esac
     '[ ! -e "$ROOT/refuses" ] || ! grep -qFf "$ROOT/refuses" "$ROOT/etc/corosync/corosync.conf"',
     "journalctl": "cat \"$ROOT/journal\" 2>/dev/null || echo '  [MAIN  ] from the daemon'",
     "sync": "",
+    "logger": "",
     "corosync-objctl": "",  # the daemon answers, but shows no settings
     "crm_node": "echo own",
     "crm_mon": CRM_MON.format(name="own"),
@@ -172,25 +174,7 @@ class Machine(FakeShell):
         (await self.run("systemctl start pacemaker")).expect()
 
     def _local(self, text: str) -> str:
-        for top in (
-            "/etc/corosync",
-            "/etc/corotui",
-            "/etc/pve",
-            "/etc/default",
-            "/etc/sysconfig",
-            "/etc/dlm",
-            "/sys/kernel/dlm",
-            "/sys/class/watchdog",
-            "/run/sbd.pid",
-            "/usr/sbin/sbd",
-            "/usr/sbin/dlm_controld",
-            "/var/lib/pacemaker",
-            "/var/lib/corosync",
-            "/var/log",
-            "/run/systemd/system",
-            "/run/corotui",
-        ):
-            text = text.replace(top, f"{self.root}{top}")
+        text = redirected(text, self.root)
         text = text.replace("$PROC/mounts", f"{self.root}/mounts")  # the stubs delete `proc` when corosync stops
         return text.replace("PROC=/proc", f"PROC={self.root}/proc")
 
@@ -204,8 +188,9 @@ class Machine(FakeShell):
         self._raise_if_lost()
         local = LocalShell(Node(self.node, "localhost", local=True))
         self.session_closed.clear()
+        setup = f"export PATH={isolated_path(self.root / 'bin')} ROOT={self.root}; echo $$ >{self.root}/session.pid"
         try:
-            async with local.session(f"echo $$ >{self.root}/session.pid; {self._local(command)}") as session:
+            async with local.session(f"{setup}; {self._local(command)}") as session:
                 yield _LocalLines(session, self._local)
         finally:
             self.session_closed.set()
@@ -224,7 +209,7 @@ class Machine(FakeShell):
         if request.path:
             return self._write(request)
         process = local_processes(
-            ("/bin/sh", "-c"), {"PATH": f"{self.root}/bin:{os.environ['PATH']}", "ROOT": str(self.root)}, inherit=False
+            ("/bin/sh", "-c"), {"PATH": isolated_path(self.root / "bin"), "ROOT": str(self.root)}, inherit=False
         )
         is_script = request.command.startswith("sh -s")
         script = self._local((request.stdin or b"").decode()).encode() if is_script else request.stdin

@@ -7,8 +7,6 @@ from pathlib import Path
 from tests.support.fake_shell import Reply, Request
 from tests.support.rollout.machines import CRM_MON, Machine
 
-_PATHS = ("/etc/pacemaker", "/etc/systemd", "/etc/csync2", "/var/lib/pcsd", "/usr/lib/ocf")
-
 # The files units/NAME.enabled and units/NAME.active hold the state of every unit but corosync.
 _SYSTEMCTL = """
 [ "$1" != -q ] || shift
@@ -52,11 +50,6 @@ class StackMachine(Machine):
         self.install("crm_mon", CRM_MON.format(name=node))
         for folder in ("units", "etc/pacemaker", "etc/default", "etc/systemd/system", "var/lib/pacemaker/cib"):
             (root / folder).mkdir(parents=True, exist_ok=True)
-
-    def _local(self, text: str) -> str:
-        for top in _PATHS:
-            text = text.replace(top, f"{self.root}{top}")
-        return super()._local(text)
 
     def _write(self, request: Request) -> Reply:
         """Replace the file as `Shell.put` does, which leaves other hard links to it unchanged."""

@@ -1,0 +1,42 @@
+"""Keeps this machine's programs and files from the scripts that tests run for fake nodes."""
+
+from __future__ import annotations
+
+import atexit
+import os
+import re
+import shutil
+import tempfile
+from functools import cache
+from pathlib import Path
+
+# Every node has these programs, and none of them reports or changes the state of a cluster or of a service.
+_BASIC_PROGRAMS = """
+[ awk base64 basename bash cat chgrp chmod chown cksum cmp comm cp cut date dd df diff dirname du echo env expr false
+find flock getconf getent grep gzip head hostname id install kill ln ls md5sum mkdir mkfifo mktemp mv nice nohup od
+paste printf readlink realpath rm rmdir sed seq setsid sh sha256sum sleep sort stat stdbuf tac tail tar tee test timeout
+touch tr true uname uniq wc xargs xz yes zcat
+"""
+_SYSTEM_PATH = re.compile(
+    r"(?<![\w.])/(boot|etc|lib/systemd|run|sys|usr/(lib|lib64|libexec|local|sbin|share)|var/(cache|lib|log|run))(?![\w-])"
+)
+
+
+@cache
+def _basic_folder() -> str:
+    folder = tempfile.mkdtemp(prefix="corotui-tests-programs-")
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    for name in _BASIC_PROGRAMS.split():
+        if program := shutil.which(name, path=os.defpath):
+            Path(folder, name).symlink_to(program)
+    return folder
+
+
+def isolated_path(*stubs: Path) -> str:
+    """Return a value of PATH with these folders and the basic programs."""
+    return os.pathsep.join((*map(str, stubs), _basic_folder()))
+
+
+def redirected(script: str, root: Path) -> str:
+    """Return a script or a path in which the system directories are those below `root`."""
+    return _SYSTEM_PATH.sub(lambda match: f"{root}{match[0]}", script)
