@@ -515,9 +515,10 @@ async def _reload(
 async def _wait_for_link_states(run: RolloutRun) -> None:
     """Wait until knet's link states reflect new encryption settings.
 
-    Each node switches without waiting for the others, and then discards packets with the old settings (exec/cfg.c,
-    message_handler_req_exec_cfg_reconfig_crypto, 3.1.9). knet reports such a link as connected until its ping timeout
-    has passed (libknet/threads_heartbeat.c, 1.25). By default, the ping interval and timeout fit in the token timeout.
+    Each node switches without waiting for the others (exec/cfg.c, message_handler_req_exec_cfg_reconfig_crypto, 3.1.9).
+    A node that can decrypt but does not encrypt answers an encrypted ping with an invalid pong (libknet/threads_rx.c,
+    1.25). One lost pong can take the link down, but only after the ping timeout (libknet/threads_heartbeat.c). By
+    default, the ping interval and timeout fit in the token timeout.
     """
     seconds = run.token_ms / 1000
     await run.supervisor.waits.wait("the links to use the new encryption settings", seconds, run.stop.wait_for(seconds))
