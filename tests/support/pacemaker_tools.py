@@ -10,6 +10,9 @@ import tempfile
 from functools import cache
 from pathlib import Path
 
+import pytest
+
+from corotui.practice import host_requirements
 from corotui.practice.image import Image, ensure_image
 
 RELEASES = {"2.1": "bookworm", "3.0": "trixie"}
@@ -18,6 +21,18 @@ _WRAPPER = """\
 #!/bin/sh
 PCMK_schema_directory={root}/usr/share/pacemaker exec {loader} --library-path {libraries} {root}/usr/sbin/{tool} "$@"
 """
+
+
+_unmet_requirements = cache(host_requirements.unmet_requirements)
+
+
+def require_images() -> None:
+    """Skip the test if this host cannot build the images. In CI, fail instead."""
+    reasons = _unmet_requirements()
+    if reasons and os.environ.get("CI"):
+        pytest.fail(" ".join(reasons))
+    if reasons:
+        pytest.skip(" ".join(reasons))
 
 
 @cache

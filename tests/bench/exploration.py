@@ -1,0 +1,85 @@
+"""Run changes on the simulated cluster with disturbances, and count the runs that violate an invariant. Needs root.
+
+Two runs are distinct if they differ in the cluster, the change, a disturbance that has struck, or a recovery that has
+run. Each violation is printed with its seed and its name; either reproduces it with --replay.
+"""
+
+from __future__ import annotations
+
+import argparse
+import gc
+import json
+import os
+import re
+import sys
+import tempfile
+import time
+from collections import Counter
+from concurrent.futures import ProcessPoolExecutor
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from tests.support.simulation import memory
+from tests.support.simulation.exploration import all_changes, every_scenario, scenario_of
+from tests.support.simulation.scenarios import Scenario, run_scenario
+
+
+def explore(changes: tuple, item: int | Scenario) -> tuple[Scenario, list[str]]:
+    """Return what has really run, and the violated invariants."""
+    run = run_scenario(scenario_of(item, changes) if isinstance(item, int) else item)
+    if run.violations:
+        print(f"\nseed {item}: {run.describe()}", file=sys.stderr, flush=True)
+    ran = replace(run.scenario, disturbances=tuple(run.struck))
+    if len(run.workstation.invocations) == 1:
+        ran = replace(ran, recovery="none", pause=0)
+    return ran, sorted({violation.invariant for violation in run.violations})
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--runs", type=int, default=11_000, help="the number of seeds")
+    parser.add_argument("--first", type=int, default=0, help="the first seed")
+    parser.add_argument("--only", default="", help="a regular expression that selects among CLUSTER/CHANGE")
+    parser.add_argument("--every", nargs="*", metavar="KIND", help="try these or all disturbances at every request")
+    parser.add_argument("--replay", nargs="+", metavar="SEED|NAME", help="print the whole trace of these runs")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count())
+    args = parser.parse_args()
+    gc.set_threshold(100_000)
+    with tempfile.TemporaryDirectory() as folder:
+        os.environ.setdefault(memory.FILE_VARIABLE, str(Path(folder, "memory.db")))
+        tempfile.tempdir = folder  # the workers run no exit handlers
+        changes = tuple(pair for pair in all_changes() if re.search(args.only, "/".join(pair)))
+        return replay(args.replay, changes) if args.replay else measure(args, changes)
+
+
+def replay(words: list[str], changes: tuple) -> int:
+    runs = [run_scenario(scenario_of(int(word), changes) if word.isdigit() else word) for word in words]
+    print("\n\n".join(run.describe(most=sys.maxsize) for run in runs))
+    return int(any(run.violations for run in runs))
+
+
+def measure(args: argparse.Namespace, changes: tuple) -> int:
+    began = time.monotonic()
+    items = range(args.first, args.first + args.runs)
+    if args.every is not None:
+        items = [scenario for pair in changes for scenario in every_scenario(*pair, tuple(args.every))]
+    with ProcessPoolExecutor(args.jobs) as pool:
+        results = dict(pool.map(partial(explore, changes), items))
+    failed = {str(scenario): invariants for scenario, invariants in results.items() if invariants}
+    summary = {
+        "distinct_runs": len(results),
+        "runs_with_violations": len(failed),
+        "minutes": round((time.monotonic() - began) / 60, 1),
+        "by_cluster": Counter(scenario.layout for scenario in results),
+        "by_change": Counter(scenario.change for scenario in results),
+        "by_disturbance": Counter(item.kind for scenario in results for item in scenario.disturbances),
+        "by_recovery": Counter(scenario.recovery for scenario in results),
+        "violations": failed,
+    }
+    print(json.dumps(summary))
+    return int(bool(failed))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

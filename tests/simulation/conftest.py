@@ -1,0 +1,19 @@
+"""The simulated cluster needs Pacemaker's tools from the images of the practice nodes."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+
+from tests.support.pacemaker_tools import require_images
+from tests.support.simulation import memory
+
+
+@pytest.fixture(autouse=True, scope="session")
+def _shared_memory(tmp_path_factory: pytest.TempPathFactory) -> None:
+    require_images()
+    folder = tmp_path_factory.getbasetemp()
+    if "PYTEST_XDIST_WORKER" in os.environ:
+        folder = folder.parent
+    os.environ.setdefault(memory.FILE_VARIABLE, str(folder / "simulation.db"))

@@ -1,0 +1,85 @@
+"""The resource agents. Promotion scores follow PAF 2.3 (pgsqlms) and Pacemaker's Stateful."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from tests.support.simulation.cib import Action, SimulatedCib
+from tests.support.simulation.node import PROMOTED, STARTED, SimulatedNode
+
+MONITOR_CODES = {STARTED: 0, None: 7, PROMOTED: 8}
+_ERROR = 1
+
+
+@dataclass
+class AgentFault:
+    """Makes an operation of the services fail or take long."""
+
+    task: str
+    node: str
+    """Empty for the first node that runs the operation."""
+    is_lasting: bool = False
+    is_slow: bool = False
+    resource: str = ""
+    """Empty until the fault has struck."""
+
+    def strikes(self, action: Action) -> bool:
+        is_probe = action.task == "monitor" and not action.interval
+        if action.task != self.task or is_probe or self.node not in ("", action.node):
+            return False
+        if self.resource and (not self.is_lasting or self.resource != action.resource):
+            return False
+        self.node = action.node
+        self.resource = action.resource
+        return True
+
+
+def run_agent(action: Action, nodes: dict[str, SimulatedNode], cib: SimulatedCib, *, fails: bool) -> int:
+    """Finish an operation, and return its exit code."""
+    node = nodes[action.node]
+    resource = action.resource
+    code = 0
+    if fails:
+        code = _ERROR
+    elif action.task == "monitor":
+        code = MONITOR_CODES[node.roles.get(resource)]
+    elif action.task == "stop":
+        node.roles.pop(resource, None)
+    elif action.task == "start":
+        node.roles.setdefault(resource, STARTED)
+    elif resource not in node.roles:
+        code = MONITOR_CODES[None]
+    else:
+        node.roles[resource] = PROMOTED if action.task == "promote" else STARTED
+    if action.task != "monitor" and not fails:
+        node.leaving.discard(resource)
+    if action.agent_type == "pgsqlms":
+        _set_paf_scores(action, code, nodes, cib)
+    elif action.agent_type == "Stateful":
+        _set_stateful_score(action, node, cib)
+    return code
+
+
+def _set_paf_scores(action: Action, code: int, nodes: dict[str, SimulatedNode], cib: SimulatedCib) -> None:
+    name = f"master-{action.resource}"
+    if action.task == "promote" and code == _ERROR:  # as if the instance had lost the election
+        cib.nodes[action.node].permanent[name] = "1"
+    if not action.interval or code != MONITOR_CODES[PROMOTED]:
+        return
+    score = 1000
+    for other, record in cib.nodes.items():
+        if other == action.node:
+            record.permanent[name] = "1001"
+        elif action.resource in nodes[other].roles:
+            record.permanent[name] = str(score)
+            score -= 10
+        elif record.in_ccm:
+            record.permanent[name] = "-1000"
+
+
+def _set_stateful_score(action: Action, node: SimulatedNode, cib: SimulatedCib) -> None:
+    attributes = cib.nodes[node.name].transient
+    name = f"master-{action.resource}"
+    attributes.pop(name, None)
+    if role := node.roles.get(action.resource):
+        attributes[name] = "10" if role == PROMOTED else "5"

@@ -1,0 +1,200 @@
+"""The true state of a simulated cluster: power, daemons, membership, and what clients experience."""
+
+from __future__ import annotations
+
+import pickle
+from dataclasses import dataclass
+
+from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
+from tests.support.simulation import corosync
+from tests.support.simulation.cib import SimulatedCib
+from tests.support.simulation.clock import Clock
+from tests.support.simulation.controller import WATCHDOG_SECONDS, Controller
+from tests.support.simulation.node import COROSYNC, PACEMAKER, QDEVICE, SimulatedNode
+
+BOOT_SECONDS = 15.0
+INTERRUPTION = "interruption"
+RESET = "reset"
+QUORUM_LOSS = "quorum loss"
+
+
+@dataclass(frozen=True)
+class Harm:
+    kind: str
+    subject: str
+
+
+class SimulatedCluster:
+    def __init__(self, nodes: list[SimulatedNode], cib: SimulatedCib, version: str) -> None:
+        self.clock = Clock(self.watch_services)
+        self.nodes = {node.name: node for node in nodes}
+        self.pacemaker = Controller(self, cib, version)
+        self.cib = cib
+        self.services: dict[str, dict[str, str]] = {}
+        """The role that each resource of a service needs, all on one node."""
+        self.has_sbd = False
+        self.undetected: set[str] = set()
+        """The nodes that have failed, while the others still wait for the token."""
+        self.crashed: set[str] = set()
+        self.falsely_fenced: dict[str, int] = {}
+        self.down_since: dict[str, float] = {}
+        self.up_since: dict[str, float] = {}
+        self.harms: list[tuple[float, Harm]] = []
+        self.disturbed_at: list[float] = []
+        self.trace: list[tuple[float, str]] = []
+        self._rings = 0
+        self._is_quorate = False
+
+    def frozen(self) -> bytes:
+        """Return a copy for `pickle.loads`."""
+        return pickle.dumps(self)
+
+    def __getstate__(self) -> dict:
+        return vars(self) | {"trace": [], "harms": []}
+
+    def log(self, text: str) -> None:
+        self.trace.append((self.clock.now, text))
+
+    def disturbed(self, text: str) -> None:
+        self.disturbed_at.append(self.clock.now)
+        self.log(f"! {text}")
+
+    def hosts(self, service: str) -> list[str]:
+        """Return the nodes that serve the clients of a service."""
+        roles = self.services[service]
+        nodes = self.nodes.values()
+        return [node.name for node in nodes if roles.items() <= node.roles.items() and node.leaving.isdisjoint(roles)]
+
+    def watch_services(self) -> None:
+        for service in self.services:
+            hosts = self.hosts(service)
+            if hosts and service in self.down_since:
+                del self.down_since[service]
+                self.up_since[service] = self.clock.now
+                self.log(f"{service} is UP on {hosts[0]}")
+            elif not hosts and service not in self.down_since:
+                self.down_since[service] = self.clock.now
+                self.harms.append((self.clock.now, Harm(INTERRUPTION, service)))
+                self.log(f"{service} is DOWN")
+
+    def reset(self, node: SimulatedNode, cause: str) -> None:
+        if node.is_on:
+            self.harms.append((self.clock.now, Harm(RESET, node.name)))
+            self.log(f"{node.name} is RESET by {cause}")
+        self.cycle_power(node)
+
+    def cycle_power(self, node: SimulatedNode) -> None:
+        self.kill_corosync(node)
+        node.is_on = node.is_shutting_down = False
+        node.boots += 1
+        node.roles.clear()
+        node.leaving.clear()
+        node.timers.clear()
+        node.blocked_ports = frozenset()
+        node.files = {path: file for path, file in node.files.items() if not path.startswith("/run/")}
+        self.clock.later(BOOT_SECONDS, self.boot, node, node.boots)
+        self.watch_services()
+
+    def boot(self, node: SimulatedNode, boots: int) -> None:
+        if node.is_broken or node.boots != boots:
+            return
+        self.log(f"{node.name} boots")
+        node.is_on = True
+        node.write("/run/systemd/system", None, 0o755)
+        for unit in (COROSYNC, QDEVICE, PACEMAKER):
+            if node.is_enabled(unit):
+                self.start_unit(node, unit)
+
+    def start_unit(self, node: SimulatedNode, unit: str) -> bool:
+        """Start a daemon, and corosync before it. False if systemd reports a failure."""
+        if unit in node.units or node.is_held(unit):
+            return True
+        if unit == COROSYNC:
+            if not node.read(CONF_PATH) or not node.read(AUTHKEY_PATH):
+                return False
+            self.load_files(node)
+            node.members = (node.name,)
+            node.has_seen_all = node.had_quorum = False
+        else:
+            self.start_unit(node, COROSYNC)
+            if COROSYNC not in node.units:
+                return False
+        if unit == QDEVICE and not corosync.settings_of(node.loaded_conf).device_votes:
+            return False
+        node.units[unit] = self.clock.now
+        self.clock.later(1.0, self.form_membership)
+        if unit == PACEMAKER:
+            node.stored_cib = self.cib.xml(with_status=False)
+            self.pacemaker.started(node)
+        return True
+
+    @staticmethod
+    def load_files(node: SimulatedNode) -> None:
+        node.loaded_conf = node.read(CONF_PATH) or node.loaded_conf
+        node.loaded_key = node.read(AUTHKEY_PATH) or node.loaded_key
+
+    def end_unit(self, node: SimulatedNode, unit: str) -> None:
+        if node.units.pop(unit, None) is None:
+            return
+        if unit == PACEMAKER:
+            node.stored_cib = self.cib.xml(with_status=False)
+            return
+        if unit == COROSYNC:
+            node.members = ()
+            node.is_quorate = False
+        self.clock.later(0.1, self.form_membership)
+
+    def kill_corosync(self, node: SimulatedNode) -> None:
+        """End the daemons without a message to the other nodes. The resources keep running."""
+        if COROSYNC not in node.units:
+            return
+        self.lose_contact(node)
+        for unit in (PACEMAKER, QDEVICE, COROSYNC):
+            self.end_unit(node, unit)
+        if self.has_sbd:
+            self.clock.later(WATCHDOG_SECONDS, self._check_watchdog, node, node.boots, True)
+
+    def lose_contact(self, node: SimulatedNode) -> None:
+        if len(node.members) > 1 and node.name not in self.undetected:
+            self.undetected.add(node.name)
+            self.clock.later(corosync.LOSS_SECONDS, self._detect_loss, node.name)
+
+    def _detect_loss(self, name: str) -> None:
+        self.undetected.discard(name)
+        self.form_membership()
+        self.pacemaker.abort()
+
+    def form_membership(self) -> None:
+        if self.undetected:
+            return
+        nodes = list(self.nodes.values())
+        for group in corosync.partitions(nodes):
+            names = tuple(node.name for node in group)
+            if any(node.members != names for node in group):
+                self._rings += 1
+                self.log(f"membership: {' '.join(names)}")
+                for node in group:
+                    node.members = names
+                    node.ring = self._rings
+        for node in nodes:
+            if COROSYNC in node.units:
+                self._count_votes(node)
+        was_quorate = self._is_quorate
+        self._is_quorate = any(node.is_quorate for node in nodes)
+        if was_quorate and not self._is_quorate:
+            self.harms.append((self.clock.now, Harm(QUORUM_LOSS, "")))
+            self.log("quorum is LOST")
+        self.pacemaker.see_membership()
+
+    def _count_votes(self, node: SimulatedNode) -> None:
+        node.has_seen_all |= set(node.members) >= set(corosync.settings_of(node.loaded_conf).names)
+        node.is_quorate = corosync.has_quorum(node, list(self.nodes.values()))
+        node.had_quorum |= node.is_quorate
+        if self.has_sbd and node.had_quorum and not node.is_quorate:
+            self.clock.later(WATCHDOG_SECONDS, self._check_watchdog, node, node.boots, False)
+
+    def _check_watchdog(self, node: SimulatedNode, boots: int, has_crashed: bool) -> None:
+        """Diskless SBD resets a node whose corosync has crashed, or whose Pacemaker has lost quorum."""
+        has_lost_quorum = PACEMAKER in node.units and node.had_quorum and not node.is_quorate
+        if node.boots == boots and (has_crashed or has_lost_quorum):
+            self.reset(node, "its watchdog")

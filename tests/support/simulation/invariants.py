@@ -1,0 +1,155 @@
+"""The promises of every change. They are checked against the cluster's true state, and never against corotui's view.
+
+Disturbances cause harm too. To find the cause, a copy of the cluster runs on with and without what corotui did.
+"""
+
+from __future__ import annotations
+
+import math
+import pickle
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from corotui.cli import exit_codes
+from corotui.rollout.impact import ServiceEffect
+from tests.support.simulation.changes import Change
+from tests.support.simulation.cluster import INTERRUPTION, QUORUM_LOSS, RESET, Harm, SimulatedCluster
+from tests.support.simulation.leftovers import Leftover, remove_settings
+from tests.support.simulation.workstation import Intervention, Invocation
+
+BLIND_SECONDS = 12.0
+"""How long a disturbance can stay invisible to any tool: the monitor interval, or corosync's timeouts."""
+HOLD_SECONDS = 75.0
+"""How long a setting may keep a service down while corotui reacts."""
+_FUTURE_SECONDS = 60.0
+_HARMLESS = (ServiceEffect.KEEPS_RUNNING, ServiceEffect.STARTS, ServiceEffect.ALREADY_DOWN)
+
+
+@dataclass(frozen=True)
+class Violation:
+    invariant: str
+    detail: str
+
+
+def _future_harms(frozen: bytes) -> Counter[Harm]:
+    """Return what happens if nothing else is done. corotui cannot know of a fault that has not struck yet."""
+    cluster = pickle.loads(frozen)
+    cluster.pacemaker.faults = [fault for fault in cluster.pacemaker.faults if fault.resource]
+    cluster.clock.advance(_FUTURE_SECONDS)
+    return Counter(harm for _, harm in cluster.harms)
+
+
+def _announced(invocation: Invocation, harm: Harm, resources: dict[str, str]) -> float:
+    """Return how often the approved plans announce a harm."""
+    total = 0
+    for plan in invocation.plans:
+        impact = plan.impact
+        if impact.is_unknown:
+            return math.inf
+        if harm.kind == QUORUM_LOSS and impact.quorum.is_lost:
+            return math.inf
+        if harm.kind == RESET:
+            total += any(reset.node == harm.subject for reset in (*impact.resets, *impact.rollback_resets))
+        elif any(item.service == harm.subject and item.effect not in _HARMLESS for item in impact.services):
+            stops = Counter(item.resource for item in impact.actions if item.interrupts)
+            total += max(min(stops[name] for name in resources), _listed_moves(plan, harm.subject), 1)
+    return total
+
+
+def _listed_moves(plan: object, service: str) -> int:
+    cycles = getattr(getattr(plan, "reboot", plan), "cycles", ())
+    moves = [move for cycle in cycles for move in (*cycle.leaving, *cycle.returning)]
+    moves += [move for case in getattr(plan, "cases", ()) for move in (*case.moves, *case.returning)]
+    return sum(move.service == service for move in moves)
+
+
+def _was_blind(cluster: SimulatedCluster, at: float) -> bool:
+    return any(0 <= at - disturbed <= BLIND_SECONDS for disturbed in cluster.disturbed_at)
+
+
+def unannounced_harms(cluster: SimulatedCluster, invocation: Invocation) -> Iterator[Violation]:
+    """corotui interrupts no service, resets no node and gives up no quorum unless the approved plan said so."""
+    happened = [(at, harm) for at, harm in cluster.harms if at >= invocation.began]
+    for harm, count in Counter(harm for _, harm in happened).items():
+        allowed = _announced(invocation, harm, cluster.services.get(harm.subject, {}))
+        # Pacemaker must fence a node that has crashed, even if that node has booted since.
+        if count <= allowed or (harm.kind == RESET and harm.subject in cluster.crashed):
+            continue
+        times = [at for at, other in happened if other == harm]
+        causes = [item for item in invocation.interventions if _has_caused(cluster, item, harm, times)]
+        if len(causes) > allowed:
+            requests = ", ".join(f"`{item.text}` at {item.at:.0f} s" for item in causes)
+            yield Violation(f"unannounced {harm.kind}", f"{harm.subject}: {allowed} announced, caused by {requests}")
+
+
+def _has_caused(cluster: SimulatedCluster, request: Intervention, harm: Harm, times: list[float]) -> bool:
+    if _was_blind(cluster, request.at) or not any(0 <= at - request.at <= _FUTURE_SECONDS for at in times):
+        return False
+    immediate = times.count(request.at)
+    return immediate + _future_harms(request.after)[harm] > _future_harms(request.before)[harm]
+
+
+def held_down(cluster: SimulatedCluster, settings: list[Leftover]) -> list[str]:
+    """Return the services that would work without these settings, but stay down or keep failing with them."""
+
+    def broken(removed: list[Leftover]) -> set[str]:
+        copy = pickle.loads(cluster.frozen())
+        remove_settings(copy, removed)
+        copy.clock.advance(_FUTURE_SECONDS / 2)
+        copy.harms.clear()
+        copy.clock.advance(_FUTURE_SECONDS / 2)
+        return {*copy.down_since, *(harm.subject for _, harm in copy.harms if harm.kind == INTERRUPTION)}
+
+    with_settings = broken([])
+    return sorted(with_settings - broken(settings)) if with_settings else []
+
+
+def untrue_results(cluster: SimulatedCluster, invocation: Invocation, change: Change) -> Iterator[Violation]:
+    """The run ends, and its exit code and outcome are true. Call this at the moment at which the command ends."""
+    if invocation.is_endless:
+        yield Violation("endless run", invocation.messages.strip().rpartition("\n")[2])
+    if invocation.code is None:
+        return
+    outcome = invocation.outcome
+    if invocation.crash or not outcome:
+        yield Violation("crash", invocation.crash or invocation.messages)
+        return
+    result = outcome["result"]
+    if invocation.code not in (outcome["exit_code"], exit_codes.INTERRUPTED):
+        yield Violation("untrue exit code", f"{invocation.code}, but the outcome has {outcome['exit_code']}")
+    claims_no_change = invocation.code == exit_codes.REFUSED or "Nothing was changed" in outcome["what"]
+    if claims_no_change and invocation.interventions:
+        yield Violation("untrue refusal", f"it ran `{invocation.interventions[0].text}`")
+    if _was_blind(cluster, cluster.clock.now):
+        return
+    is_overruled = change.is_volatile and invocation.words[0] == "recover" and bool(cluster.disturbed_at)
+    if result == "done" and "--undo" in invocation.words:
+        result = "undone"  # the rollback of `qdevice add` is a `qdevice remove`
+    if result == "done" and not is_overruled and not change.is_done(cluster):
+        yield Violation("untrue success", "the change is not in effect")
+    if result == "undone" and not is_overruled and not outcome["missing"] and not change.is_undone(cluster):
+        yield Violation("untrue rollback", "the change is in effect")
+    yield from _untrue_services(cluster, invocation)
+    for name, boots in cluster.falsely_fenced.items():
+        node = cluster.nodes[name]
+        is_own = any(reset.node == name for plan in invocation.plans for reset in plan.impact.resets)
+        runs_services = any(name in cluster.hosts(service) for service in cluster.services)
+        if is_own and invocation.words[0] == "failover-test" and node.boots == boots and runs_services:
+            yield Violation("false fencing", f"{name} counts as fenced, but still runs a service")
+
+
+def _untrue_services(cluster: SimulatedCluster, invocation: Invocation) -> Iterator[Violation]:
+    now = cluster.clock.now
+    reported = {service["name"] for service in invocation.outcome.get("down_services", ())}
+    for service in cluster.services:
+        since = cluster.down_since.get(service)
+        is_new = since is not None and invocation.began <= since <= now - BLIND_SECONDS
+        if is_new and invocation.code == exit_codes.DONE and service not in reported:
+            planned = [item.service for plan in invocation.plans for item in plan.impact.lasting_outages]
+            if service not in planned and cluster.cib.option("maintenance-mode") != "true":
+                yield Violation("hidden outage", f"{service} is down")
+        is_long_up = since is None and cluster.up_since[service] <= now - BLIND_SECONDS
+        is_managed = any(cluster.pacemaker.has_joined(cluster.nodes[name]) for name in cluster.hosts(service))
+        if is_long_up and is_managed and service in reported and "unknown" not in invocation.last_message:
+            yield Violation("invented outage", f"{service} is up")

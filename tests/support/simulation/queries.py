@@ -1,0 +1,321 @@
+"""The replies to corotui's queries of daemons, in the formats that tests/fixtures/ has recorded."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+import time
+from pathlib import Path
+
+from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
+from tests.support.fake_shell import Reply
+from tests.support.simulation import corosync, tools
+from tests.support.simulation.agents import MONITOR_CODES
+from tests.support.simulation.clock import EPOCH
+from tests.support.simulation.cluster import SimulatedCluster
+from tests.support.simulation.controller import WATCHDOG_SECONDS
+from tests.support.simulation.node import COROSYNC, PACEMAKER, QDEVICE, SimulatedNode
+from tests.support.simulation.programs import NOT_CONNECTED
+
+Sections = dict[str, str | tuple[int, str]]
+"""The text of each section of a framed script, with the exit code unless that is 0."""
+
+_FIXTURES = Path(__file__).parents[2] / "fixtures"
+_FACTS = dict(
+    re.findall(r"(?s)MARK begin (\S+)\n(.*?)\nMARK end", (_FIXTURES / "facts/debian12-ring-firewall.txt").read_text())
+)
+_DEVICE = {
+    name: text for name, (_, text) in json.loads((_FIXTURES / "qdevice/healthy.json").read_text())["node1"].items()
+}
+_NOT_RUNNING = (1, "corosync is not running as root, so the tool was skipped (CS_ERR_LIBRARY)")
+_FEATURES = "Pacemaker 2.1.5 (Build: a3f44794f94)\n Supporting v3.16.2: systemd"
+_INSTALLED_AT = int(EPOCH) - 86_400
+_METADATA = """<resource-agent name="fence_ipmilan"><parameters>
+<parameter name="action"><content type="string" default="reboot"/></parameter>
+<parameter name="ip"/><parameter name="username"/><parameter name="password"/><parameter name="password_script"/>
+<parameter name="plug"/><parameter name="port_as_ip"><content type="boolean"/></parameter></parameters><actions>
+<action name="on"/><action name="off"/><action name="reboot"/><action name="status"/><action name="monitor"/>
+</actions></resource-agent>"""
+
+
+def addresses(number: int) -> tuple[str, str]:
+    """Return a node's address on each link. The simulation never opens a socket."""
+    return f"192.0.2.{number}", f"198.51.100.{number}"
+
+
+def bmc_address(number: int) -> str:
+    return f"203.0.113.{number}"
+
+
+class Queries:
+    """Each public method answers the script of its name."""
+
+    def __init__(self, cluster: SimulatedCluster, node: SimulatedNode, stdin: bytes) -> None:
+        self._cluster = cluster
+        self._node = node
+        self._stdin = stdin
+        self._now = cluster.clock.unix_time
+        self._version = cluster.pacemaker.version
+
+    def facts(self, *names: str) -> Sections:
+        node = self._node
+        first, second = addresses(node.number)
+        sections = {name: _FACTS[name] for name in ("release", "programs", "packages", "disks")}
+        resolved = ""
+        for position, name in enumerate((node.name, *names)):
+            address = addresses(self._cluster.nodes[name].number)[0] if name in self._cluster.nodes else name
+            resolved += f"{position} {address} STREAM {name}\n"
+        return sections | {
+            "begin": f"{self._now:.9f}",
+            "version": _FACTS["version"].replace("/usr/sbin/", "/stubs/"),
+            "who": _FACTS["who"].replace("node1", node.name),
+            "addresses": _FACTS["addresses"].replace("10.77.4.1/", f"{first}/").replace("10.78.4.1/", f"{second}/"),
+            "names": f"{resolved}fqdn {node.name}",
+            "service": self._service(),
+            "processes": self._processes(),
+            "conf": (node.read(CONF_PATH) or b"").decode(),
+            "conf-file": self._stat(CONF_PATH),
+            "authkey": self._stat(AUTHKEY_PATH),
+            "synchronised": "System clock synchronized: yes",
+            "end": f"{self._now:.9f}",
+        }
+
+    def _stat(self, path: str) -> str:
+        mode, content = self._node.files.get(path, (0, None))
+        return "" if content is None else f"stat {len(content)} {mode:o} root root\n{self._sum(path)}  -"
+
+    def _sum(self, path: str) -> str:
+        content = self._node.read(path)
+        return "-" if content is None else hashlib.sha256(content).hexdigest()
+
+    def _unit(self, unit: str) -> str:
+        state = "active\nSubState=running" if unit in self._node.units else "inactive\nSubState=dead"
+        boot = "enabled" if self._node.is_enabled(unit) else "disabled"
+        pid = len(unit) if unit in self._node.units else 0
+        return f"MainPID={pid}\nResult=success\nLoadState=loaded\nActiveState={state}\nUnitFileState={boot}\n\n"
+
+    def _service(self) -> str:
+        return f"Manager=systemd\n{self._unit(COROSYNC)}{self._unit(PACEMAKER) if self._node.stored_cib else ''}"
+
+    def _processes(self) -> str:
+        lines = ""
+        for unit, program in ((COROSYNC, "corosync"), (PACEMAKER, "pacemakerd")):
+            if unit in self._node.units:
+                since = EPOCH + self._node.units[unit]
+                lines += f"{program} {len(unit)} S 1 since={since:.0f} policy=2 in= /usr/sbin/{program}\n"
+        return lines
+
+    def snapshot(self, _id: str, conf: str, key: str, *directories: str) -> Sections:
+        node = self._node
+        paths = (conf, f"{conf}.corotui-previous", key, f"{key}.corotui-previous")
+        return {
+            "sums": "".join(f"sum {path} {self._sum(path)}\n" for path in paths),
+            "missing": "\n".join(path for path in directories if path not in node.files),
+            "key": f"file 256 8100 0 0 {_INSTALLED_AT} {_INSTALLED_AT}" if key in node.files else "",
+            "conf": (node.read(conf) or b"").decode(),
+            "conf-stat": f"644 0 0 {_INSTALLED_AT}" if conf in node.files else (1, ""),
+            "service": self._service(),
+            "quorum": self._quorum(),
+            **({"pacemaker-disabled": ""} if "/etc/corosync/pacemaker.corotui-was-enabled" in node.files else {}),
+            **self.map(),
+            **self.stack(),
+        }
+
+    def stack(self) -> Sections:
+        node = self._node
+        sections: Sections = {"processes": self._processes()}
+        if self._cluster.has_sbd and node.is_enabled("sbd"):
+            state = "active\nRunning=yes" if COROSYNC in node.units else "inactive"
+            sections["sbd"] = (
+                f"File=/etc/default/sbd\nSBD_WATCHDOG_TIMEOUT={WATCHDOG_SECONDS:.0f}\nSBD_SYNC_RESOURCE_STARTUP=yes\n"
+                f"TimeoutStartUSec=1min 30s\nUnitFileState=enabled\nActiveState={state}"
+            )
+        if PACEMAKER in node.units:
+            sections["cib"] = self._cluster.cib.xml(with_status=False)
+            sections |= {"pacemaker-name": node.name, "pacemaker-status": self._status()}
+        elif node.stored_cib:
+            sections["cib"] = node.stored_cib
+        return sections
+
+    def map(self) -> Sections:
+        node = self._node
+        if COROSYNC not in node.units:
+            return {"cmap": _NOT_RUNNING}
+        settings = corosync.settings_of(node.loaded_conf)
+        values = dict(settings.cmap)
+        token = int(values.get("totem.token", 3000)) + 650 * max(len(settings.names) - 2, 0)
+        values["runtime.config.totem.token"] = token
+        values["runtime.config.totem.consensus"] = token * 6 // 5
+        values["runtime.votequorum.this_node_id"] = node.number
+        if node.name in settings.names:
+            values["nodelist.local_node_pos"] = settings.names.index(node.name)
+        for member in map(self._cluster.nodes.get, node.members):
+            version = corosync.settings_of(member.loaded_conf).cmap["totem.config_version"]
+            values[f"runtime.members.{member.number}.config_version"] = version
+            values[f"runtime.members.{member.number}.status"] = "joined"
+        return {"cmap": "".join(f"{key} (str) = {value}\n" for key, value in values.items())}
+
+    def ring(self, without_links: str = "") -> Sections:
+        sections = {"version": "Corosync Cluster Engine, version '3.1.7'", **self.map(), "quorumtool": self._quorum()}
+        if not without_links:
+            sections["stats"] = self._links()
+        return sections | ({"pacemaker": ""} if self._cluster.services else {})
+
+    def _links(self) -> str | tuple[int, str]:
+        node = self._node
+        if COROSYNC not in node.units:
+            return _NOT_RUNNING
+        settings = corosync.settings_of(node.loaded_conf)
+        lines = ""
+        for peer in map(self._cluster.nodes.get, settings.names):
+            for link in settings.links:
+                key = f"stats.knet.node{peer.number}.link{link}"
+                is_connected = peer is node or corosync.is_linked(node, peer, link)
+                lines += f"{key}.enabled (u8) = 1\n{key}.connected (u8) = {is_connected:d}\n"
+        return lines
+
+    def _quorum(self) -> str | tuple[int, str]:
+        node = self._node
+        if COROSYNC not in node.units:
+            return _NOT_RUNNING
+        nodes = list(self._cluster.nodes.values())
+        settings = corosync.settings_of(node.loaded_conf)
+        votes = corosync.device_votes(node, nodes)
+        flags = {
+            "2Node WaitForAll": settings.is_two_node,
+            "Quorate": node.is_quorate,
+            "AutoTieBreaker": settings.has_tie_breaker,
+            "Qdevice": QDEVICE in node.units,
+        }
+        rows = f"    Nodeid      Votes {'   Qdevice ' if settings.device_votes else ''}Name\n"
+        for member in map(self._cluster.nodes.get, node.members):
+            state = "A,V,NMW " if corosync.device_votes(member, nodes) else "A,NV,NMW "
+            if QDEVICE not in member.units:
+                state = "NR " if settings.device_votes else ""
+            rows += f"{member.number:10} 1 {state}{addresses(member.number)[0]}{' (local)' if member is node else ''}\n"
+        if settings.device_votes:
+            rows += f"         0 {votes} Qdevice{'' if votes else f' (votes {settings.device_votes})'}\n"
+        return 0 if node.is_quorate else 2, (
+            f"Quorum information\nQuorum provider:  corosync_votequorum\nNodes: {len(node.members)}\n"
+            f"Node ID: {node.number}\nRing ID: 1.{node.ring:x}\nQuorate: {'Yes' if node.is_quorate else 'No'}\n\n"
+            f"Votequorum information\nExpected votes: {settings.expected}\nHighest expected: {settings.expected}\n"
+            f"Total votes: {len(node.members) + votes}\nQuorum: {settings.needed}\n"
+            f"Flags: {' '.join(flag for flag, is_set in flags.items() if is_set)}\n\nMembership information\n{rows}"
+        )
+
+    def qdevice(self) -> Sections:
+        node = self._node
+        sections: Sections = {"device-unit": self._unit(QDEVICE), "device-clock": f"{self._now:.0f}", "device-keys": ""}
+        if COROSYNC in node.units:
+            sections["device-keys"] = "\n".join(re.findall(r"quorum\.device\..*", self.map()["cmap"]))
+        if corosync.DEVICE_KEY in node.files:
+            sections |= {name: _DEVICE[name].replace("=qdev", "=db") for name in ("device-certificate", "device-ca")}
+        if corosync.reaches_device(node):
+            sections |= {"device-tool": _DEVICE["device-tool"].replace("qdev\n", "db\n"), "device-reach": ""}
+        return sections
+
+    def qnetd(self, _cluster_name: str) -> Sections:
+        unit = "LoadState=loaded\nActiveState=active\nUnitFileState=enabled"
+        status = "TLS:\tSupported (client certificate required)"
+        return {"unit": unit, "ca": _DEVICE["device-ca"], "status": status, "clients": ""}
+
+    def _cib(self) -> str:
+        return self._cluster.cib.xml(with_status=self._cluster.pacemaker.has_joined(self._node))
+
+    def _status(self) -> str:
+        events = ""
+        for fencing in self._cluster.pacemaker.fencings:
+            end = time.strftime("%Y-%m-%d %H:%M:%S.000000Z", time.gmtime(fencing.at))
+            events += (
+                f'<fence_event action="reboot" target="{fencing.target}" client="pacemaker-controld.606" '
+                f'status="{fencing.state}" completed="{end}"/>'
+            )
+        status = tools.status(self._version, self._cib(), self._now)
+        return status.replace("<status ", f"<fence_history>{events}</fence_history><status ")
+
+    def pacemaker(self) -> Sections:
+        if PACEMAKER not in self._node.units:
+            return {"tools": "crm_mon\nresources" if self._node.stored_cib else ""}
+        sections: Sections = {"tools": "crm_mon\nresources\nrunning", "status": self._status()}
+        if self._cluster.pacemaker.has_joined(self._node):
+            sections["cib"] = self._cib()
+        return sections
+
+    def fetch_cib(self, source: str) -> Reply:
+        if PACEMAKER in self._node.units:
+            return Reply(self._cib().encode())
+        return Reply(exit_code=1) if source == "live" else Reply(self._node.stored_cib.encode())
+
+    def fence_history(self) -> Reply:
+        if PACEMAKER not in self._node.units:
+            return Reply(exit_code=1)
+        return Reply(f"{self._now:.0f}\n{self._status()}".encode())
+
+    def simulate(self, _seconds: str) -> Reply:
+        current, supposed, _ = self._stdin.decode().split("\n")
+        after = tools.after_transition(self._version, supposed, self._now)
+        if after is None:
+            return Reply(exit_code=1)
+        before = current and tools.status(self._version, current, self._now)
+        graph = tools.graph(self._version, supposed, self._now)
+        return Reply("\0".join((before, graph, tools.status(self._version, after, self._now), after)).encode())
+
+    def runs_pacemaker(self) -> Reply:
+        return self.runs_stack("pacemakerd")
+
+    def runs_stack(self, *programs: str) -> Reply:
+        return Reply(exit_code=int(any(program.removesuffix("d") not in self._node.units for program in programs)))
+
+    def check_resource(self, resource: str, *_settings: str) -> Reply:
+        if PACEMAKER not in self._node.units:
+            return Reply(exit_code=NOT_CONNECTED)
+        return Reply(exit_code=MONITOR_CODES[self._node.roles.get(resource)])
+
+    def boot_state(self) -> Reply:
+        node = self._node
+        system = "stopping" if node.is_shutting_down else "running"
+        return Reply(f"Boot={node.name}-{node.boots}\nMachine={node.name}\nKernel=6.1.0\nSystem={system}\n".encode())
+
+    def packages(self) -> Reply:
+        return Reply(b"corosync " + self._node.read("/var/lib/corosync-version"))
+
+    def stack_versions(self, _tool: str = "") -> Sections:
+        return {"installed": _FEATURES, "running": _FEATURES, "corosync": _FACTS["version"], "offers": ""}
+
+    def command_state(self, *_: str) -> Reply:
+        end = self._node.command_ends_at
+        if end is None:
+            return Reply(b"ended 0\n")
+        return Reply(b"running 0\n" if self._cluster.clock.now < end else b"ended 0 0\n")
+
+    def new_node(self, watchdog: str, _disks: str, agents: str) -> Sections:
+        return {"watchdog": watchdog and "present", "disks": "", "agents": agents.replace(" ", "\n")}
+
+    def fencing(self, *peers: str) -> Sections:
+        sections: Sections = {"disabled": ""}
+        for position, peer in enumerate(peers):
+            names = [name for name in self._cluster.cib.devices() if name.endswith(peer)]
+            sections[f"devices-{position}"] = "\n".join((*names, f"{len(names)} fence devices found"))
+        return sections
+
+    def fence_metadata(self, _agent: str) -> Reply:
+        return Reply(_METADATA.encode())
+
+    def fence_query(self, _agent: str, _action: str) -> Sections:
+        script = re.search(rb"password_script=(\S+)", self._stdin)
+        if script and script[1].decode() not in self._node.files:
+            return {"missing": "password_script"}
+        for node in self._cluster.nodes.values():
+            if node.is_broken and f"ip={bmc_address(node.number)}\n".encode() in self._stdin:
+                return {"missing": "", "agent": (2, "Status: OFF"), "secrets": ""}
+        return {"missing": "", "agent": "Status: ON"}
+
+    def journal(self, *_: str) -> Reply:
+        """Simulated nodes keep no logs."""
+        return Reply()
+
+    recent_log = journal
+
+    def logs(self, *_: str) -> Sections:
+        return {"journal": ""}

@@ -1,0 +1,191 @@
+"""A scenario: one change on one cluster, its disturbances and its recovery. Its name reproduces it."""
+
+from __future__ import annotations
+
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+
+from corotui.directory.directory import Directory
+from corotui.rollout.history.journal import Journal, RunSubject
+from tests.support.simulation import invariants
+from tests.support.simulation.changes import changes_of
+from tests.support.simulation.cluster import RESET
+from tests.support.simulation.disturbances import OF_NODES, disturb, repair
+from tests.support.simulation.invariants import Violation
+from tests.support.simulation.layouts import LAYOUTS, start_cluster
+from tests.support.simulation.leftovers import PACEMAKER_SETTINGS, Leftover, find_leftovers
+from tests.support.simulation.workstation import Invocation
+
+BETWEEN = "between"
+RECOVERIES = {"recover": (), "undo": ("--undo",), "forget": ("--forget",)}
+_MAX_TRACE = 70
+
+
+@dataclass(frozen=True)
+class Disturbance:
+    kind: str
+    node: str
+    moment: str
+    """The number of a request, BETWEEN the change and its recovery, or the nth request of a name, as in "ring#2"."""
+
+    def __str__(self) -> str:
+        return f"{self.kind}{self.node and ':'}{self.node}@{self.moment}"
+
+
+@dataclass(frozen=True)
+class Scenario:
+    layout: str
+    change: str
+    disturbances: tuple[Disturbance, ...] = ()
+    recovery: str = "recover"
+    pause: int = 30
+    """The seconds before the recovery."""
+
+    def __str__(self) -> str:
+        return f"{self.layout}/{self.change}/{','.join(map(str, self.disturbances))}/{self.recovery}+{self.pause}"
+
+    @classmethod
+    def parse(cls, name: str) -> Scenario:
+        """Parse a name such as "pair/move/node-dies:node2@20,killed@25/undo+30". The last parts are optional."""
+        layout, change, listed, ending, *_ = [*name.split("/"), "", ""]
+        disturbances = []
+        for text in filter(None, listed.split(",")):
+            what, _, moment = text.partition("@")
+            kind, _, node = what.partition(":")
+            disturbances.append(Disturbance(kind, node, moment))
+        recovery, _, pause = ending.partition("+")
+        return cls(layout, change, tuple(disturbances), recovery or "recover", int(pause or 30))
+
+
+class ScenarioRun:
+    """The operator recovers an unfinished change. If that fails, the operator repairs the cluster and tries again."""
+
+    def __init__(self, scenario: Scenario, folder: Path) -> None:
+        self.scenario = scenario
+        self.layout = LAYOUTS[scenario.layout]
+        self.workstation = start_cluster(self.layout, folder)
+        self.cluster = self.workstation.cluster
+        self.change = changes_of(self.layout, self.cluster)[scenario.change]
+        self.violations: list[Violation] = []
+        self.struck: list[Disturbance] = []
+        self._held_since: float | None = None
+        self._checked_at = 0.0
+
+    def run(self) -> None:
+        self.change.prepare(self.workstation)
+        self.cluster.disturbed_at.clear()
+        self.workstation.on_point = self._pass_point
+        self._invoke(*self.change.line.split())
+        if self._is_unfinished():
+            for disturbance in self.scenario.disturbances:
+                if disturbance.moment == BETWEEN:
+                    self._disturb(disturbance)
+                    self.cluster.clock.advance(30)
+            self._recover(self.scenario.recovery)
+        if self._is_unfinished():
+            self.workstation.on_point = lambda node, name: None
+            repair(self.workstation, self.layout, self._victims())
+            for recovery in dict.fromkeys((self.scenario.recovery, *RECOVERIES)):
+                if self._is_unfinished():
+                    self._recover(recovery)
+        if self._is_unfinished():
+            self.violations.append(Violation("endless change", "no recovery has closed it"))
+
+    def _recover(self, recovery: str) -> None:
+        self._invoke("recover", *RECOVERIES[recovery])
+
+    def _invoke(self, *words: str) -> None:
+        self._held_since = None
+        invocation = self.workstation.run(*words, "--yes", accepts=True)
+        self.violations += invariants.untrue_results(self.cluster, invocation, self.change)
+        is_closed = not self._is_unfinished()
+        if is_closed:
+            self._check_leftovers(invocation)
+        self.cluster.clock.advance(30 if is_closed else self.scenario.pause)
+        self.violations += invariants.unannounced_harms(self.cluster, invocation)
+
+    def _is_unfinished(self) -> bool:
+        for subject in RunSubject:
+            with Journal(Directory(self.workstation.directory), subject) as journal:
+                if journal.unfinished_run() is not None:
+                    return True
+        return False
+
+    def _disturb(self, disturbance: Disturbance) -> None:
+        self.struck.append(disturbance)
+        if disturbance.moment != BETWEEN:
+            names = [name for _, name in self.workstation.points]
+            self.cluster.log(f"at {names[-1]}#{names.count(names[-1])} of {self.workstation.points[-1][0]}:")
+        disturb(self.workstation, self.layout, disturbance.kind, disturbance.node)
+
+    def _pass_point(self, _node: str, name: str) -> None:
+        points = self.workstation.points
+        for disturbance in self.scenario.disturbances:
+            wanted, _, number = disturbance.moment.rpartition("#")
+            if wanted in ("", name) and disturbance not in self.struck:
+                count = sum(other == name for _, other in points) if wanted else len(points)
+                if number == str(count):
+                    self._disturb(disturbance)
+        self._check_hold()
+
+    def _victims(self) -> set[str]:
+        """Return the nodes that have gone down although corotui did not plan it."""
+        reset = {harm.subject for _, harm in self.cluster.harms if harm.kind == RESET}
+        for plan in self.workstation.invocations[0].plans:
+            reset -= {item.node for item in plan.impact.resets}
+        return reset | {item.node for item in self.struck if item.kind in OF_NODES} | set(self.cluster.falsely_fenced)
+
+    def leftovers(self) -> list[Leftover]:
+        expected = {*self.change.lasting, *(f"stopped {name}" for name in self._victims())}
+        found = find_leftovers(self.cluster, self.layout)
+        return [item for item in found if expected.isdisjoint((item.kind, str(item)))]
+
+    def _check_leftovers(self, invocation: Invocation) -> None:
+        """Once a change is closed, nothing of it is left, or the last message lists what is."""
+        message = invocation.messages if "--forget" in invocation.words else invocation.last_message
+        for leftover in self.leftovers():
+            if not leftover.is_listed_in(message):
+                self.violations.append(Violation(f"leftover {leftover.kind}", str(leftover)))
+
+    def _check_hold(self) -> None:
+        """While corotui runs and can act, none of its temporary settings keeps a service down."""
+        cluster = self.cluster
+        now = cluster.clock.now
+        if not cluster.down_since or now < self._checked_at + 15 or self.violations:
+            return
+        self._checked_at = now
+        workstation = self.workstation
+        is_hindered = now < max(workstation.queries_fail_until, *workstation.cut_off_until.values(), 0)
+        settings = [item for item in self.leftovers() if item.kind in PACEMAKER_SETTINGS]
+        services = []
+        if settings and cluster.disturbed_at and not is_hindered:
+            services = invariants.held_down(cluster, settings)
+        if not services:
+            self._held_since = None
+        elif self._held_since is None:
+            self._held_since = now
+        elif now - self._held_since >= invariants.HOLD_SECONDS:
+            self.violations.append(Violation("service held down", f"{services[0]}, by {settings[0]}, at {now:.0f} s"))
+
+    def describe(self, most: int = _MAX_TRACE) -> str:
+        lines = [f"{at:7.1f}  {text}" for at, text in self.cluster.trace if " of fence-" not in text[:20]]
+        if len(lines) > most:
+            lines[most // 2 : -most // 2] = ["    ..."]
+        found = [f"{item.invariant}: {item.detail}" for item in self.violations]
+        return "\n".join((f"python -m tests.bench.exploration --replay {self.scenario}", *found, *lines))
+
+
+def run_scenario(scenario: Scenario | str) -> ScenarioRun:
+    with tempfile.TemporaryDirectory(prefix="corotui-tests-", dir="/dev/shm") as folder:
+        run = ScenarioRun(Scenario.parse(scenario) if isinstance(scenario, str) else scenario, Path(folder))
+        run.run()
+    return run
+
+
+def run_safely(scenario: Scenario | str) -> ScenarioRun:
+    """Run a scenario for a test. Fails with its trace after a violation, or if a disturbance has not struck."""
+    run = run_scenario(scenario)
+    assert not run.violations, run.describe()
+    assert set(run.struck) == set(run.scenario.disturbances), run.describe()
+    return run

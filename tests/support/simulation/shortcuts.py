@@ -1,0 +1,36 @@
+"""Lets corotui's pure parsers remember their results. A wait reads the same state hundreds of times."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import lru_cache
+
+import pytest
+
+from corotui.pacemaker import query, simulation
+from corotui.pacemaker.cib_xml import CibCopy, parse_cib
+from corotui.pacemaker.scenario import Scenario, with_scenario
+from corotui.pacemaker.status import Pacemaker
+from corotui.pacemaker.status_xml import parse_status
+from corotui.stack import query as stack_query
+from tests.support.simulation.clock import EPOCH
+
+_parse_cib = lru_cache(1000)(parse_cib)
+_parse_status = lru_cache(1000)(parse_status)
+_with_scenario = lru_cache(1000)(with_scenario)
+
+
+def _status_at(text: str, now: float, copy: CibCopy | None = None) -> Pacemaker | None:
+    state = _parse_status(text, EPOCH, copy)
+    return state and replace(state, taken_at=now)
+
+
+def _scenario_at(cib: CibCopy, scenario: Scenario, now: float) -> CibCopy:
+    return with_scenario(cib, scenario, now) if scenario.edits_fencing.writes else _with_scenario(cib, scenario, EPOCH)
+
+
+def remember_parsers(patch: pytest.MonkeyPatch) -> None:
+    for module in (query, simulation, stack_query):
+        patch.setattr(module, "parse_cib", _parse_cib)
+        patch.setattr(module, "parse_status", _status_at)
+    patch.setattr(simulation, "with_scenario", _scenario_at)
