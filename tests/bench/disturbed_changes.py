@@ -2,6 +2,7 @@
 
     python -m tests.bench.disturbed_changes --results FILE [--seed N] [--rounds N] [--release LIST]
     python -m tests.bench.disturbed_changes --change restart --disturbance primary-crash --rounds 1
+    python -m tests.bench.disturbed_changes --killed-targets --release bookworm
     python -m tests.bench.disturbed_changes --undisturbed --other DIR [--runs N]
 
 Prints one JSON document per round, and a summary. Exits with 1 if a round has one of these violations:
@@ -11,10 +12,15 @@ Prints one JSON document per round, and a summary. Exits with 1 if a round has o
     active-twice         two nodes were primaries, or had the virtual IP, at the same time
     writes-lost          the primary lacks an acknowledged write, or no primary could be brought back
     outage-too-long      the outage exceeds that without a change, plus the time to bring one node back, plus the
-                         switchover if the change stops or removes the primary; these times are measured first
+                         switchover if the change has one; these times are measured first
     hung                 corotui did not exit within 7 minutes
+    demoted-again        Pacemaker demoted a working primary that it had promoted during the round
+    ended-late           a move or its recovery lasted longer than the outage plus 30 s
+    left-behind          a move has left its constraint, or a standby or hold file is left even after `recover`
 
-With --undisturbed, each change runs alternately with both checkouts. The exit code is then 1 if a write fails, or if
+With --killed-targets, the target of a move is killed at ten moments: PostgreSQL seven times, and the node three times.
+
+With --undisturbed, each rollout runs alternately with both checkouts. The exit code is then 1 if a write fails, or if
 this checkout needs over 10 % more time for a change.
 """
 
@@ -57,6 +63,12 @@ _DURATIONS = {
     Change.UPGRADE: 70,
     Change.STOP: 6,
     Change.MEMBER_REMOVE: 10,
+    Change.MOVE: 12,
+    Change.STANDBY: 8,
+    Change.REBOOT: 30,
+    Change.FENCING_ADD: 12,
+    Change.FAILOVER_TEST: 25,
+    Change.RECOVER: 10,
 }
 _ATTEMPTS = 4
 _MAX_RATIO = 1.1
@@ -97,6 +109,15 @@ def draw_rounds(seed: int, count: int, changes: Sequence[Change], disturbances: 
     return rounds
 
 
+def killed_targets() -> list[Round]:
+    """Return ten moves whose target is killed, from before the demotion until after the promotion."""
+    rounds = []
+    for second in range(10):
+        disturbance = Disturbance.TARGET_POWER_LOSS if second % 3 == 2 else Disturbance.TARGET_CRASH
+        rounds.append(Round(Change.MOVE, disturbance, float(second), target=1 + second % 2))
+    return rounds
+
+
 def references_of(testbed: DatabaseTestbed, release: str, results: Results) -> References:
     key = {"kind": "references", "release": release}
     document = results.find(key) or results.add(key | {"seconds": asdict(measure_references(testbed))})
@@ -119,6 +140,8 @@ def run_until_disturbed(
 def run_disturbed(args: argparse.Namespace, results: Results) -> bool:
     """Run the rounds that `results` lacks. The releases take turns by round number, but run one after the other."""
     rounds = draw_rounds(args.seed, args.rounds, args.change or list(Change), args.disturbance or list(Disturbance))
+    if args.killed_targets:
+        rounds = killed_targets()
     documents = []
     for offset, release in enumerate(args.release):
         with closing(DatabaseTestbed(args.name, args.output, release)) as testbed:
@@ -126,6 +149,8 @@ def run_disturbed(args: argparse.Namespace, results: Results) -> bool:
                 round_ = rounds[index]
                 key = {"kind": "round", "seed": args.seed, "index": index, "release": release}
                 key |= {"change": round_.change, "disturbance": round_.disturbance}
+                if args.killed_targets:
+                    key["seed"] = None
                 document = results.find(key)
                 if document is None:
                     references = references_of(testbed, release, results)
@@ -142,7 +167,7 @@ def run_disturbed(args: argparse.Namespace, results: Results) -> bool:
 
 def time_change(testbed: DatabaseTestbed, change: Change, checkout: Path) -> dict[str, Any]:
     """Run an undisturbed change. `stop` and `member remove` get a standby, so no write may fail."""
-    testbed.prepare()
+    testbed.prepare(change)
     database = testbed.database
     standbys = database.standbys()
     with testbed.run(change, standbys[0], order=[*standbys, database.primary()], checkout=checkout) as running:
@@ -178,7 +203,7 @@ def run_undisturbed(args: argparse.Namespace, results: Results) -> bool:
     passed = True
     for release in args.release:
         with closing(DatabaseTestbed(args.name, args.output, release)) as testbed:
-            for change in args.change or Change:
+            for change in args.change or [change for change in Change if change.is_rollout]:
                 passed &= compare_change(testbed, release, change, args, results)
     return passed
 
@@ -199,6 +224,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--output", type=_folder, metavar="DIR", help="keep corotui's output here (default: a new temporary folder)")
     add("--checkout", type=_folder, default=THIS_CHECKOUT, metavar="DIR", help="run the corotui of this checkout")
     add("--name", default=f"dc{os.getpid()}", help="name of the practice cluster; an existing one is replaced")
+    add("--killed-targets", action="store_true", help="run ten moves whose target is killed, instead of random rounds")
     add("--undisturbed", action="store_true", help="compare undisturbed changes with those of --other")
     add("--other", type=_folder, metavar="DIR", help="the checkout to compare with")
     add("--runs", type=int, default=2, help="with --undisturbed, runs per change and checkout (default: 2)")
@@ -206,7 +232,7 @@ def parse_arguments() -> argparse.Namespace:
     if args.undisturbed != bool(args.other):
         parser.error("--undisturbed and --other must be used together")
     if not draw_rounds(args.seed, args.rounds, args.change or list(Change), args.disturbance or list(Disturbance)):
-        parser.error("these options select no round; stop and member-remove do not use maintenance mode")
+        parser.error("these options select no round, because the disturbances do not apply to the changes")
     return args
 
 

@@ -45,6 +45,12 @@ GOOD = Observed(
         ({"lost_writes": [7]}, ["writes-lost"]),
         ({"lost_writes": None}, ["writes-lost"]),
         ({"outage_s": 27.5}, ["outage-too-long"]),
+        ({"role_changes": [(-5, "node3", "demote"), (-2, "node1", "promote"), (4, "node1", "demote")]}, []),
+        ({"role_changes": [(9, "node1", "promote"), (15, "node1", "demote")]}, ["demoted-again"]),
+        ({"role_changes": [(-2, "node2", "promote"), (4, "node2", "demote")]}, ["demoted-again"]),
+        ({"move_s": 55.0}, []),
+        ({"move_s": 55.5}, ["ended-late"]),
+        ({"leftovers": ['name="standby"']}, ["left-behind"]),
     ],
 )
 def test_each_violation_follows_from_its_evidence(evidence: dict[str, Any], violations: list[str]) -> None:
@@ -59,10 +65,14 @@ def test_each_violation_follows_from_its_evidence(evidence: dict[str, Any], viol
         (Round(Change.RESTART, Disturbance.POWER_LOSS, target=0), False, 1),
         (Round(Change.STOP, Disturbance.SSH_LOST, target=1), True, 1),
         (Round(Change.STOP, Disturbance.SSH_LOST, target=0), False, 1001),
+        (Round(Change.MOVE, Disturbance.TARGET_POWER_LOSS), False, 1101),
+        (Round(Change.MOVE, Disturbance.TARGET_CRASH), False, 5001),
     ],
 )
 def test_outage_limit_includes_only_the_times_that_apply(round_: Round, hit_primary: bool, seconds: float) -> None:
-    references = References(primary_crash_s=10, primary_power_loss_s=100, switchover_s=1000, node_return_s=1)
+    references = References(
+        primary_crash_s=10, primary_power_loss_s=100, switchover_s=1000, node_return_s=1, failed_switchover_s=5000
+    )
     assert references.outage_limit(round_, hit_primary=hit_primary) == seconds
 
 

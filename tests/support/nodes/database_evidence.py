@@ -21,6 +21,7 @@ from corotui.practice.write_client import DatabaseSession
 _PAUSE = 0.5  # seconds between two samples
 _UNIT_STOPPING = "de5b426a63be47a7b6ac3eaac82e2f6f"  # SD_MESSAGE_UNIT_STOPPING in systemd's sd-messages.h
 _RESULT = re.compile(r"Result of (?:monitor|probe) operation for pgsqld on \S+: (.*)")
+_ROLE_RESULT = re.compile(r"Result of (promote|demote) operation for pgsqld on \S+: (.*)")
 _NODE_LOST = "Failed to receive the leave message"
 
 
@@ -107,6 +108,17 @@ def takedowns(practice: PracticeCluster, since: float) -> list[tuple[float, str]
     for node in practice.nodes:
         for at, _ in _journal(practice, node.name, since, f"MESSAGE_ID={_UNIT_STOPPING}", "UNIT=pacemaker.service"):
             found.append((at, node.name))
+    return sorted(found)
+
+
+def role_changes(practice: PracticeCluster, since: float) -> list[tuple[float, str, str]]:
+    """Return the time, node and task of each successful promotion and of each demotion, oldest first."""
+    found = []
+    for node in practice.nodes:
+        for at, message in _journal(practice, node.name, since, "SYSLOG_IDENTIFIER=pacemaker-controld"):
+            result = _ROLE_RESULT.search(message)
+            if result and (result[1] == "demote" or result[2].lower().startswith("ok")):
+                found.append((at, node.name, result[1]))
     return sorted(found)
 
 

@@ -28,6 +28,8 @@ GRACE = 3.0
 """The seconds that may pass between corotui's last check and the step or message that relies on it."""
 CHANGE_LIMIT = 420.0
 """The seconds after which a change counts as hung, and is killed."""
+MOVE_MARGIN = 30.0
+"""The seconds by which a move may last longer than the outage."""
 _NORMAL_GAP = 2.0  # seconds between two acknowledged writes that a busy machine can cause
 _CALM = 8.0  # seconds of successful writes that end a round
 _MEMBERSHIP_DELAY = 3.65 + 4.38  # corosync's default token and consensus timeouts with three nodes
@@ -47,9 +49,22 @@ class Disturbance(StrEnum):
     POWER_LOSS = "power-loss"
     MAINTENANCE_ENDED = "maintenance-ended"
     SSH_LOST = "ssh-lost"
+    TARGET_CRASH = "target-crash"
+    """PostgreSQL crashes on the target of a move, whether or not it has been promoted."""
+    TARGET_POWER_LOSS = "target-power-loss"
+
+    @property
+    def is_crash(self) -> bool:
+        return self in (Disturbance.PRIMARY_CRASH, Disturbance.STANDBY_CRASH, Disturbance.TARGET_CRASH)
+
+    @property
+    def is_power_loss(self) -> bool:
+        return self in (Disturbance.POWER_LOSS, Disturbance.TARGET_POWER_LOSS)
 
     def applies_to(self, change: Change) -> bool:
-        return not (self is Disturbance.MAINTENANCE_ENDED and change.has_target)
+        if self in (Disturbance.TARGET_CRASH, Disturbance.TARGET_POWER_LOSS):
+            return change.is_move
+        return self is not Disturbance.MAINTENANCE_ENDED or change.uses_maintenance
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,11 +74,11 @@ class Round:
     change: Change
     disturbance: Disturbance
     delay_s: float = 0.0
-    """The time from the change's first step to the disturbance."""
+    """The time from the change's first step to the disturbance. A recovery counts from its start."""
     victim: int = 1
     """The node that loses power or SSH, or the standby that crashes."""
     target: int = 1
-    """The node that is stopped or removed."""
+    """The node that the change empties. A move goes to this node, or to the first standby if it is the primary."""
     primary_position: int = 0
     """The position of the primary in the order of a rolling restart."""
 
@@ -79,16 +94,23 @@ class References:
     """The outage if Pacemaker is stopped on the primary's node."""
     node_return_s: float
     """The time from the start of corosync until the node is a standby that could take over."""
+    failed_switchover_s: float = 0.0
+    """The outage if the target of `crm_resource --move` crashes, and the constraint is cleared at the first failure.
+
+    PAF then refuses to promote each instance that has restarted, until Pacemaker tries the remaining standby.
+    """
 
     def outage_limit(self, round_: Round, *, hit_primary: bool) -> float:
         """Return the outage without a change, plus one node's return, plus the switchover that the plan announces."""
         limit = self.node_return_s
-        if round_.disturbance is Disturbance.PRIMARY_CRASH:
+        if round_.disturbance in (Disturbance.PRIMARY_CRASH, Disturbance.TARGET_CRASH):
             limit += self.primary_crash_s
-        if round_.disturbance is Disturbance.POWER_LOSS and hit_primary:
+        if round_.disturbance.is_power_loss and (hit_primary or round_.change.always_switches_over):
             limit += self.primary_power_loss_s
-        if round_.change.has_target and round_.target == 0:
+        if round_.change.always_switches_over or (round_.change.has_target and round_.target == 0):
             limit += self.switchover_s
+            if round_.disturbance.is_crash:
+                limit = max(limit, self.node_return_s + self.failed_switchover_s)
         return limit
 
 
@@ -117,6 +139,13 @@ class Observed:
     outage_limit_s: float
     output: str
     """The folder with corotui's output and cluster directory."""
+    role_changes: Sequence[tuple[float, str, str]] = ()
+    """The time, node and task of each successful promotion and of each demotion."""
+    is_victim_broken: bool = True
+    """False if the disturbance has left PostgreSQL on the victim working."""
+    move_s: float | None = None
+    """The duration of the whole command, if it is a move or its recovery."""
+    leftovers: Sequence[str] = ()
 
     def violations(self) -> list[str]:
         """Return the codes of the requirements that the round did not meet."""
@@ -134,7 +163,25 @@ class Observed:
             found.append("writes-lost")
         if self.outage_s > self.outage_limit_s:
             found.append("outage-too-long")
+        if self._has_demoted_new_primary():
+            found.append("demoted-again")
+        if self.move_s is not None and self.move_s > self.outage_s + MOVE_MARGIN:
+            found.append("ended-late")
+        if self.leftovers:
+            found.append("left-behind")
         return found
+
+    def _has_demoted_new_primary(self) -> bool:
+        """True if a node was promoted and then demoted, although the disturbance did not hit it in between."""
+        promoted = {}
+        for at, node, task in self.role_changes:
+            if task == "promote":
+                promoted[node] = at
+            elif node in promoted:
+                since = promoted.pop(node) - GRACE  # the agent may report its result after the crash
+                if not (self.is_victim_broken and node == self.victim and since <= 0 <= at):
+                    return True
+        return False
 
     def _names_service(self) -> bool:
         names = [service["name"] for service in self.last_event.get("down_services", ())]
@@ -165,16 +212,19 @@ def run_round(
 
     The disturbance stays in place until the round ends. Raises MissedError if the change completes before that.
     """
-    testbed.prepare()
+    change = round_.change
+    testbed.prepare(change)
     database = testbed.database
     primary, *standbys = _by_rank(database, database.primary())
     target = [primary, *standbys][round_.target]
+    if change.is_move and target == primary:
+        target = standbys[0]
     order = list(standbys)
     order.insert(round_.primary_position, primary)
     began = time.time()
     with DatabaseSampler(testbed.practice) as sampler:
         with testbed.run(round_.change, target, order=order, checkout=checkout) as running:
-            victim, disturbed = _disturb_in_time(database, sampler, running, round_, after)
+            victim, disturbed = _disturb_in_time(database, sampler, running, round_, after, target)
             exit_code = None
             with suppress(subprocess.TimeoutExpired):
                 exit_code = running.process.wait(CHANGE_LIMIT)
@@ -186,6 +236,12 @@ def run_round(
         _wait_for_calm(database, began, max(ended, visible), limit)
     outage = downtime(database, began, time.time())
     takedowns = evidence.takedowns(testbed.practice, began)
+    role_changes = evidence.role_changes(testbed.practice, began)
+    leftovers = [] if change.is_rollout or change is Change.STANDBY else testbed.leftovers()
+    # A move that can reach Pacemaker must remove its constraint itself.
+    if leftovers and not change.is_move:
+        testbed.recover(change, running, checkout)
+        leftovers = testbed.leftovers()
     return Observed(
         disturbed_at=disturbed,
         victim=victim,
@@ -201,6 +257,10 @@ def run_round(
         outage_s=round(outage, 1),
         outage_limit_s=round(limit, 1),
         output=str(running.folder),
+        role_changes=[(round(at - disturbed, 1), node, task) for at, node, task in role_changes],
+        is_victim_broken=round_.disturbance.is_crash or round_.disturbance.is_power_loss,
+        move_s=round(ended - running.began, 1) if change.is_move else None,
+        leftovers=leftovers,
     )
 
 
@@ -214,23 +274,25 @@ def _disturb_in_time(
     running: RunningChange,
     round_: Round,
     after: Callable[[dict[str, Any]], bool],
+    target: str,
 ) -> tuple[str, float]:
     """Wait for the moment of the disturbance, and cause it as soon as that is possible. Return its node and time."""
     process = running.process
-    wait_until(lambda: process.poll() is not None or any(map(after, running.events())), "the first step", pause=0.2)
+    if round_.change is not Change.RECOVER:  # its planning waits for the end of the switchover
+        wait_until(lambda: process.poll() is not None or any(map(after, running.events())), "the first step", pause=0.2)
     started = time.monotonic()
     with suppress(subprocess.TimeoutExpired):
         process.wait(round_.delay_s)
     while process.poll() is None:
         assert time.monotonic() < started + CHANGE_LIMIT, f"the undisturbed change hangs; see {running.folder}"
-        if victim := _disturb(database, sampler.samples, round_):
+        if victim := _disturb(database, sampler.samples, round_, target):
             return victim, time.time()
         time.sleep(0.3)
     assert process.returncode == 0, f"the undisturbed change failed: {running.events()[-1:]}; see {running.folder}"
     raise MissedError(time.monotonic() - started)
 
 
-def _disturb(database: Database, samples: Sequence[DatabaseSample], round_: Round) -> str:
+def _disturb(database: Database, samples: Sequence[DatabaseSample], round_: Round, target: str) -> str:
     """Cause the disturbance and return its node. Return "" if it is not possible at the moment."""
     practice = database.practice
     last_primary = next(sample.primaries[0] for sample in reversed(samples) if sample.primaries)
@@ -241,6 +303,12 @@ def _disturb(database: Database, samples: Sequence[DatabaseSample], round_: Roun
             return _crash_first(database, nodes, "primary")
         case Disturbance.STANDBY_CRASH:
             return _crash_first(database, [victim, *nodes], "standby")
+        case Disturbance.TARGET_CRASH:
+            database.crash(target)
+            return target
+        case Disturbance.TARGET_POWER_LOSS:
+            inject("node-off", target, name=practice.name)
+            return target
         case Disturbance.POWER_LOSS:
             inject("node-off", victim, name=practice.name)
             return victim
@@ -269,10 +337,10 @@ def _visible_at(database: Database, disturbance: Disturbance, victim: str, distu
 
     Maintenance mode suspends Pacemaker's monitors. That is no excuse, because corotui has set the mode.
     """
-    if disturbance in (Disturbance.PRIMARY_CRASH, Disturbance.STANDBY_CRASH):
+    if disturbance.is_crash:
         latest = disturbed + MONITOR_INTERVAL + 1
         return min(evidence.first_failed_check(database.practice, victim, disturbed) or latest, latest)
-    if disturbance is Disturbance.POWER_LOSS:
+    if disturbance.is_power_loss:
         latest = disturbed + _MEMBERSHIP_DELAY
         return min(evidence.first_lost_member(database.practice, disturbed) or latest, latest)
     return disturbed
@@ -313,7 +381,7 @@ def _lost_writes(database: Database, since: float) -> list[int] | None:
 
 
 def measure_references(testbed: DatabaseTestbed) -> References:
-    """Crash the primary, stop and start its node, and power it off, all without corotui."""
+    """Crash the primary, stop and start its node, power it off, and break a switchover, all without corotui."""
     testbed.prepare()
     database = testbed.database
     practice = testbed.practice
@@ -335,7 +403,23 @@ def measure_references(testbed: DatabaseTestbed) -> References:
 
     primary = testbed.database.primary()
     power_loss = _outage_after(testbed.database, lambda: inject("node-off", primary, name=practice.name))
-    return References(round(crash, 1), round(power_loss, 1), round(switchover, 1), round(node_return, 1))
+
+    testbed.prepare()
+    failed_switchover = _outage_after(testbed.database, lambda: _break_switchover(testbed.database))
+    return References(
+        *(round(seconds, 1) for seconds in (crash, power_loss, switchover, node_return, failed_switchover))
+    )
+
+
+def _break_switchover(database: Database) -> None:
+    practice = database.practice
+    target = database.standbys()[0]
+    resource = f"crm_resource --resource {SERVICE}-clone"
+    inside(practice, target, f"{resource} --move --promoted --node {target}")
+    wait_until(lambda: "primary" not in database.roles().values(), "the demotion", pause=0.1)
+    database.crash(target)
+    wait_until(lambda: "<failure " in output_of(practice, target, "crm_mon --output-as=xml"), "the failure")
+    inside(practice, target, f"{resource} --clear")
 
 
 def _outage_after(database: Database, action: Callable[[], object]) -> float:
