@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -120,6 +121,24 @@ def test_earlier_failure_of_a_running_resource_does_not_halt_a_change(
     pacemaker = asyncio.run(start_file_pacemaker(cluster, tools.version, tmp_path / "pacemaker", text))
     assert pacemaker.cib.history.failures
     assert run.json("standby", "node3", "--yes")["deviations"] == []
+
+
+@newest_only
+def test_constraint_is_removed_through_the_node_that_responded_last(
+    cluster: Machines, pacemaker: FilePacemaker, run: CommandLine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    calls = pacemaker.folder / "calls"
+    monkeypatch.setattr(action_run, "observe_first", AsyncMock(return_value=None))  # only the supervisor has answers
+    monkeypatch.setattr(settling.ProgressDeadline, "has_expired", lambda _: not constraints(pacemaker))
+    monkeypatch.setattr(action_run, "_PAUSE", 0.1)
+
+    def disturb() -> None:
+        cluster["node1"].install("cibadmin", f'echo "$1" >>{calls}; exit 1')
+        edit_cib(pacemaker, with_retried_start)
+
+    after_constraint(monkeypatch, disturb)
+    run("move", "db", "node3", *ALLOWED, code=1)
+    assert (constraints(pacemaker), set(calls.read_text().split())) == ([], {"-Q"})
 
 
 @newest_only

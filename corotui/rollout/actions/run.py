@@ -122,8 +122,10 @@ class ActionRun:
         avoided = supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
         if self._target is not None and self._has_given_up:
             avoided.add(supervisor.assumed.own_name(self._target.node))
-        planned = {node for node, _ in self._plan.commands}
-        return sorted(supervisor.assumed.pacemaker_names, key=lambda name: (name in avoided, name not in planned))
+        preferred = {node for node, _ in self._plan.commands}
+        if self._result.has_changed and supervisor.last is not None:
+            preferred = {supervisor.last.state.asked}  # a connection that drops packets takes long to fail
+        return sorted(supervisor.assumed.pacemaker_names, key=lambda name: (name in avoided, name not in preferred))
 
     async def _wait(self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
         """Wait for `work`. While a move has constraints, `_watch_interruption` handles the first Ctrl+C."""
