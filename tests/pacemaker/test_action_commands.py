@@ -433,7 +433,7 @@ async def interrupted_move(
         for _ in range(interruptions):
             workflow.interrupt()
 
-    patch.setattr(action_run, "_REACTION_TIME", 0.0)
+    patch.setattr("corotui.rollout.actions.target._REACTION_TIME", 0.0)
     after_constraint(patch, interrupt)
     plan = await workflow.actions.plan(MoveRequest("db", "node3"))
     outcome = await workflow.actions.execute(approve(plan, all_overrides(plan), prompted=False))

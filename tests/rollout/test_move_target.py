@@ -57,3 +57,8 @@ def test_live_migration_counts_as_a_switchover(action: PendingAction, has_begun:
         PacemakerStatus.KNOWN, resources=(Resource("vm", nodes=("node2",), transitions={"node2": action}),)
     )
     assert replace(TARGET, resource="vm").is_switching_over(state) == has_begun
+
+
+def test_abort_allows_for_the_notifications_before_a_demotion() -> None:
+    state = promoted_on("node2")
+    assert TARGET.reaction_time(state) > replace(TARGET, resource="other").reaction_time(state)

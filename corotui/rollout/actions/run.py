@@ -41,8 +41,6 @@ AGENT_LIMIT = 30.0
 _RECOVERED_AFTER = 10.0
 """Seconds for which the service of a failed move must work, if Pacemaker is still busy with the failed instance."""
 _PAUSE = 1.0
-_REACTION_TIME = 5.0
-"""Seconds after a command in which Pacemaker may be about to demote, although its state does not show that yet."""
 _TOO_LATE = (
     "The switchover has begun, and reversing it would prolong the outage. corotui will remove the constraint when the "
     "switchover is complete, or if the target fails. Interrupt again to stop waiting."
@@ -147,7 +145,7 @@ class ActionRun:
             if not self._is_past_abort:
                 self._steps.report(Note(text=_TOO_LATE, is_warning=True))
             self._is_past_abort = True
-        elif not self._is_past_abort and time.monotonic() - self._applied_at >= _REACTION_TIME:
+        elif not self._is_past_abort and time.monotonic() - self._applied_at >= target.reaction_time(state):
             self._result.is_aborted = True
             self._release_now.set()
 

@@ -14,6 +14,9 @@ from corotui.pacemaker.status_inference import dependents_of
 from corotui.rollout.actions.model import ActionPlan
 from corotui.rollout.actions.subjects import constraint_subject, hosts_of
 
+_REACTION_TIME = 3.0
+_DEMOTION_REACTION_TIME = 15.0  # notifications precede a demotion, and Pacemaker does not record them
+
 
 @dataclass(frozen=True, slots=True)
 class MoveTarget:
@@ -72,6 +75,13 @@ class MoveTarget:
             if resource.needs_promotion and has_left:
                 return True
         return False
+
+    def reaction_time(self, state: Pacemaker) -> float:
+        """Return for how many seconds after the constraint a switchover may begin without the state showing it."""
+        service = self.service(state)
+        if service is not None and service.main.needs_promotion:
+            return _DEMOTION_REACTION_TIME
+        return _REACTION_TIME
 
     def setback(self, state: Pacemaker, cib: CibCopy) -> str:
         """Return a clause that says why the move must be given up, or "" if it can continue."""
