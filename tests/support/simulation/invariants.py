@@ -124,7 +124,7 @@ def untrue_results(cluster: SimulatedCluster, invocation: Invocation, change: Ch
     if _was_blind(cluster, cluster.clock.now):
         return
     is_overruled = change.is_volatile and invocation.words[0] == "recover" and bool(cluster.disturbed_at)
-    if result == "done" and "--undo" in invocation.words:
+    if result == "done" and change.line.startswith("qdevice add") and invocation.plans[-1].action == "remove":
         result = "undone"  # the rollback of `qdevice add` is a `qdevice remove`
     if result == "done" and not is_overruled and not change.is_done(cluster):
         yield Violation("untrue success", "the change is not in effect")
