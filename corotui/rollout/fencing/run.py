@@ -34,7 +34,12 @@ from corotui.rollout.fencing.model import CLEAN_UP, POWER, SECRETS, FencingPlan,
 from corotui.rollout.history.journal import UNDO, RunState
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import Outcome
-from corotui.rollout.node.fence_secrets import delete_unused_scripts, used_secret_paths, write_secret_script
+from corotui.rollout.node.fence_secrets import (
+    SECRET_DIRECTORY,
+    delete_unused_scripts,
+    used_secret_paths,
+    write_secret_script,
+)
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import StopRequest, attempts
 from corotui.ssh.shell import Shell
@@ -119,7 +124,10 @@ class FencingRun:
                 raise HaltedError("The change was stopped.", changed="")
             differences = await self._report(step.name, self._run_step(step))
         differences = await self._verify(differences)
-        left = await self._report(CLEAN_UP, self._delete_scripts()) if plan.unused_scripts else ""
+        if plan.unused_scripts:
+            left = await self._report(CLEAN_UP, self._delete_scripts())
+        else:  # the plan does not know the scripts of an unreachable node
+            left = _describe_left_scripts(list(self._supervisor.shells.errors))
         if not differences:
             self.ends_as = RunState.DONE
             return Outcome(RolloutStatus.DONE, f"{plan.result} {left}".rstrip(), next_step=plan.next_step)
@@ -250,12 +258,12 @@ class FencingRun:
         shells = self._supervisor.shells
         used = used_secret_paths(await fetch_cib(self._shell, live_only=True))
         left = []
-        for node in shells.ok:
+        for node in shells.by_node:
             try:
                 await delete_unused_scripts(shells.shell(node), used)
             except CorotuiError:
                 left.append(node)
-        return f"Unused password scripts may be left on {format_list(left, most=_MAX_SENTENCES)}." if left else ""
+        return _describe_left_scripts(left)
 
     async def _after_error(self, error: CorotuiError) -> Outcome:
         """Roll back, unless the cluster is disturbed or its state is unknown. Fencing is never disabled here."""
@@ -292,6 +300,12 @@ class FencingRun:
         async for _ in attempts(IDLE_LIMIT, _PAUSE):
             if not (await fetch_cib(self._shell, live_only=True)).history.has_pending_operations:
                 return
+
+
+def _describe_left_scripts(nodes: list[str]) -> str:
+    if not nodes:
+        return ""
+    return f"Unused password scripts may be left in {SECRET_DIRECTORY} on {format_list(nodes, most=_MAX_SENTENCES)}."
 
 
 def _is_working(now: Observation, devices: Collection[str]) -> bool:
