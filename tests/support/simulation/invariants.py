@@ -64,7 +64,7 @@ def _listed_moves(plan: object, service: str) -> int:
     return sum(move.service == service for move in moves)
 
 
-def _was_blind(cluster: SimulatedCluster, at: float) -> bool:
+def was_blind(cluster: SimulatedCluster, at: float) -> bool:
     return any(0 <= at - disturbed <= BLIND_SECONDS for disturbed in cluster.disturbed_at)
 
 
@@ -84,10 +84,21 @@ def unannounced_harms(cluster: SimulatedCluster, invocation: Invocation) -> Iter
 
 
 def _has_caused(cluster: SimulatedCluster, request: Intervention, harm: Harm, times: list[float]) -> bool:
-    if _was_blind(cluster, request.at) or not any(0 <= at - request.at <= _FUTURE_SECONDS for at in times):
+    if was_blind(cluster, request.at) or not any(0 <= at - request.at <= _FUTURE_SECONDS for at in times):
+        return False
+    if harm.kind == RESET and _is_needed_fencing(request, harm.subject):
         return False
     immediate = times.count(request.at)
     return immediate + _future_harms(request.after)[harm] > _future_harms(request.before)[harm]
+
+
+def _is_needed_fencing(request: Intervention, target: str) -> bool:
+    """True if corotui has only let another Pacemaker fence a non-member during an outage.
+
+    Withholding a vote or keeping maintenance mode would hold the service down, which is a violation too.
+    """
+    cluster = pickle.loads(request.before)
+    return bool(cluster.down_since) and not cluster.nodes[target].members and "start pacemaker" not in request.text
 
 
 def held_down(cluster: SimulatedCluster, settings: list[Leftover]) -> list[str]:
@@ -121,7 +132,7 @@ def untrue_results(cluster: SimulatedCluster, invocation: Invocation, change: Ch
     claims_no_change = invocation.code == exit_codes.REFUSED or "Nothing was changed" in outcome["what"]
     if claims_no_change and invocation.interventions:
         yield Violation("untrue refusal", f"it ran `{invocation.interventions[0].text}`")
-    if _was_blind(cluster, cluster.clock.now):
+    if was_blind(cluster, cluster.clock.now):
         return
     is_overruled = change.is_volatile and invocation.words[0] == "recover" and bool(cluster.disturbed_at)
     if result == "done" and change.line.startswith("qdevice add") and invocation.plans[-1].action == "remove":

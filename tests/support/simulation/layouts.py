@@ -35,9 +35,9 @@ def _monitored(name: str, agent: str = DUMMY, *roles: str) -> str:
     return primitive(name, agent, inner=f"<operations>{operations}</operations>")
 
 
-def _database(agent: str) -> str:
+def _database(agent: str, **meta: object) -> str:
     instance = _monitored("db", agent, "Promoted", "Unpromoted")
-    return clone("db-clone", instance, promotable="true") + _monitored("vip", "ocf:heartbeat:IPaddr2")
+    return clone("db-clone", instance, promotable="true", **meta) + _monitored("vip", "ocf:heartbeat:IPaddr2")
 
 
 @dataclass(frozen=True)
@@ -73,7 +73,14 @@ _PAF = Layout(
 _STATEFUL = replace(_PAF, resources=_database(STATEFUL))
 LAYOUTS = {
     "promotable": _PAF,
-    "pair": replace(_PAF, size=2, has_quorum_device=True, starts_at_boot=False, keeps_pending_monitors=True),
+    "pair": replace(
+        _PAF,
+        resources=_database("ocf:heartbeat:pgsqlms", migration_threshold=1),
+        size=2,
+        has_quorum_device=True,
+        starts_at_boot=False,
+        keeps_pending_monitors=True,
+    ),
     "group": Layout(
         clone("shared-clone", _monitored("shared"), interleave="true")
         + f'<group id="web">{_monitored("address")}{_monitored("server")}</group>',

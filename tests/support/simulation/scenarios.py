@@ -6,6 +6,7 @@ import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
+from corotui.cli import exit_codes
 from corotui.directory.directory import Directory
 from corotui.rollout.history.journal import Journal, RunSubject
 from tests.support.simulation import invariants
@@ -99,6 +100,7 @@ class ScenarioRun:
         self._held_since = None
         invocation = self.workstation.run(*words, "--yes", accepts=True)
         self.violations += invariants.untrue_results(self.cluster, invocation, self.change)
+        self._check_final_hold(invocation)
         is_closed = not self._is_unfinished()
         if is_closed:
             self._check_leftovers(invocation)
@@ -148,25 +150,37 @@ class ScenarioRun:
             if not leftover.is_listed_in(message):
                 self.violations.append(Violation(f"leftover {leftover.kind}", str(leftover)))
 
-    def _check_hold(self) -> None:
-        """While corotui runs and can act, none of its temporary settings keeps a service down."""
+    def _find_hold(self) -> Violation | None:
+        """Return a service that a temporary setting keeps down, although corotui could remove the setting."""
         cluster = self.cluster
+        workstation = self.workstation
         now = cluster.clock.now
-        if not cluster.down_since or now < self._checked_at + 15 or self.violations:
+        is_hindered = now < max(workstation.queries_fail_until, *workstation.cut_off_until.values(), 0)
+        if is_hindered or not cluster.down_since or not cluster.disturbed_at:
+            return None
+        settings = [item for item in self.leftovers() if item.kind in PACEMAKER_SETTINGS]
+        services = invariants.held_down(cluster, settings) if settings else []
+        return Violation("service held down", f"{services[0]}, by {settings[0]}, at {now:.0f} s") if services else None
+
+    def _check_hold(self) -> None:
+        now = self.cluster.clock.now
+        if not self.cluster.down_since or now < self._checked_at + 15 or self.violations:
             return
         self._checked_at = now
-        workstation = self.workstation
-        is_hindered = now < max(workstation.queries_fail_until, *workstation.cut_off_until.values(), 0)
-        settings = [item for item in self.leftovers() if item.kind in PACEMAKER_SETTINGS]
-        services = []
-        if settings and cluster.disturbed_at and not is_hindered:
-            services = invariants.held_down(cluster, settings)
-        if not services:
+        hold = self._find_hold()
+        if hold is None:
             self._held_since = None
         elif self._held_since is None:
             self._held_since = now
         elif now - self._held_since >= invariants.HOLD_SECONDS:
-            self.violations.append(Violation("service held down", f"{services[0]}, by {settings[0]}, at {now:.0f} s"))
+            self.violations.append(hold)
+
+    def _check_final_hold(self, invocation: Invocation) -> None:
+        """A command that the operator has not stopped does not leave a service held down."""
+        has_acted = invocation.plans and invocation.code not in (None, exit_codes.INTERRUPTED)
+        is_excused = "--forget" in invocation.words or invariants.was_blind(self.cluster, invocation.ended)
+        if has_acted and not is_excused and (hold := self._find_hold()):
+            self.violations.append(hold)
 
     def describe(self, most: int = _MAX_TRACE) -> str:
         lines = [f"{at:7.1f}  {text}" for at, text in self.cluster.trace if " of fence-" not in text[:20]]

@@ -1,0 +1,81 @@
+"""A seeded sample of the exploration, and the proof that each invariant can fail."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from corotui.rollout.actions import planner, run
+from corotui.rollout.model import Outcome
+from corotui.rollout.reboot.drain import StandbyDrain
+from corotui.rollout.status import RolloutStatus
+from corotui.ssh import file_scripts
+from tests.support.simulation.exploration import all_changes, scenario_of
+from tests.support.simulation.scenarios import Scenario, run_safely, run_scenario
+
+pytestmark = pytest.mark.nodes
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_disturbed_change_violates_no_invariant(seed: int) -> None:
+    result = run_scenario(scenario_of(seed, all_changes()))
+    assert not result.violations, result.describe()
+
+
+def test_every_undisturbed_change_succeeds() -> None:
+    names = [change for layout, change in all_changes() if layout == "promotable"]
+    codes = {name: [item.code for item in run_safely(f"promotable/{name}").workstation.invocations] for name in names}
+    assert codes == {name: [0] for name in names}
+
+
+def test_name_reproduces_a_run() -> None:
+    first = run_safely("promotable/standby/node-crashes:node3@20,killed@24/undo+2")
+    second = run_scenario(Scenario.parse(str(first.scenario)))
+    assert first.cluster.trace == second.cluster.trace
+
+
+def hide_interruptions(patch: pytest.MonkeyPatch) -> None:
+    real = planner.with_impact
+
+    def with_impact(*arguments: object) -> object:
+        plan = real(*arguments)
+        return replace(plan, impact=replace(plan.impact, services=()))
+
+    patch.setattr(planner, "with_impact", with_impact)
+
+
+def keep_standby(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(StandbyDrain, "release", AsyncMock())
+
+
+def keep_staged_files(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(file_scripts, "UNSTAGE", replace(file_scripts.UNSTAGE, body="true"))
+
+
+def wait_without_end(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(run, "_PAUSE", 3600.0)
+
+
+def report_success(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(run, "describe_result", lambda *_: Outcome(RolloutStatus.DONE, "Done."))
+
+
+@pytest.mark.parametrize(
+    ("sabotage", "scenario", "invariant"),
+    [
+        (hide_interruptions, "promotable/standby", "unannounced interruption"),
+        (keep_standby, "pair/patch-node1/start-always-fails@after-crm_attribute#1", "service held down"),
+        (wait_without_end, "promotable/standby", "endless run"),
+        (keep_staged_files, "corosync/reload/killed@after-stage#1", "leftover staged file"),
+        (report_success, "promotable/standby/request-fails@crm_attribute#1", "untrue success"),
+    ],
+)
+def test_sabotaged_product_violates_an_invariant(
+    monkeypatch: pytest.MonkeyPatch, sabotage: Callable, scenario: str, invariant: str
+) -> None:
+    sabotage(monkeypatch)
+    result = run_scenario(scenario)
+    assert invariant in [violation.invariant for violation in result.violations], result.describe()
