@@ -286,6 +286,15 @@ class Ring:
             and any(item.lacks_successor or item.failed or item.blocked for item in service.resources)
         ]
 
+    def may_be_member(self, name: str) -> bool:
+        """True unless a response shows that the node is outside the quorate partition."""
+        if self.quorate:
+            return name in self.members
+        for view in self.nodes:
+            if view.name == name:
+                return not view.reachable or view.hung or view.rejects_clients
+        return True
+
     @property
     def members_without_pacemaker(self) -> list[str]:
         """The members on which Pacemaker is installed but not online; empty if Pacemaker is unused or unknown."""

@@ -587,7 +587,8 @@ async def restore_daemons(run: RolloutRun, without: Collection[str]) -> NodeResu
     results = dict((await _restore_together(run, [node for node in nodes if node not in in_ring])).by_node)
     if in_ring:
         current = await query_cluster(run)
-        members = [view.name for view in current.nodes if view.is_responding and view.name in current.members]
+        views = sorted(current.nodes, key=lambda view: not view.is_responding)
+        members = [view.name for view in views if current.may_be_member(view.name)]
         if plan.service_change is not None:
             back = await _restore_one_at_a_time(run, in_ring)
         elif not plan.rolling_nodes:
@@ -640,7 +641,8 @@ async def _restore_and_rejoin(
     `awaited` is the cluster state to wait for, and defaults to `current`. Raises an error if the node has to stop while
     quorum depends on it, or if it does not rejoin.
     """
-    if current.quorate and run.plan.keeps_quorum and (refusal := refuse_stop(run.plan, current, [node.name])):
+    may_be_quorate = current.quorate or any(current.may_be_member(name) for name in run.plan.names if name != node.name)
+    if may_be_quorate and run.plan.keeps_quorum and (refusal := refuse_stop(run.plan, current, [node.name])):
         raise WorkError(refusal.what, node=node.name, changed="")
     await raise_if_pmxcfs_is_down(run, current, node.name)
     (await release_corosync(run, UNDO if run.is_rolling_back else START, [node])).raise_first()
@@ -651,7 +653,7 @@ async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], members: S
     """Reload the restored corosync.conf through one of `members`, and wait until each daemon has applied it.
 
     A daemon that has exited or left the membership misses the reload, and is restarted instead. This happens after an
-    encryption change that only some nodes applied.
+    encryption change that only some nodes applied. A daemon whose state is unknown is never restarted.
     """
 
     async def confirm(node: NodePlan, shell: Shell) -> str:

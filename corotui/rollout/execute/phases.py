@@ -69,8 +69,8 @@ async def _working_members(run: RolloutRun, step: str, names: Sequence[str]) -> 
     if step != UNDO or not working:
         return working
     # The change itself may have split the cluster, and only a restart brings such nodes back.
-    members = (await run.supervisor.query_ring()).members
-    return [name for name in working if name in members]
+    ring = await run.supervisor.query_ring()
+    return [name for name in working if ring.may_be_member(name)]
 
 
 async def halt_unless(check: Callable[[], Awaitable[bool]], names: Sequence[str]) -> NodeResults[str]:

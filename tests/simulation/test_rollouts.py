@@ -1,0 +1,16 @@
+"""Disturbed rollouts on the simulated cluster. `run_safely` checks the invariants of every run."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.simulation.scenarios import run_safely
+
+pytestmark = pytest.mark.nodes
+
+
+@pytest.mark.parametrize("name", ["pair/link/queries-fail@map#2", "promotable/member-add/queries-fail@after-commit#4"])
+def test_rollback_of_a_reload_restarts_no_member_whose_state_is_unknown(name: str) -> None:
+    run = run_safely(name)
+    assert not run.cluster.harms
+    assert run.workstation.invocations[-1].outcome["result"] == "undone"
