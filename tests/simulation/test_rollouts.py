@@ -14,3 +14,8 @@ def test_rollback_of_a_reload_restarts_no_member_whose_state_is_unknown(name: st
     run = run_safely(name)
     assert not run.cluster.harms
     assert run.workstation.invocations[-1].outcome["result"] == "undone"
+
+
+def test_blocked_shutdown_is_detected_after_the_last_other_node_has_died() -> None:
+    outcome = run_safely("pair/restart-moving/node-dies:node2@pacemaker#3").workstation.invocations[0].outcome
+    assert "shutdown-blocked" in {deviation["kind"] for deviation in outcome["deviations"]}

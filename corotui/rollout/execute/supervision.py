@@ -317,6 +317,10 @@ class Supervisor:
             phase = self._phase
             comparable = self._comparable_witnesses()
             sample = await self._witnesses.sample(comparable or self._pacemaker_nodes)
+            if sample is None and comparable:
+                # A node that is shutting down may be the only one that can still show what blocks it.
+                comparable = []
+                sample = await self._witnesses.sample([name for name in self._pacemaker_nodes if name in self.away])
             if sample is None or phase != self._phase:
                 return None
             self._actions.report_pending(sample)
