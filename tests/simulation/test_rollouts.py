@@ -19,3 +19,11 @@ def test_rollback_of_a_reload_restarts_no_member_whose_state_is_unknown(name: st
 def test_blocked_shutdown_is_detected_after_the_last_other_node_has_died() -> None:
     outcome = run_safely("pair/restart-moving/node-dies:node2@pacemaker#3").workstation.invocations[0].outcome
     assert "shutdown-blocked" in {deviation["kind"] for deviation in outcome["deviations"]}
+
+
+@pytest.mark.parametrize("layout", ["promotable", "unfenced"])
+@pytest.mark.parametrize("victim", ["node1", "node3"])
+def test_maintenance_mode_stays_on_for_a_cleanly_stopped_node(layout: str, victim: str) -> None:
+    run = run_safely(f"{layout}/restart/colleague-stops:{victim}@after-start-pacemaker#2")
+    assert not run.cluster.harms
+    assert run.workstation.invocations[0].outcome["down_services"] == []

@@ -221,6 +221,9 @@ async def _wait_until_safe(run: RolloutRun, accepted: Collection[Action]) -> Hol
         if is_settled and supervisor.is_disturbed:
             break  # the operator has to decide
     hold = describe_hold(observation, unplanned)
+    if supervisor.last is not None and (detached := sorted(supervisor.detached_nodes(supervisor.last))):
+        next_step = f"Run `systemctl start pacemaker` on {format_list(detached)}, then run `corotui recover`."
+        return replace(hold, next_step=f"{next_step} To accept the actions instead, run `{MAINTENANCE_OFF}`.")
     if supervisor.is_disturbed:
         return replace(
             hold,
@@ -234,6 +237,9 @@ async def _beyond_recovery(run: RolloutRun, actions: Sequence[Action]) -> tuple[
     supervisor = run.supervisor
     sample = await supervisor.check_services() if actions else None
     if sample is None:
+        return tuple(actions)
+    if supervisor.detached_nodes(sample) and not (supervisor.downtime.unplanned and sample.state.fences):
+        # Pacemaker would reset a working node although no service needs that, or start its resources a second time.
         return tuple(actions)
     return unrelated_actions(actions, supervisor.assumed, sample, supervisor.deviations)
 

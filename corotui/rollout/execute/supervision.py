@@ -106,6 +106,7 @@ class Supervisor:
         self._reported: set[ServiceDowntime] = set()
         self._checked = (-1, 0.0)  # the phase and the end of the last complete check
         self._first_trouble: dict[str, float] = {}  # by node, in Unix seconds
+        self._alive: set[str] = set()  # the lost nodes that have responded over SSH since
         self._one_query = asyncio.Lock()
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -144,6 +145,13 @@ class Supervisor:
     def nodes_with(self, *kinds: DeviationKind) -> set[str]:
         """Return the nodes of the recorded deviations of these kinds."""
         return {node for deviation in self.deviations if deviation.kind in kinds for node in deviation.nodes}
+
+    def detached_nodes(self, sample: Sample) -> set[str]:
+        """Return the lost nodes that were stopped cleanly in maintenance mode. Their resources keep running."""
+        if not sample.state.maintenance:
+            return set()
+        stopped = {self.assumed.own_name(node.name) for node in sample.state.members if node.state == "offline"}
+        return (stopped & self._alive) - self.nodes_with(DeviationKind.NODE_UNREACHABLE)
 
     def has(self, kind: DeviationKind) -> bool:
         """True if a deviation of this kind was recorded."""
@@ -300,6 +308,8 @@ class Supervisor:
         except (CorotuiError, TimeoutError):
             shell.abandon()
             self.record([Deviation(DeviationKind.NODE_UNREACHABLE, nodes=(name,))])
+        else:
+            self._alive.add(name)
 
     def _comparable_witnesses(self) -> list[str]:
         """Return the nodes whose view can be compared. A node that is leaving or joining has an incomplete view."""
@@ -336,7 +346,8 @@ class Supervisor:
         self.is_blind = False
         if self._on_sample is not None:
             self._on_sample(sample)
-        lost = {name: self._first_trouble[name] for name in self.nodes_with(DeviationKind.NODE_LOST)}
+        failed = self.nodes_with(DeviationKind.NODE_LOST) - self.detached_nodes(sample)
+        lost = {name: self._first_trouble[name] for name in failed}
         self.downtime.update(sample, lost, self._checks.suspected_at)
         found = pacemaker_deviations(self.assumed, sample, self.away, self._maintenance)
         self.record(found & self._suspects)
