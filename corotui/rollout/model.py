@@ -469,6 +469,12 @@ class Plan:
         """Return the files of a node that the rollout writes."""
         return tuple(file for file in self.files(node) if file.is_changed)
 
+    @property
+    def changed_members(self) -> list[NodePlan]:
+        """The members on which the rollout or its rollback may stop the daemons."""
+        actions = (*STOPS, ServiceAction.RELOAD)
+        return [node for node in self.nodes if node.was_in_ring and node.service_action in actions]
+
     def rollback_plan(self, node: NodePlan) -> NodePlan:
         """Return the node plan that restores corosync to the state it was in before the rollout."""
         # A member that was started manually is restored through the service manager, the only way to start it.

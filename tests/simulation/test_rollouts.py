@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
+from tests.support.simulation.layouts import LAYOUTS, start_cluster
+from tests.support.simulation.node import COROSYNC, PACEMAKER
+from tests.support.simulation.programs import Job
 from tests.support.simulation.scenarios import run_safely
 
 pytestmark = pytest.mark.nodes
@@ -27,3 +32,20 @@ def test_maintenance_mode_stays_on_for_a_cleanly_stopped_node(layout: str, victi
     run = run_safely(f"{layout}/restart/colleague-stops:{victim}@after-start-pacemaker#2")
     assert not run.cluster.harms
     assert run.workstation.invocations[0].outcome["down_services"] == []
+
+
+@pytest.mark.parametrize(("unit", "started"), [(PACEMAKER, ()), (COROSYNC, ("node3",))])
+def test_rollback_of_a_reload_announces_and_starts_stopped_daemons(
+    tmp_path: Path, unit: str, started: tuple[str, ...]
+) -> None:
+    workstation = start_cluster(LAYOUTS["promotable"], tmp_path)
+    cluster = workstation.cluster
+    workstation.on_point = lambda _, name: name == "map" and workstation.kill()
+    workstation.run("link", "remove", "1", "--yes", accepts=True)
+    workstation.on_point = lambda *_: None
+    Job(cluster, cluster.nodes["node3"], [("stop", unit)])
+    cluster.clock.advance(30)
+    recovery = workstation.run("recover", "--undo", "--yes")
+    assert recovery.outcome["result"] == "undone"
+    assert recovery.plans[0].impact.started == started
+    assert PACEMAKER in cluster.nodes["node3"].units

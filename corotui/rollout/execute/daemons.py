@@ -601,9 +601,8 @@ async def restore_daemons(run: RolloutRun, without: Collection[str]) -> NodeResu
     if not run.journal.step_began(run.run_id, START):
         return NodeResults(results)
     # An interrupted attempt may have stopped Pacemaker on nodes whose corosync it did not change.
-    stopped = [node for node in plan.nodes if node.was_in_ring and node.service_action in STOPS]
     restored = NodeResults(results)
-    started = await start_pacemakers(run, UNDO, stopped, failed=[*without, *restored.errors])
+    started = await start_pacemakers(run, UNDO, plan.changed_members, failed=[*without, *restored.errors])
     return NodeResults({**results, **started.errors, **restored.errors})
 
 

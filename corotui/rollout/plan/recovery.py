@@ -148,16 +148,16 @@ def rollback_impact(
     is_unmanaged: bool,
 ) -> RemainingWork:
     """Return the impact of rolling back corosync on the nodes in `touched`, to `previous_conf` if that is known."""
-    # A reload is reverted by another reload, which stops nothing.
-    nodes = [
-        plan.rollback_plan(node)
-        for node in plan.nodes
-        if node.name in touched and node.service_action is not ServiceAction.RELOAD
-    ]
+    nodes = []
+    for node in plan.nodes:
+        # A reload is reverted by another reload, which stops nothing but reaches only the members.
+        is_reloaded = node.service_action is ServiceAction.RELOAD and ring.may_be_member(node.name)
+        if node.name in touched and not is_reloaded:
+            nodes.append(plan.rollback_plan(node))
     is_rolling = bool(plan.rolling_nodes) or plan.service_change is not None
     return _impact(
         nodes,
-        [node for node in plan.nodes if node.was_in_ring and node.service_action in STOPS],
+        plan.changed_members,
         StartOrder.ROLLING if is_rolling else StartOrder.TOGETHER,
         previous_conf,
         ring,
