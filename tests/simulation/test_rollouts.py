@@ -49,3 +49,10 @@ def test_rollback_of_a_reload_announces_and_starts_stopped_daemons(
     assert recovery.outcome["result"] == "undone"
     assert recovery.plans[0].impact.started == started
     assert PACEMAKER in cluster.nodes["node3"].units
+
+
+def test_removed_node_returns_only_after_a_rebooted_member_has_reloaded() -> None:
+    run = run_safely("group/member-remove/killed@after-retire#1,node-crashes:node3@between/undo+90")
+    recovery = run.workstation.invocations[-1]
+    assert (recovery.code, recovery.outcome["result"]) == (0, "undone")
+    assert recovery.plans[0].impact.started == ("node1",)

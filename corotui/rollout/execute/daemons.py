@@ -130,8 +130,7 @@ async def restore_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
             run.supervisor.expect_back([node.name])
         return restored
 
-    is_touched = run.journal.step_began(run.run_id, LEAVE)
-    return await run.run_on_nodes_quietly(run.plan.members.leaving if is_touched else (), restore_node)
+    return await run.run_on_nodes_quietly(run.plan.members.leaving, restore_node)
 
 
 async def _move_files(run: RolloutRun, script: RemoteScript, key_mode: str, node: LeavingNode, shell: Shell) -> None:

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from corotui.cluster.events import ProgressState, StepChanged
 from corotui.cluster.phrasing import format_count, format_list
-from corotui.errors import CorotuiError
+from corotui.errors import CorotuiError, WorkError
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
 from corotui.rollout.execute.daemons import (
@@ -25,11 +25,12 @@ from corotui.rollout.execute.new_nodes import (
     unlisted_new_nodes,
 )
 from corotui.rollout.execute.resources import remove_from_pacemaker
-from corotui.rollout.execute.rollback_check import ExpectedSums, verify_nodes
+from corotui.rollout.execute.rollback_check import ExpectedSums, outdated_members, verify_nodes
 from corotui.rollout.execute.run import (
     RolloutRun,
 )
 from corotui.rollout.history.journal import (
+    LEAVE,
     UNDO,
     RunState,
 )
@@ -95,12 +96,23 @@ async def _restore(run: RolloutRun) -> NodeResults[str]:
     files = await restore_files(run)
     new = await restore_new_nodes(run)
     daemons = await restore_daemons(run, without={*files.errors, *new.errors})
-    left = await restore_leaving_nodes(run)
+    left = await _restore_removed(run)
     with suppress(CorotuiError):  # a lost node is already in the results above
         await remove_from_pacemaker(run, unlisted_new_nodes(run))
     failures = NodeResults[str]({**left.errors, **daemons.errors, **new.errors, **files.errors})
     run.report_step(UNDO, ProgressState.FAILED if failures.failed else ProgressState.DONE)
     return failures
+
+
+async def _restore_removed(run: RolloutRun) -> NodeResults[str]:
+    """Bring back the removed nodes. That would split the cluster unless every member has them in its nodelist."""
+    if not run.journal.step_began(run.run_id, LEAVE):
+        return NodeResults()
+    outdated = await outdated_members(run, restored_sums(run, None))
+    if not outdated:
+        return await restore_leaving_nodes(run)
+    what = f"The node was not started, because {format_list(outdated)} may still use the nodelist without it"
+    return NodeResults({name: WorkError(what, node=name, changed="") for name in run.plan.members.leaving_names})
 
 
 async def _verify_and_end(run: RolloutRun, failures: NodeResults[str]) -> NodeResults[str]:

@@ -10,7 +10,7 @@ from corotui.conf.constants import CONF_PATH, DEFAULT_RELEASE
 from corotui.errors import CorotuiError, WorkError
 from corotui.ring.running_conf import has_full_reload
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.history.journal import LEAVE, UNDO
+from corotui.rollout.history.journal import LEAVE, START, UNDO
 from corotui.rollout.members import LeavingNode
 from corotui.rollout.model import ABSENT, NodePlan
 from corotui.rollout.node import service
@@ -34,16 +34,8 @@ async def verify_nodes(run: RolloutRun, sums: ExpectedSums) -> NodeResults[str]:
     A daemon can miss the reload of the restored file, or load the failed file through a reload that corotui did not
     send. Such daemons are reloaded once. Any that still differ are journaled, so that `recover` rolls them back.
     """
-    found = await _compare(run, sums)
-    outdated = _nodes_with(found, (LeftoverKind.SETTINGS,))
-    # A reload reaches all members, so none of them may still have the failed file.
-    has_files = not found.failed and not _nodes_with(found, (LeftoverKind.FILE,))
-    if outdated and has_files:
-        await _reload(run, outdated)
-        async for _ in attempts(SETTLE_LIMIT, _PAUSE):
-            found = await _compare(run, sums)
-            if not _nodes_with(found, (LeftoverKind.SETTINGS,)):
-                break
+    found = await _reload_outdated(run, sums)
+    has_files = _has_files(found)
     results: dict[str, str | CorotuiError] = {}
     for name, result in found.by_node.items():
         if isinstance(result, CorotuiError):
@@ -60,6 +52,39 @@ async def verify_nodes(run: RolloutRun, sums: ExpectedSums) -> NodeResults[str]:
     is_touched = run.journal.step_began(run.run_id, LEAVE)
     left = await run.run_on_nodes_quietly(run.plan.members.leaving if is_touched else (), _verify_leaving_node)
     return NodeResults({**results, **left.by_node})
+
+
+async def outdated_members(run: RolloutRun, sums: ExpectedSums) -> list[str]:
+    """Reload the daemons that use the new nodelist, and return the members that may still use it.
+
+    A node that has booted since the commit has loaded the new file, even if the rollout has reloaded nothing.
+    """
+    found = await _reload_outdated(run, sums)
+    outdated = _nodes_with(found, (LeftoverKind.SETTINGS,))
+    if run.journal.step_began(run.run_id, START):
+        outdated += [*found.errors, *_nodes_with(found, (LeftoverKind.FILE, LeftoverKind.UNKNOWN))]
+    if not outdated:
+        return []
+    ring = await run.supervisor.query_ring()
+    return [name for name in outdated if ring.may_be_member(name)]
+
+
+async def _reload_outdated(run: RolloutRun, sums: ExpectedSums) -> NodeResults[Leftover | None]:
+    """Reload the daemons that differ from their restored file, and return what is left on each node."""
+    found = await _compare(run, sums)
+    outdated = _nodes_with(found, (LeftoverKind.SETTINGS,))
+    # A reload reaches all members, so none of them may still have the failed file.
+    if outdated and _has_files(found):
+        await _reload(run, outdated)
+        async for _ in attempts(SETTLE_LIMIT, _PAUSE):
+            found = await _compare(run, sums)
+            if not _nodes_with(found, (LeftoverKind.SETTINGS,)):
+                break
+    return found
+
+
+def _has_files(found: NodeResults[Leftover | None]) -> bool:
+    return not found.failed and not _nodes_with(found, (LeftoverKind.FILE,))
 
 
 async def _compare(run: RolloutRun, sums: ExpectedSums) -> NodeResults[Leftover | None]:

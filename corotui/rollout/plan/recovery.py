@@ -154,10 +154,16 @@ def rollback_impact(
         is_reloaded = node.service_action is ServiceAction.RELOAD and ring.may_be_member(node.name)
         if node.name in touched and not is_reloaded:
             nodes.append(plan.rollback_plan(node))
+    returning = [
+        NodePlan(node.name, service_action=ServiceAction.START, pacemaker=node.pacemaker)
+        for node in plan.members.leaving
+        if node.was_running
+    ]
+    nodes += [node for node in returning if _is_stopped(node.name, snapshots)]
     is_rolling = bool(plan.rolling_nodes) or plan.service_change is not None
     return _impact(
         nodes,
-        plan.changed_members,
+        [*plan.changed_members, *returning],
         StartOrder.ROLLING if is_rolling else StartOrder.TOGETHER,
         previous_conf,
         ring,
