@@ -20,6 +20,7 @@ from corotui.ring.qdevice import QdeviceReport
 from corotui.ring.query import query_ring
 from corotui.rollout.approval import Approved, all_overrides, approve, verify
 from corotui.rollout.directory_files import raise_if_directory_changed
+from corotui.rollout.execute.files import delete_abandoned_files
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import UNDO, Journal, RunState, RunSubject
 from corotui.rollout.model import Outcome, Plan
@@ -51,7 +52,7 @@ from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
 from corotui.rollout.qdevice.vote import query_device
 from corotui.rollout.requests import ConfRequest
 from corotui.rollout.status import RolloutStatus
-from corotui.ssh.fanout import Shells, StopRequest
+from corotui.ssh.fanout import Shells, StopRequest, on_nodes
 from corotui.ssh.lock import lock_nodes
 from corotui.ssh.shell import Shell
 from corotui.workflow.local_state import LocalState
@@ -172,6 +173,8 @@ class Qdevice(Operations):
                     await self._stop(run)
                 async with self.shells.locked("qdevice"):
                     await execute.end_certificates(run.shells, "remove")
+                    # After a failed `qdevice add`, the rollout above has had nothing to do, and has deleted nothing.
+                    (await on_nodes(run.shells, delete_abandoned_files)).raise_all()
                 ring = await query_ring(run.shells, self.expected_ring)
         if not ring.healthy:
             raise WorkError(

@@ -56,3 +56,13 @@ def test_removed_node_returns_only_after_a_rebooted_member_has_reloaded() -> Non
     recovery = run.workstation.invocations[-1]
     assert (recovery.code, recovery.outcome["result"]) == (0, "undone")
     assert recovery.plans[0].impact.started == ("node1",)
+
+
+def test_last_message_lists_the_key_that_is_staged_on_an_unreachable_node() -> None:
+    run = run_safely("promotable/key/ssh-lost:node1@stage#3")
+    (path,) = (path for path in run.cluster.nodes["node1"].files if "authkey.corotui-new" in path)
+    assert path in run.workstation.invocations[-1].last_message
+
+
+def test_rollback_of_a_quorum_device_deletes_the_staged_file() -> None:
+    assert not run_safely("promotable/qdevice/ssh-lost:node1@after-stage#3/undo").leftovers()

@@ -7,7 +7,7 @@ import re
 from dataclasses import replace
 
 from corotui.cluster.events import ProgressState
-from corotui.cluster.phrasing import excerpt
+from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_PATH
 from corotui.errors import CommandTimeoutError, RefusedError, WorkError
@@ -219,17 +219,29 @@ def _tested_nodes(run: RolloutRun) -> list[NodePlan]:
     return [node for node in run.plan.nodes if node in changed or node.service_action in STARTS]
 
 
-async def unstage(run: RolloutRun) -> None:
-    """Delete the staged files on all reachable nodes. The next rollout cleans up the unreachable nodes.
+async def unstage(run: RolloutRun) -> str:
+    """Delete the staged files. Return sentences about the nodes on which they may be left, or "".
 
     Before the commit, this also removes newly created directories. After the commit, a daemon may need them.
     """
 
     async def unstage_node(node: NodePlan, shell: Shell) -> None:
         created = () if run.commit_began else run.plan.created_paths(node)
-        await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, run.plan.key_path, "in", *created, timeout=15)
+        arguments = (run.file_id, CONF_PATH, run.plan.key_path, "in", *created)
+        (await file_scripts.UNSTAGE.run(shell, *arguments, timeout=15)).expect()
 
-    await run.run_on_nodes_quietly(run.plan.nodes, unstage_node)
+    results = await run.run_on_nodes_quietly(run.plan.nodes, unstage_node)
+    left = [node for node in run.changed_nodes if node.name in results.errors]
+    if not left:
+        return ""
+    paths = sorted({run.staged_path(file.path) for node in left for file in run.plan.changed_files(node)})
+    names = format_list([node.name for node in left])
+    return f"Staged files may be left on {names} ({', '.join(paths)}). The next rollout deletes them."
+
+
+async def delete_abandoned_files(shell: Shell) -> None:
+    """Delete any corosync.conf that a closed rollout has left staged. The node must be locked."""
+    (await PREPARE.run(shell, file_scripts.new_file_id(), CONF_PATH)).expect()
 
 
 async def run_config_test(run: RolloutRun) -> NodeResults[str]:

@@ -169,7 +169,8 @@ class _Move:
         """Roll back after a failed stage, or raise the error if no node has been changed."""
         run = self._run
         if not run.journal.step_began(run.run_id, COMMIT):
-            await files.unstage(run)
+            if left := await files.unstage(run):
+                error.changed = f"{error.changed} {left}".lstrip()
             run.end(RunState.UNDONE)
             raise error
         where = f"{error.node}: " if error.node else ""

@@ -16,7 +16,7 @@ from corotui.rollout.execute.daemons import (
 )
 from corotui.rollout.execute.link_detour import run_detour
 from corotui.rollout.execute.maintenance import set_maintenance
-from corotui.rollout.execute.rollback import UNCHANGED, roll_back, roll_back_staging, rollback_advice
+from corotui.rollout.execute.rollback import roll_back, roll_back_staging, rollback_advice
 from corotui.rollout.execute.run import (
     NO_CALLBACKS,
     Callbacks,
@@ -263,8 +263,8 @@ async def _run_recovery(run: RolloutRun, recovery: RecoveryPlan) -> Outcome:
     await _resume_supervision(run, recovery)
     if not run.commit_began:
         run.note(f"{title} was interrupted before it changed a node. Deleting any staged files.")
-        await roll_back_staging(run, NodeResults())
-        return Outcome(RolloutStatus.UNDONE, f"Deleted the staged files of the interrupted rollout. {UNCHANGED}")
+        result = await roll_back_staging(run, NodeResults())
+        return Outcome(RolloutStatus.UNDONE, f"Deleted the staged files of the interrupted rollout. {result}")
     if run.plan.link_detour is not None:
         return await run_detour(run, run.plan.link_detour, is_rollback=is_rollback)
     if not is_rollback:

@@ -72,14 +72,16 @@ UNCHANGED = "No node was changed."
 ALL_RESTORED = "All nodes were restored to their previous state."
 
 
-async def roll_back_staging(run: RolloutRun, failures: NodeResults[str]) -> None:
-    """Delete staged files and saved packages, record the end of the run, and raise any errors in `failures`."""
-    await unstage(run)
+async def roll_back_staging(run: RolloutRun, failures: NodeResults[str]) -> str:
+    """Delete staged files and saved packages, end the run, and describe the result. Raises the errors in `failures`."""
+    left = await unstage(run)
+    result = f"{UNCHANGED} {left}".rstrip()
     await delete_saved_packages(run, run.plan.names)
     run.end(RunState.UNDONE)
     for error in failures.errors.values():
-        error.changed = UNCHANGED
+        error.changed = result
     failures.raise_all()
+    return result
 
 
 async def roll_back_commit(run: RolloutRun) -> NodeResults[str]:

@@ -51,7 +51,6 @@ from corotui.rollout.execute.phases import halt_unless
 from corotui.rollout.execute.resources import remove_from_pacemaker
 from corotui.rollout.execute.rollback import (
     ALL_RESTORED,
-    UNCHANGED,
     describe_rollback,
     roll_back,
     roll_back_commit,
@@ -527,8 +526,8 @@ async def run_transaction(run: RolloutRun) -> Outcome:
         except HaltedError:
             results = NodeResults()  # only Ctrl+C ends a wait here
         if results.failed or run.stop.requested:
-            await roll_back_staging(run, results)
-            return Outcome(RolloutStatus.INTERRUPTED, f"Stopped before the commit. {UNCHANGED}")
+            result = await roll_back_staging(run, results)
+            return Outcome(RolloutStatus.INTERRUPTED, f"Stopped before the commit. {result}")
     return await run_from_commit(run)
 
 
