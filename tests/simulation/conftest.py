@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import os
+from functools import partial
+from pathlib import Path
 
 import pytest
 
 from tests.support.pacemaker_tools import require_images
 from tests.support.simulation import memory
+from tests.support.simulation.driver import Driver, Start
 
 
 @pytest.fixture(autouse=True, scope="session")
@@ -17,3 +20,9 @@ def _shared_memory(tmp_path_factory: pytest.TempPathFactory) -> None:
     if "PYTEST_XDIST_WORKER" in os.environ:
         folder = folder.parent
     os.environ.setdefault(memory.FILE_VARIABLE, str(folder / "simulation.db"))
+
+
+@pytest.fixture
+def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Start:
+    """Starts the test's cluster from a layout or its name."""
+    return partial(Driver, tmp_path, monkeypatch)

@@ -1,0 +1,37 @@
+"""A reboot stops a node only after its services have moved as planned."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.simulation.driver import Start
+
+pytestmark = pytest.mark.nodes
+
+
+def test_node_that_has_become_the_primary_since_the_plan_is_not_drained(start: Start) -> None:
+    driver = start("promotable")
+
+    def move_primary() -> None:
+        driver.disturb("colleague-moves:node2")
+        driver.settle()
+
+    driver.at(move_primary, step="check", state="running")
+    driver.accept("reboot node2 --check-timeout 10s", code=4)
+    assert driver.cluster.hosts("db") == ["node2"]
+    assert not [line for line in driver.cib_changes if "standby" in line]
+    assert driver.boots == [0, 0, 0]
+
+
+def test_node_is_not_stopped_if_its_service_has_found_no_other_node(start: Start) -> None:
+    """No operation fails, so only the state of the service shows the problem."""
+    driver = start("promotable")
+
+    def lose_replicas() -> None:
+        for name in ("node2", "node3"):
+            driver.cluster.cib.nodes[name].permanent["master-db"] = "-1000"
+
+    driver.at(lose_replicas, request="after-crm_attribute")
+    driver.accept("reboot node1", code=1)
+    assert driver.nodes_that_ran("stop pacemaker") == []
+    assert (driver.cluster.hosts("db"), driver.standbys) == (["node1"], [])
