@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -21,8 +22,8 @@ from corotui.rollout.plan.services import plan_service_change
 from corotui.rollout.requests import ServiceRequest
 from corotui.ssh.fanout import Shells
 from tests.support.cibs import cib, device
-from tests.support.rollout.fake_pacemaker import FakePacemaker, start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines, conf, directory, formed, machines
+from tests.support.rollout.idle_pacemaker import start_idle_pacemaker
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, NAMES, ring_conf
 from tests.support.rollout.stack_machines import StackMachine
 from tests.support.rollout.voting_ring import running
@@ -31,9 +32,9 @@ __all__ = ["conf", "directory", "formed", "machines", "running"]
 
 
 @pytest.fixture
-async def pacemaker(running: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakePacemaker:
-    """A Pacemaker that runs db on node1."""
-    return await start_fake_pacemaker(running, tmp_path, monkeypatch)
+async def set_maintenance(running: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable:
+    """The switch for the maintenance mode of a Pacemaker that runs db on node1."""
+    return (await start_idle_pacemaker(running, tmp_path, monkeypatch)).touch
 
 
 async def service_plan(running: Machines, action: str) -> Plan:
@@ -44,8 +45,8 @@ def effects(plan: Plan) -> list[tuple[str, ResourceEffect]]:
     return [(impact.node, impact.effect) for impact in plan.impact.resources if "db" in impact.resources]
 
 
-async def test_removal_in_maintenance_mode_needs_the_flag(running: Machines, pacemaker: FakePacemaker) -> None:
-    pacemaker.mode.touch()
+async def test_removal_in_maintenance_mode_needs_the_flag(running: Machines, set_maintenance: Callable) -> None:
+    set_maintenance()
     target = re.sub(rb"\s*node \{[^}]*node1[^}]*\}", b"", ring_conf(version=2))
     request = MemberRequest(former=(MemberRecord(Node("node1", "node1"), 1, MemberState.MEMBER, 1.0),))
     known = {name: FACTS[name] for name in NAMES[1:]}
@@ -60,14 +61,14 @@ async def test_removal_in_maintenance_mode_needs_the_flag(running: Machines, pac
     [("stop", ResourceEffect.LEFT_RUNNING, ("--allow-pacemaker",)), ("restart", ResourceEffect.UNMANAGED, ())],
 )
 async def test_unmanaged_resources_need_the_flag_unless_the_node_rejoins(
-    running: Machines, pacemaker: FakePacemaker, action: str, effect: ResourceEffect, flags: tuple[str, ...]
+    running: Machines, set_maintenance: Callable, action: str, effect: ResourceEffect, flags: tuple[str, ...]
 ) -> None:
-    pacemaker.mode.touch()
+    set_maintenance()
     plan = await service_plan(running, action)
     assert (effects(plan), required_flags(plan)) == ([("node1", effect)], flags)
 
 
-@pytest.mark.usefixtures("pacemaker")
+@pytest.mark.usefixtures("set_maintenance")
 async def test_nothing_restarts_if_maintenance_mode_does_not_take_effect(
     running: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:

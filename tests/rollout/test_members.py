@@ -16,7 +16,6 @@ from corotui.errors import NodeUnreachableError, WorkError
 from corotui.facts.daemons import Service
 from corotui.facts.gather import PROXMOX
 from corotui.ring.model import Ring
-from corotui.rollout.execute import settling
 from corotui.rollout.execute.rollback import ALL_RESTORED
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
@@ -37,8 +36,8 @@ from corotui.rollout.plan.members import MemberPlanner
 from corotui.rollout.plan.planner import make_plan, plan_rollout
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, Shells
-from tests.support.rollout.fake_pacemaker import start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines, at
+from tests.support.rollout.idle_pacemaker import start_idle_pacemaker
 from tests.support.rollout.plan_builder import (
     CLUSTER,
     CONF,
@@ -304,7 +303,7 @@ async def test_removal_with_restart_does_not_use_maintenance_mode(
     formed: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """In maintenance mode, the removed node would keep its resources."""
-    await start_fake_pacemaker(formed, tmp_path, monkeypatch)
+    await start_idle_pacemaker(formed, tmp_path, monkeypatch)
     plan = await leaving_plan(formed, ring_conf(2, version=2, extra="    link_mode: rr\n"))
     assert set(actions(plan)) == {"restart"}
     assert not plan.kept_resources
@@ -315,35 +314,12 @@ async def test_removal_with_restart_does_not_use_maintenance_mode(
     ]
 
 
-async def test_removed_node_is_deleted_from_pacemaker_only_after_the_failover(
-    formed: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The pgsql agent fails to promote if the old primary is deleted meanwhile."""
-    pacemaker = await start_fake_pacemaker(formed, tmp_path, monkeypatch)
-    deleted = tmp_path / "deleted"
-    formed["node1"].install("crm_node", f"case $1 in -l) echo 3 node3 ;; -R) touch {deleted} ;; *) echo node1 ;; esac")
-    plan = await leaving_plan(formed)
-    was_deleted = []
-
-    async def simulate(*arguments):
-        was_deleted.append(deleted.exists())
-        pacemaker.unprobed = ("node2",) if len(was_deleted) < 3 else ()
-        return await pacemaker.simulate(*arguments)
-
-    monkeypatch.setattr(settling, "simulate", simulate)
-    monkeypatch.setattr(settling, "IDLE_LIMIT", 60.0)
-    monkeypatch.setattr(settling, "PAUSE", 0.0)
-    assert (await formed.apply(plan)).status is RolloutStatus.DONE
-    assert was_deleted[:3] == [False] * 3
-    assert deleted.exists()
-
-
 @pytest.mark.parametrize("members", ["3 db3.example.org lost", "3 (null) lost", "1 own member"])
 async def test_removed_node_is_deleted_from_pacemaker_by_the_name_that_pacemaker_has_for_its_id(
     formed: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, members: str
 ) -> None:
     """`crm_node -l` may lack a node that has been down since Pacemaker started."""
-    await start_fake_pacemaker(formed, tmp_path, monkeypatch)
+    await start_idle_pacemaker(formed, tmp_path, monkeypatch)
     deleted = tmp_path / "deleted"
     node = formed["node1"]
     node.install("crm_node", f"case $1 in -l) echo '{members}' ;; -R) echo $2 >{deleted} ;; *) echo node1 ;; esac")

@@ -15,8 +15,8 @@ from corotui.rollout.requests import PlanOptions, ServiceRequest, StartOrder
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.stack.consequences import Reset, ResetReason
-from tests.support.rollout.fake_pacemaker import start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines
+from tests.support.rollout.idle_pacemaker import start_idle_pacemaker
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS
 
 ALLOWED = (Override.QUORUM, Override.PACEMAKER, Override.RESET)
@@ -25,7 +25,7 @@ ALLOWED = (Override.QUORUM, Override.PACEMAKER, Override.RESET)
 @pytest.fixture
 async def plan(running: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Plan:
     """A simultaneous restart of all nodes without maintenance mode."""
-    await start_fake_pacemaker(running, tmp_path, monkeypatch)
+    await start_idle_pacemaker(running, tmp_path, monkeypatch)
     request = ServiceRequest("restart", order=StartOrder.TOGETHER)
     return await plan_service_change(Shells(running), CLUSTER, CONF, FACTS, request, PlanOptions(move_resources=True))
 

@@ -29,7 +29,7 @@ from corotui.rollout.plan.resets import ChangeContext
 from corotui.rollout.plan.stages import Stage, stages_of
 from corotui.rollout.requests import StartOrder
 from corotui.stack.sbd import Sbd
-from tests.support.rollout.fake_pacemaker import running_on
+from tests.support.rollout.idle_pacemaker import running_on
 from tests.support.rollout.plan_builder import CONF, NAMES
 from tests.support.stacks import PAIR, POWER, cluster, service
 

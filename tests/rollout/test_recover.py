@@ -24,8 +24,8 @@ from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest
 from tests.support.rollout.approved import forget, recover
 from tests.support.rollout.crashing_rollout import DEAD
-from tests.support.rollout.fake_pacemaker import start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines, at
+from tests.support.rollout.idle_pacemaker import start_idle_pacemaker
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, ROLLED, STOPPED
 from tests.support.rollout.voting_ring import KilledError, commands, kill
 
@@ -256,7 +256,7 @@ async def test_forget_closes_interrupted_change_of_quorum_device(
 async def test_forget_lists_maintenance_mode_and_stopped_daemons(
     running: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    await start_fake_pacemaker(running, tmp_path, monkeypatch)
+    await start_idle_pacemaker(running, tmp_path, monkeypatch)
     with pytest.raises((KilledError, BaseExceptionGroup)):
         await running.apply(STOPPED, at(kill, "commit", state="done", node=None), allow=set(Override))
     await running["node2"].run("systemctl stop pacemaker")

@@ -35,3 +35,10 @@ def test_node_is_not_stopped_if_its_service_has_found_no_other_node(start: Start
     driver.accept("reboot node1", code=1)
     assert driver.nodes_that_ran("stop pacemaker") == []
     assert (driver.cluster.hosts("db"), driver.standbys) == (["node1"], [])
+
+
+def test_standby_stays_if_its_end_would_cause_an_unannounced_switchover(start: Start) -> None:
+    driver = start("promotable")
+    driver.at("colleague-moves:node2", request="after-stop")
+    driver.accept("reboot node2", code=1)
+    assert (driver.cluster.harms, driver.standbys, driver.is_interrupted) == ([], ["node2"], True)

@@ -44,8 +44,8 @@ from corotui.workflow.workflow import Workflow
 from tests.support import stacks
 from tests.support.fake_dependencies import FakeConnections, gatherer
 from tests.support.open_workflow import fixed, opened
-from tests.support.rollout.fake_pacemaker import running_on, start_fake_pacemaker
 from tests.support.rollout.fixtures import Machines, at, conf, formed
+from tests.support.rollout.idle_pacemaker import running_on, start_idle_pacemaker
 from tests.support.rollout.plan_builder import CONF, RELOADED, ROLLED, addressed_facts, ring_conf, with_device
 from tests.support.rollout.voting_ring import KilledError, commands, kill, running
 from tests.support.stacks import PAIR, POWER, WATCHDOG
@@ -87,7 +87,7 @@ class Scene:
     folder: Path
 
     async def show(self, snapshots, *, unreachable=(), ring: Ring | None = None) -> Workflow:
-        await start_fake_pacemaker(Machines(), self.folder, self.monkeypatch)
+        await start_idle_pacemaker(Machines(), self.folder, self.monkeypatch)
         ring = ring or stacks.ring_of(snapshots)
 
         async def query_ring(*_: object, **__: object) -> Ring:

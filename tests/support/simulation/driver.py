@@ -13,8 +13,10 @@ from corotui.cli.output import Output
 from corotui.directory.directory import Directory
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.rollout.history.journal import Journal, RunState, interrupted_rollout
+from tests.support.cibs import primitive
 from tests.support.fake_shell import Reply
-from tests.support.simulation.disturbances import disturb
+from tests.support.simulation.controller import Controller
+from tests.support.simulation.disturbances import COLLEAGUES_CONSTRAINT, disturb
 from tests.support.simulation.layouts import LAYOUTS, Layout, start_cluster
 from tests.support.simulation.programs import Job, Step, run_on_member
 from tests.support.simulation.queries import Queries
@@ -22,6 +24,8 @@ from tests.support.simulation.workstation import Invocation
 
 KILLED = None
 """The exit code of a command that was killed."""
+_MONITOR = '<operations><op id="db-monitor" name="monitor" interval="10s"/></operations>'
+SINGLE = Layout(primitive("db", inner=_MONITOR), services={"db": {"db": "started"}}, movable="db")
 _CIB_TOOLS = ("cibadmin", "crm_attribute", "crm_resource")
 
 
@@ -84,10 +88,21 @@ class Driver:
     def break_all_queries(self) -> None:
         self.workstation.queries_fail_until = math.inf
 
+    def stall_operations(self) -> None:
+        """From now on, Pacemaker schedules operations such as probes, but runs none."""
+        self._patch.setattr(Controller, "_begin_operation", lambda *_: None)
+
     def as_colleague(self, *words: str) -> None:
         """Run one of Pacemaker's tools without recording the call."""
         run_on_member(self.cluster, *words)
         self.calls.pop()
+
+    def place_service(self, node: str) -> None:
+        """Move the first service without leaving a constraint or a recorded call."""
+        self.disturb(f"colleague-moves:{node}")
+        self.calls.pop()
+        self.settle()
+        self.cluster.cib.remove_constraints(COLLEAGUES_CONSTRAINT)
 
     def settle(self) -> None:
         self.cluster.clock.advance(30)

@@ -1,0 +1,83 @@
+"""The recovery of a reboot in a cluster that has changed since."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from corotui.rollout.history.journal import Journal, RunState
+from corotui.rollout.reboot.cycle import NodeReboot
+from corotui.rollout.reboot.model import NodeCycle, ServiceMove
+from corotui.rollout.reboot.record import NodeProgress
+from tests.support.rollout.reboot_runs import record_of
+from tests.support.simulation.driver import KILLED, Driver, Start
+from tests.support.simulation.layouts import LAYOUTS
+
+pytestmark = pytest.mark.nodes
+
+SWITCHOVER = ServiceMove("db", ("node1",), ("node2",), is_switchover=True)
+
+
+@pytest.fixture
+def driver(start: Start) -> Driver:
+    """A cluster whose primary is node1."""
+    return start(replace(LAYOUTS["promotable"], version="3.0", starts_at_boot=False))
+
+
+@pytest.mark.parametrize(("announced", "code"), [((), 4), ((SWITCHOVER,), 0)], ids=["new", "announced"])
+def test_recovery_shows_the_switchover_and_inherits_the_flag_only_if_it_was_announced(
+    driver: Driver, announced: tuple[ServiceMove, ...], code: int
+) -> None:
+    cycle = NodeCycle("node1", True, "node1", leaving=announced)
+    record = replace(record_of(cycle, NodeProgress("node1", is_drained=True)), allows_moves=True)
+    with Journal(driver.directory) as journal:
+        journal.end(journal.begin("Reboot", record.to_json()), RunState.OPEN)
+    plan = driver.plan("recover", code=code)
+    assert plan["required_flags"] == ["--allow-pacemaker"], plan["refusals"]
+    assert [item["effect"] for item in plan["impact"]["services"]] == ["switches-over"]
+
+
+@pytest.mark.parametrize("keeps_standby", [False, True])
+def test_run_leaves_a_primary_alone_whose_standby_has_ended(
+    driver: Driver, keeps_standby: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run = NodeReboot.run
+    runs = []
+
+    async def run_on_primary(reboot: NodeReboot) -> None:
+        for name in ("colleague-ends-standby", "colleague-moves:node3"):
+            driver.disturb(name)
+            driver.settle()
+        driver.calls.clear()
+        runs.append(reboot._run)
+        await run(reboot)
+
+    if keeps_standby:
+        driver.accept("standby node3")
+    driver.at("killed", request="stop-pacemaker")
+    driver.accept("reboot node3 --check-timeout 10s", code=KILLED)
+    monkeypatch.setattr(NodeReboot, "run", run_on_primary)  # after the approval
+    driver.run("recover", "--yes", code=1)
+    assert (driver.calls, driver.cluster.hosts("db")) == ([], ["node3"])
+    assert runs[0].record.current is None
+
+
+@pytest.mark.parametrize(
+    ("line", "moment"),
+    [("reboot node3", "after-stop"), ("failover-test --case fence --node node3", "after-logger")],
+    ids=["reboot", "failover-test"],
+)
+@pytest.mark.parametrize(("is_readable", "code"), [(True, 0), (False, 4)])
+def test_recovery_of_a_stopped_node_is_refused_only_if_its_start_cannot_be_simulated(
+    driver: Driver, line: str, moment: str, is_readable: bool, code: int
+) -> None:
+    driver.at("killed", request=moment)
+    driver.accept(line, code=KILLED)
+    driver.settle()
+    assert not driver.cluster.nodes["node3"].units
+    if not is_readable:
+        driver.break_query("simulate")
+    driver.plan("recover", code=code)
+    if not is_readable:
+        driver.plan("recover", "--allow-finding", "fencing-unknown")
