@@ -188,7 +188,7 @@ def changes_of(layout: Layout, cluster: SimulatedCluster) -> dict[str, Change]:
     changes["reboot"] = Change(f"reboot {_TIMEOUTS}", lambda now: all(now.nodes[name].boots for name in layout.names))
     for name in ("node1", "node2"):
         changes[f"patch-{name}"] = Change(
-            f"reboot {name} --run update {_TIMEOUTS}",
+            f"reboot {name} --run update --run-timeout 90s {_TIMEOUTS}",
             lambda now, name=name: bool(now.nodes[name].boots and now.nodes[name].command_ends_at),
         )
     cases = {"link": "link"}

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import bisect
 import random
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -13,6 +14,15 @@ from tests.support.simulation.changes import changes_of
 from tests.support.simulation.disturbances import DISTURBANCES, OF_AGENTS, OF_COROTUI, OF_NODES, OF_RESOURCES, WITH_NODE
 from tests.support.simulation.layouts import LAYOUTS, start_cluster
 from tests.support.simulation.scenarios import BETWEEN, Disturbance, Scenario, run_scenario
+
+_NEEDS = {
+    "colleague-ends-standby": "standby",
+    "colleague-ends-maintenance": "maintenance",
+    "colleague-edits-device": "--patch",
+}
+"""What the undisturbed trace must show for a disturbance to have an effect."""
+_OPERATIONS = {"monitor": ("start of", "promote of", "demote of"), "false": ("by its fence device",)}
+_LEAD = 1.6  # seconds from the beginning of an operation until its line in the trace
 
 
 @dataclass(frozen=True)
@@ -23,6 +33,8 @@ class Course:
     changing_points: tuple[int, ...]
     kinds: tuple[str, ...]
     """The disturbances that can have an effect."""
+    agent_points: dict[str, list[int]]
+    """For each fault of an agent, the last request before each operation that it can strike."""
 
 
 @cache
@@ -36,56 +48,56 @@ def all_changes() -> tuple[tuple[str, str], ...]:
 
 
 @cache
-def course_of(layout: str, change: str) -> Course:
-    run = run_scenario(Scenario(layout, change))
-    trace = " ".join(text for _, text in run.cluster.trace) + run.scenario.layout
-    needs = {
-        "colleague-ends-standby": "standby",
-        "colleague-ends-maintenance": "maintenance",
-        "colleague-edits-device": "--patch",
-        "false-fencing": "fence device",
-    }
-    needs |= {
-        kind: f"{kind.partition('-')[0]} of" for kind in OF_AGENTS if kind.startswith(("start", "stop", "promote"))
-    }
+def course_of(pair: tuple[str, str]) -> Course:
+    run = run_scenario(Scenario(*pair))
+    trace = run.cluster.trace
+    agent_points = {}
+    for kind in OF_AGENTS:
+        task = kind.partition("-")[0]
+        marks = _OPERATIONS.get(task, (f"{task} of",))
+        times = [at - _LEAD for at, text in trace if any(mark in text for mark in marks)]
+        agent_points[kind] = sorted({bisect.bisect(run.point_times, at) for at in times} - {0})
+    shown = " ".join((*pair, *(text for _, text in trace)))
     kinds = DISTURBANCES if run.layout.resources else OF_COROTUI | OF_NODES
+    effective = [kind for kind in kinds if _NEEDS.get(kind, "") in shown and agent_points.get(kind, True)]
     points = run.workstation.points
     changing = [number for number, (_, name) in enumerate(points, 1) if name.startswith("after-")]
-    return Course(len(points), tuple(changing), tuple(kind for kind in kinds if needs.get(kind, "") in trace))
+    return Course(len(points), tuple(changing), tuple(effective), agent_points)
 
 
-def every_scenario(layout: str, change: str, kinds: tuple[str, ...] = ()) -> Iterator[Scenario]:
+def every_scenario(pair: tuple[str, str], course: Course) -> Iterator[Scenario]:
     """Yield each single disturbance at each request."""
-    course = course_of(layout, change)
-    for kind in kinds or course.kinds:
-        for node in LAYOUTS[layout].names if kind in WITH_NODE else ("",):
-            for point in range(1, course.points + 1):
+    for kind in course.kinds:
+        for node in LAYOUTS[pair[0]].names if kind in WITH_NODE else ("",):
+            for point in course.agent_points.get(kind, range(1, course.points + 1)):
                 for recovery in ("recover", "undo"):
-                    yield Scenario(layout, change, (Disturbance(kind, node, str(point)),), recovery)
+                    yield Scenario(*pair, (Disturbance(kind, node, str(point)),), recovery)
 
 
-def scenario_of(seed: int, changes: tuple[tuple[str, str], ...]) -> Scenario:
+def scenario_of(seed: int, changes: tuple[tuple[str, str], ...], find_course: Callable = course_of) -> Scenario:
     """Return a single disturbance, a pair, or an interruption after which the cluster changes."""
     chance = random.Random(seed)
-    layout, change = chance.choice(changes)
-    while not course_of(layout, change).changing_points:  # corotui refuses this change on this cluster
-        layout, change = chance.choice(changes)
-    course = course_of(layout, change)
+    pair = chance.choice(changes)
+    while not find_course(pair).changing_points:  # corotui refuses this change on this cluster
+        pair = chance.choice(changes)
+    course = find_course(pair)
 
     def disturbance(kinds: list[str] | tuple[str, ...], moment: int | str) -> Disturbance:
         kind = chance.choice(kinds)
-        return Disturbance(kind, chance.choice(LAYOUTS[layout].names) if kind in WITH_NODE else "", str(moment))
+        if kind in course.agent_points:
+            moment = chance.choice(course.agent_points[kind])
+        return Disturbance(kind, chance.choice(LAYOUTS[pair[0]].names) if kind in WITH_NODE else "", str(moment))
 
     point = chance.randint(1, course.points)
-    if chance.random() < 0.5:  # most requests only poll
-        point = max(1, min(chance.choice(course.changing_points) + chance.randint(-4, 4), course.points))
+    if chance.random() < 0.6:  # most requests only poll
+        point = max(1, min(chance.choice(course.changing_points) + chance.randint(-3, 8), course.points))
+    later = [kind for kind in course.kinds if kind in OF_NODES | OF_RESOURCES]
     shape = chance.random()
-    if shape < 0.25:
-        later = [kind for kind in course.kinds if kind in OF_NODES | OF_RESOURCES]
+    if shape < 0.3 and later:
         found = [disturbance(["killed"], point), *(disturbance(later, BETWEEN) for _ in range(chance.randint(0, 2)))]
     else:
         found = [disturbance(course.kinds, point)]
-    if shape > 0.7:
-        found.append(disturbance(course.kinds, point + chance.randint(0, 40)))
-    recovery = chance.choices(("recover", "undo", "forget"), (5, 4, 1))[0]
-    return Scenario(layout, change, tuple(dict.fromkeys(found)), recovery, chance.choice((2, 30)))
+    if shape > 0.65:
+        found.append(disturbance(course.kinds, int(found[0].moment) + chance.randint(0, 30)))
+    recovery = chance.choices(("recover", "undo", "forget"), (5, 3, 1))[0]
+    return Scenario(*pair, tuple(dict.fromkeys(found)), recovery, chance.choice((2, 30)))

@@ -70,6 +70,7 @@ class ScenarioRun:
         self.change = changes_of(self.layout, self.cluster)[scenario.change]
         self.violations: list[Violation] = []
         self.struck: list[Disturbance] = []
+        self.point_times: list[float] = []
         self._held_since: float | None = None
         self._checked_at = 0.0
 
@@ -123,6 +124,7 @@ class ScenarioRun:
 
     def _pass_point(self, _node: str, name: str) -> None:
         points = self.workstation.points
+        self.point_times.append(self.cluster.clock.now)
         for disturbance in self.scenario.disturbances:
             wanted, _, number = disturbance.moment.rpartition("#")
             if wanted in ("", name) and disturbance not in self.struck:
