@@ -30,6 +30,7 @@ class Action:
     timeout: float
     expected_code: int
     digest: str
+    transition: int = 0
 
     @property
     def agent_type(self) -> str:
@@ -117,7 +118,7 @@ class NodeRecord:
             if action.interval and keeps_pending_monitor:
                 names.clear()
             names.append(f"{resource}_last_failure_0")
-        transition = f"1:1:{action.expected_code}:{_UUID}"
+        transition = f"{action.number}:{action.transition}:{action.expected_code}:{_UUID}"
         history = self.histories.setdefault(resource, History(_attributes(action.agent)))
         for name in names:
             history.entries[name] = (

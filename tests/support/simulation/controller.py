@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from tests.support.simulation import tools
@@ -41,6 +41,7 @@ class Controller:
         """True if the fence devices report success without a reset."""
         self._cluster = cluster
         self._clock = cluster.clock
+        self._transition = 0
         self._waiting: list[Action] = []
         self._running: dict[Action, float] = {}
         self._done: set[str] = set()
@@ -138,6 +139,7 @@ class Controller:
             return
         if self._is_aborted and not self._running:
             self._is_aborted = False
+            self._transition += 1
             self._done.clear()
             self._waiting = list(read_graph(tools.graph(self.version, self.cib.xml(), self._clock.unix_time)))
         while not self._is_aborted and (ready := [item for item in self._waiting if item.inputs <= self._done]):
@@ -165,7 +167,7 @@ class Controller:
         elif action.task == "clear_failcount":
             self._clear_fail_count(record, action.resource)
         else:
-            self._begin_operation(action, node)
+            self._begin_operation(replace(action, transition=self._transition), node)
             return
         self._done.add(action.number)
 

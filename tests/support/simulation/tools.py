@@ -1,6 +1,6 @@
 """Pacemaker's real tools on the simulated CIB.
 
-The scheduler needs only the order of operations. Times and call IDs are therefore normalized before a tool runs, so
+The scheduler needs only the order of operations. Times and counters are therefore normalized before a tool runs, so
 that equal states have one remembered result.
 """
 
@@ -22,6 +22,7 @@ SCHEMA = "pacemaker-3.9"
 _LONG_AGO = "1700000000"
 _END = re.compile(r' end="([^"]*)"')
 _VOLATILE = re.compile(r'( epoch| num_updates| last-rc-change|name="(?:shutdown|last-failure-[^"]*)" value)="\d+"')
+_TRANSITION = re.compile(r'( transition-(?:key="|magic="[^";]*;))\d+:\d+:')
 _UNCHECKED = 'validate-with="none"'  # validation takes half of a tool's time, and cibadmin has done it
 _CHECKED = f'validate-with="{SCHEMA}"'
 
@@ -64,7 +65,7 @@ def _without_times(cib: str, now: float) -> str:
 
 @lru_cache(1000)
 def _without_counters(cib: str) -> str:
-    return _VOLATILE.sub(rf'\1="{_LONG_AGO}"', cib)
+    return _VOLATILE.sub(rf'\1="{_LONG_AGO}"', _TRANSITION.sub(r"\g<1>1:1:", cib))
 
 
 def _histories(root: ET.Element) -> dict[tuple[str, str], ET.Element]:
