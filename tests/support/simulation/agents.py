@@ -43,6 +43,8 @@ def run_agent(action: Action, nodes: dict[str, SimulatedNode], cib: SimulatedCib
         code = _ERROR
     elif action.task == "monitor":
         code = MONITOR_CODES[node.roles.get(resource)]
+    elif action.agent_type == "Stateful" and action.task in ("start", "stop") and node.roles.get(resource) == PROMOTED:
+        code = MONITOR_CODES[PROMOTED]
     elif action.task == "stop":
         node.roles.pop(resource, None)
     elif action.task == "start":
@@ -55,7 +57,7 @@ def run_agent(action: Action, nodes: dict[str, SimulatedNode], cib: SimulatedCib
         node.leaving.discard(resource)
     if action.agent_type == "pgsqlms":
         _set_paf_scores(action, code, nodes, cib)
-    elif action.agent_type == "Stateful":
+    elif action.agent_type == "Stateful" and not fails and not action.interval:
         _set_stateful_score(action, node, cib)
     return code
 
@@ -80,6 +82,7 @@ def _set_paf_scores(action: Action, code: int, nodes: dict[str, SimulatedNode], 
 def _set_stateful_score(action: Action, node: SimulatedNode, cib: SimulatedCib) -> None:
     attributes = cib.nodes[node.name].transient
     name = f"master-{action.resource}"
-    attributes.pop(name, None)
-    if role := node.roles.get(action.resource):
+    if action.task == "stop":
+        attributes.pop(name, None)
+    elif role := node.roles.get(action.resource):
         attributes[name] = "10" if role == PROMOTED else "5"
