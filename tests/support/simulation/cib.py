@@ -150,6 +150,8 @@ class SimulatedCib:
         self.nodes = {node.get("uname"): NodeRecord(int(node.get("id"))) for node in configuration.iter("node")}
         self.dc = ""
         self.has_quorum = False
+        self.status_order: list[str] = []
+        """The nodes that the status section lists first. That order numbers the clone instances, and so breaks ties."""
         self._epoch = 0
         self._versioned = ""
         self.configure(configuration)
@@ -190,7 +192,8 @@ class SimulatedCib:
         header = status = ""
         if with_status and self.dc:
             header = f' have-quorum="{int(self.has_quorum)}" dc-uuid="{self.nodes[self.dc].number}"'
-            status = "".join(node.state_xml(name) for name, node in self.nodes.items())
+            names = dict.fromkeys((*self.status_order, *self.nodes))
+            status = "".join(self.nodes[name].state_xml(name) for name in names if name in self.nodes)
         return (
             f'<cib crm_feature_set="3.16.1" validate-with="{SCHEMA}" admin_epoch="0" epoch="{self._epoch}" '
             f'num_updates="0"{header}>{configuration}<status>{status}</status></cib>'
