@@ -66,3 +66,11 @@ def test_last_message_lists_the_key_that_is_staged_on_an_unreachable_node() -> N
 
 def test_rollback_of_a_quorum_device_deletes_the_staged_file() -> None:
     assert not run_safely("promotable/qdevice/ssh-lost:node1@after-stage#3/undo").leftovers()
+
+
+def test_recovery_of_a_removal_counts_the_vote_of_the_removed_node() -> None:
+    run = run_safely("promotable/member-remove/killed@after-stop-pacemaker#1,colleague-stops:node2@between")
+    recovery = run.workstation.invocations[1]
+    assert recovery.code == 4
+    (plan,) = (document for document in recovery.documents if "impact" in document)
+    assert plan["impact"]["quorum"]["effect"] == "interrupted"

@@ -50,6 +50,7 @@ from corotui.rollout.history.plan_json import plan_from_json
 from corotui.rollout.members import MemberRegistry
 from corotui.rollout.model import ABSENT, NodePlan, Outcome, Plan
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snapshots
+from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import assumptions_of, with_placements
 from corotui.rollout.plan.members import describe_pending_changes, with_member_changes
 from corotui.rollout.plan.prediction import Predictor
@@ -60,6 +61,7 @@ from corotui.rollout.plan.recovery import (
     finishing_impact,
     inherited_overrides,
     refuse_package_rollback,
+    refuse_stopped_reloads,
     rollback_impact,
 )
 from corotui.rollout.plan.resets import stack_of
@@ -116,6 +118,11 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         expectation = replace(expectation or plan.expectation, attributes=plan.expectation.attributes)
         if predictor.stages:
             assumed = with_placements(assumed, plan.expectation.placements)
+    refusals: tuple[Refusal, ...] = ()
+    if action is RecoveryAction.ROLL_BACK:
+        refusals = refuse_package_rollback(plan, nodes_to_restore(entries))
+    elif action is RecoveryAction.FINISH:
+        refusals = refuse_stopped_reloads(plan, snapshots)
     return RecoveryPlan(
         action,
         record.id,
@@ -124,7 +131,7 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         impact,
         inherited,
         observed,
-        refuse_package_rollback(plan, nodes_to_restore(entries) if action is RecoveryAction.ROLL_BACK else ()),
+        refusals,
         expectation=expectation,
         ends_maintenance=is_held,
         sets_maintenance=sets_maintenance,

@@ -198,6 +198,21 @@ def refuse_package_rollback(plan: Plan, touched: Collection[str]) -> tuple[Refus
     )
 
 
+def refuse_stopped_reloads(plan: Plan, snapshots: Mapping[str, NodeSnapshot]) -> tuple[Refusal, ...]:
+    """Refuse to finish a reload that would fail on a stopped node, and would then be rolled back without a plan."""
+    return tuple(
+        Refusal(
+            "not-running",
+            "The change cannot be finished, because corosync has stopped on a node that has to reload it.",
+            node.name,
+            f"Run `{node.service_manager.command('start', 'pacemaker' if node.pacemaker else 'corosync')}` on "
+            f"{node.name} and try again, or run `corotui recover --undo` to roll back.",
+        )
+        for node in plan.nodes
+        if node.service_action is ServiceAction.RELOAD and _is_stopped(node.name, snapshots)
+    )
+
+
 def inherited_overrides(plan: Plan, recorded: Sequence[str] | None, action: RecoveryAction) -> Overrides:
     """Return the overrides that were approved with the interrupted change. They also apply to its recovery.
 
@@ -244,6 +259,10 @@ def _impact(
     else:
         groups = [(*stopped, *restarted)]
         joining = ()
+    if any(not _is_stopped(name, snapshots) for name in removed):
+        # `ring` has no view of a removed node, and may list it by its ID.
+        staying = {view.name for view in ring.nodes}
+        groups.insert(0, [name for name in ring.members if name not in staying])
     states = {name: snapshot.pacemaker for name, snapshot in snapshots.items()}
     quorum = quorum_during_stops(ring, groups, is_quorate_after=is_quorate_after, joining=joining)
     absent = tuple(
