@@ -49,7 +49,7 @@ from corotui.rollout.qdevice.plan import (
     without_device,
 )
 from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
-from corotui.rollout.qdevice.vote import query_device
+from corotui.rollout.qdevice.vote import query_device, raise_if_vote_is_needed
 from corotui.rollout.requests import ConfRequest
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest, on_nodes
@@ -236,6 +236,7 @@ class Qdevice(Operations):
         run.journal.add_entries(run.run_id, UNDO, ProgressState.RUNNING, ("",))
         try:
             if run.journal.step_began(run.run_id, SERVICE) and not approved.plan.replaces:
+                raise_if_vote_is_needed(await query_ring(run.shells, self.expected_ring))
                 await self._stop(run)
             # A file that is neither the previous nor the planned one is an edit by someone else, and is not rolled out.
             current = self.directory.read_conf()

@@ -74,3 +74,7 @@ def test_recovery_of_a_removal_counts_the_vote_of_the_removed_node() -> None:
     assert recovery.code == 4
     (plan,) = (document for document in recovery.documents if "impact" in document)
     assert plan["impact"]["quorum"]["effect"] == "interrupted"
+
+
+def test_rollback_keeps_a_quorum_device_whose_vote_is_needed() -> None:
+    assert not run_safely("promotable/qdevice/node-dies:node3@after-systemctl#1").cluster.harms
