@@ -159,7 +159,7 @@ def interruptions(
         for node in (action.node, action.target)
     }
     changed = {(operation.resource, operation.node) for operation in new_operations} - announced
-    moving = {action.resource for action in impact.actions}
+    moving = {action.resource for action in impact.actions}.union(expectation.outages)
     for placement in expectation.placements:
         nodes = tuple(node for node in placement.nodes if (placement.resource, node) in changed)
         if nodes and (expectation.is_exact or placement.resource not in moving):

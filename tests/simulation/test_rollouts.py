@@ -78,3 +78,7 @@ def test_recovery_of_a_removal_counts_the_vote_of_the_removed_node() -> None:
 
 def test_rollback_keeps_a_quorum_device_whose_vote_is_needed() -> None:
     assert not run_safely("promotable/qdevice/node-dies:node3@after-systemctl#1").cluster.harms
+
+
+def test_start_accepts_an_address_that_follows_the_new_primary() -> None:
+    assert run_safely("unfenced/start-all").workstation.invocations[0].code == 0

@@ -386,12 +386,18 @@ def evaluate_stages(
         action.kind is ActionKind.PROMOTE for simulation in simulations[:-2] for action in simulation.actions
     )
     is_fenced = any(action.kind is ActionKind.FENCE for action in actions)
+    is_cold_start = any(stage.is_cold_start for stage in stages)
+    # An instance gets its promotion score only after it has started. Other resources then follow the primary.
+    started = {action.resource for action in actions if action.kind is ActionKind.START}
+    undecided = []
+    for service in simulations[-1].after.services:
+        if service.main.name in started and service.main.needs_promotion and not service.main.promoted:
+            undecided += [resource.name for resource in service.resources]
+    outages = [name for simulation in simulations for name in simulation.outages]
     expectation = Expectation(
         placements_of(simulations[-1].after),
-        is_exact=not (
-            is_promoted_early or has_election(simulations) or is_fenced or any(stage.is_cold_start for stage in stages)
-        ),
-        outages=tuple(dict.fromkeys(name for simulation in simulations for name in simulation.outages)),
+        is_exact=not (is_promoted_early or has_election(simulations) or is_fenced or is_cold_start or undecided),
+        outages=tuple(dict.fromkeys((*outages, *undecided))),
         attributes=tuple(attributes),
     )
     return Prediction(actions, None if unclean else expectation)
