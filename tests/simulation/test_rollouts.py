@@ -82,3 +82,8 @@ def test_rollback_keeps_a_quorum_device_whose_vote_is_needed() -> None:
 
 def test_start_accepts_an_address_that_follows_the_new_primary() -> None:
     assert run_safely("unfenced/start-all").workstation.invocations[0].code == 0
+
+
+def test_started_nodes_report_the_services_after_the_only_earlier_member_has_left() -> None:
+    run = run_safely("unfenced/start-all/stop-is-slow@start-pacemaker#1")
+    assert run.workstation.invocations[0].outcome["down_services"] == []

@@ -328,6 +328,8 @@ class Supervisor:
             comparable = self._comparable_witnesses()
             sample = await self._witnesses.sample(comparable or self._pacemaker_nodes)
             if sample is None and comparable:
+                sample = await self._sample_started_nodes()
+            if sample is None and comparable:
                 # A node that is shutting down may be the only one that can still show what blocks it.
                 comparable = []
                 sample = await self._witnesses.sample([name for name in self._pacemaker_nodes if name in self.away])
@@ -338,6 +340,16 @@ class Supervisor:
                 self._compare(sample)
             await self._detect_blocked_shutdown(sample)
             return sample if comparable else None
+
+    async def _sample_started_nodes(self) -> Sample | None:
+        """Query the nodes that the change starts. A new node's view counts only after it has left its own cluster."""
+        known = self.assumed.pacemaker_names
+        started = [name for name in self._pacemaker_nodes if name not in known and name not in self.away]
+        sample = await self._witnesses.sample(started)
+        if sample is None or not sample.state.quorate:
+            return None
+        listed = {node.name for node in sample.state.members}
+        return sample if listed.issuperset(known.values()) else None
 
     def _compare(self, sample: Sample) -> None:
         if self.last is None:
