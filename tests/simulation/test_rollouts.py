@@ -87,3 +87,8 @@ def test_start_accepts_an_address_that_follows_the_new_primary() -> None:
 def test_started_nodes_report_the_services_after_the_only_earlier_member_has_left() -> None:
     run = run_safely("unfenced/start-all/stop-is-slow@start-pacemaker#1")
     assert run.workstation.invocations[0].outcome["down_services"] == []
+
+
+def test_new_node_starts_and_restores_quorum_if_a_member_dies_during_the_reload() -> None:
+    run = run_safely("promotable/member-add/node-dies:node3@while-running#1")
+    assert run.cluster.up_since["db"] <= run.workstation.invocations[0].ended

@@ -353,7 +353,7 @@ async def _change_daemons(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeRes
     if reloads:
         results = await _reload(run, START, [node.name for node in reloads], reloads, partial(_confirm_reload, run))
         if results.failed:
-            return results
+            return await _start_despite_lost_members(run, others, results)
     finished = await _still_finished(run, others)
     left = [node for node in others if node.name not in finished or node.service_action is ServiceAction.STOP]
     rolling = [node for node in left if node in run.plan.rolling_nodes]
@@ -369,6 +369,21 @@ async def _change_daemons(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeRes
             await start_pacemakers(run, START, started)
     results = await _restart_one_at_a_time(run, rolling)
     return results if results.failed or run.stop.requested else await finish_start(run, START, others, results)
+
+
+async def _start_despite_lost_members(
+    run: RolloutRun, nodes: Sequence[NodePlan], reloaded: NodeResults[str]
+) -> NodeResults[str]:
+    """Start the joining nodes if a reload has failed only on unreachable nodes. Return the results of both steps.
+
+    The members already expect the new votes, and may have no quorum without them.
+    """
+    if not reloaded.ok or not all(isinstance(error, NodeUnreachableError) for error in reloaded.errors.values()):
+        return reloaded
+    joining = [node for node in nodes if not node.was_in_ring]
+    finished = await _still_finished(run, joining)
+    started = await change_in_phases(run, START, [node for node in joining if node.name not in finished])
+    return await finish_start(run, START, joining, NodeResults({**started.by_node, **reloaded.by_node}))
 
 
 async def _halts_before_stop(run: RolloutRun, nodes: Sequence[NodePlan]) -> bool:
