@@ -235,6 +235,7 @@ class Qdevice(Operations):
         problems: list[str] = []
         run.journal.add_entries(run.run_id, UNDO, ProgressState.RUNNING, ("",))
         try:
+            await self._start_if_awaited(run)
             if run.journal.step_began(run.run_id, SERVICE) and not approved.plan.replaces:
                 raise_if_vote_is_needed(await query_ring(run.shells, self.expected_ring))
                 await self._stop(run)
@@ -255,6 +256,22 @@ class Qdevice(Operations):
             problems += [f"{e.node}: {e.what}" if e.node else e.what for e in known_errors(failure)] or [str(failure)]
         run.journal.end(run.run_id, RunState.OPEN if problems else RunState.UNDONE)
         execute.describe_rollback(error, problems)
+
+    async def _start_if_awaited(self, run: JournaledRun) -> None:
+        """Start the device if a lost node has left the others without quorum, because they already expect its votes."""
+        if run.journal.step_began(run.run_id, SERVICE) or not run.journal.step_began(run.run_id, CERTIFICATES):
+            return
+        if not device_host(self.directory.read_conf() or b""):
+            return
+        ring = await query_ring(run.shells, self.expected_ring)
+        if ring.quorate or all(view.reachable for view in ring.nodes):
+            return
+        # The lost node can be neither locked nor rolled back.
+        running = run.shells.for_nodes([view.name for view in ring.nodes if view.is_responding])
+        if running.ok:
+            async with lock_nodes(running, LockHolder.this_process(self.directory.path, "qdevice")):
+                await execute.start_device(replace(run, shells=running))
+            raise WorkError("corosync-qdevice was started, because the cluster needs its vote for quorum", changed="")
 
     async def _roll_out_approved(self, approved: Approved[QdevicePlan]) -> None:
         shown = approved.plan.rollout

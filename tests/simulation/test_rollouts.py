@@ -92,3 +92,8 @@ def test_started_nodes_report_the_services_after_the_only_earlier_member_has_lef
 def test_new_node_starts_and_restores_quorum_if_a_member_dies_during_the_reload() -> None:
     run = run_safely("promotable/member-add/node-dies:node3@while-running#1")
     assert run.cluster.up_since["db"] <= run.workstation.invocations[0].ended
+
+
+def test_quorum_device_starts_and_restores_quorum_if_a_member_dies_during_the_reload() -> None:
+    run = run_safely("promotable/qdevice/node-dies:node3@after-while-running#1")
+    assert run.cluster.up_since["db"] <= run.workstation.invocations[1].began

@@ -288,7 +288,8 @@ async def wait_for_ring(
                 report(StepChanged(step=RING, state=state, node=view.name, detail=detail))
         is_complete = current.healthy or (is_part and not problems)
         dead = set() if supervisor is None else supervisor.nodes_with(DeviationKind.NODE_UNREACHABLE)
-        is_futile = bool(dead) and dead.union(current.members).issuperset(expected.nodes)
+        largest = current.members or max((view.members for view in current.nodes), key=len, default=())
+        is_futile = bool(dead) and dead.union(largest).issuperset(expected.nodes)
         is_end = is_complete or is_futile or stop.requested or time.monotonic() >= deadline
         if is_complete:
             state = ProgressState.DONE
