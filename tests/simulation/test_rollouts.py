@@ -97,3 +97,9 @@ def test_new_node_starts_and_restores_quorum_if_a_member_dies_during_the_reload(
 def test_quorum_device_starts_and_restores_quorum_if_a_member_dies_during_the_reload() -> None:
     run = run_safely("promotable/qdevice/node-dies:node3@after-while-running#1")
     assert run.cluster.up_since["db"] <= run.workstation.invocations[1].began
+
+
+@pytest.mark.parametrize(("later", "failed", "code"), [("", (), 0), (",node-crashes:node3@between", ("db",), 1)])
+def test_recovery_announces_a_halt_for_a_failure_in_maintenance_mode(later: str, failed: tuple, code: int) -> None:
+    recovery = run_safely(f"promotable/restart/killed@after-start-pacemaker#1{later}").workstation.invocations[1]
+    assert (recovery.plans[0].failed_resources, recovery.code) == (failed, code)

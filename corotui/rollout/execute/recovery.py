@@ -51,7 +51,7 @@ from corotui.rollout.members import MemberRegistry
 from corotui.rollout.model import ABSENT, NodePlan, Outcome, Plan
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snapshots
 from corotui.rollout.overrides import Refusal
-from corotui.rollout.plan.assumed import assumptions_of, with_placements
+from corotui.rollout.plan.assumed import assumptions_of, failed_since, with_placements
 from corotui.rollout.plan.members import describe_pending_changes, with_member_changes
 from corotui.rollout.plan.prediction import Predictor
 from corotui.rollout.plan.recovery import (
@@ -114,10 +114,12 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
     impact = predictor.impact_with(prediction)
     assumed = assumptions_of(impact, work.context)
     expectation = prediction.expectation
+    failed: tuple[str, ...] = ()
     if is_held and plan.expectation is not None:
         expectation = replace(expectation or plan.expectation, attributes=plan.expectation.attributes)
         if predictor.stages:
             assumed = with_placements(assumed, plan.expectation.placements)
+            failed = failed_since(status, plan.expectation.placements)
     refusals: tuple[Refusal, ...] = ()
     if action is RecoveryAction.ROLL_BACK:
         refusals = refuse_package_rollback(plan, nodes_to_restore(entries))
@@ -135,6 +137,7 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         expectation=expectation,
         ends_maintenance=is_held,
         sets_maintenance=sets_maintenance,
+        failed_resources=failed,
         assumed=assumed,
     )
 

@@ -61,6 +61,24 @@ def _interrupted(impact: Impact, status: Pacemaker) -> frozenset[str]:
     return frozenset(action.resource for action in impact.actions if action.resource and action.kind not in harmless)
 
 
+def failed_since(status: Pacemaker | None, placements: Sequence[Placement]) -> tuple[str, ...]:
+    """Return the resources that no longer work, or are no longer promoted, on a probed node of their placement."""
+    if status is None:
+        return ()
+    probed = {node.name for node in status.nodes if node.online}.difference(status.unprobed)
+    resources = {resource.name: resource for resource in status.service_resources}
+    failed = []
+    for placement in placements:
+        now = resources.get(placement.resource)
+        if now is None:
+            continue
+        stopped = set(placement.nodes).difference(now.working)
+        demoted = set(placement.promoted).difference(now.promoted)
+        if probed & (stopped | demoted):
+            failed.append(placement.resource)
+    return tuple(failed)
+
+
 def with_placements(assumed: Assumptions, placements: Sequence[Placement]) -> Assumptions:
     """Return the assumptions with the resources running as they did when an interrupted change began.
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import NamedTuple
 
+from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.ring.model import Ring
 from corotui.rollout.actions.model import ActionPlan
@@ -69,6 +70,8 @@ class RecoveryPlan:
     """True if the change has left Pacemaker in maintenance mode."""
     sets_maintenance: bool = False
     """True if the change's maintenance mode has ended, and is set again for the remaining restarts."""
+    failed_resources: tuple[str, ...] = ()
+    """The resources that have lost an instance in the change's maintenance mode, which halts the remaining restarts."""
     assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
     """The state that the cluster is compared with during the recovery."""
     everyday_action: ActionPlan | None = None
@@ -96,6 +99,13 @@ class RecoveryPlan:
         if (steps := self.everyday_action or self.reboot or self.fencing) is not None:
             return (f"{self.title} was interrupted.", *steps.summary, *steps.warnings)
         sentence = f"{self.title} was interrupted. {_SUMMARY[self.action]}"
+        if self.failed_resources:
+            halt = (
+                f"An instance of {format_list(self.failed_resources)} has stopped or was demoted since then. corotui "
+                "will therefore take no further node down, and will end maintenance mode so that Pacemaker can recover "
+                "it. Repeat this command afterwards if steps remain."
+            )
+            return (f"{self.title} was interrupted.", halt)
         if self.sets_maintenance:
             return (sentence, _SET_MAINTENANCE, _END_MAINTENANCE)
         return (sentence, _END_MAINTENANCE) if self.ends_maintenance else (sentence,)
