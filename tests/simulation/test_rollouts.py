@@ -81,7 +81,10 @@ def test_rollback_keeps_a_quorum_device_whose_vote_is_needed() -> None:
 
 
 def test_start_accepts_an_address_that_follows_the_new_primary() -> None:
-    assert run_safely("unfenced/start-all").workstation.invocations[0].code == 0
+    """The address has blocked the shutdown of node1, which completes after the promotion."""
+    outcome = run_safely("unfenced/start-all").workstation.invocations[0].outcome
+    assert outcome["differences"] == []
+    assert [(item["kind"], item["nodes"]) for item in outcome["deviations"]] == [("node-lost", ["node1"])]
 
 
 def test_started_nodes_report_the_services_after_the_only_earlier_member_has_left() -> None:

@@ -15,6 +15,7 @@ from corotui.rollout.execute.daemons import unfinished_nodes
 from corotui.rollout.execute.halting import bring_back, wait_for_recovery
 from corotui.rollout.execute.maintenance import Hold, end_maintenance
 from corotui.rollout.execute.run import RolloutRun
+from corotui.rollout.execute.settling import pacemaker_nodes
 from corotui.rollout.execute.verification import History, find_differences, newly_fenced, read_history
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import DifferenceKind
@@ -130,6 +131,7 @@ async def _verified(run: RolloutRun, outcome: Outcome, history: History) -> Outc
     except HaltedError:
         what = f"{_ALL_STEPS} The resources were not compared with the plan."
         return replace(outcome, status=RolloutStatus.INTERRUPTED, what=what, ran_all_steps=True)
+    await _record_late_shutdowns(run)
     if not differences:
         return outcome
     if not run.stop.requested:
@@ -148,6 +150,21 @@ async def _verified(run: RolloutRun, outcome: Outcome, history: History) -> Outc
         differences=differences,
         ran_all_steps=True,
     )
+
+
+async def _record_late_shutdowns(run: RolloutRun) -> None:
+    """Record the nodes that have left because the change has unblocked a shutdown that was requested before it."""
+    supervisor = run.supervisor
+    before = supervisor.assumed.pacemaker
+    if before is None:
+        return
+    stopping = {supervisor.assumed.own_name(node.name) for node in before.members if node.shutting_down}
+    expected = stopping.intersection(pacemaker_nodes(run))
+    if not expected:
+        return
+    for view in (await supervisor.query_ring()).nodes:
+        if view.name in expected and view.reachable and not view.running:
+            supervisor.record([Deviation(DeviationKind.NODE_LOST, nodes=(view.name,))])
 
 
 def _findings(run: RolloutRun) -> list[str]:
