@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from corotui.rollout.plan.prediction import Predictor
 from tests.support.simulation.layouts import LAYOUTS, start_cluster
 from tests.support.simulation.node import COROSYNC, PACEMAKER
 from tests.support.simulation.programs import Job
@@ -68,12 +70,13 @@ def test_rollback_of_a_quorum_device_deletes_the_staged_file() -> None:
     assert not run_safely("promotable/qdevice/ssh-lost:node1@after-stage#3/undo").leftovers()
 
 
-def test_recovery_of_a_removal_counts_the_vote_of_the_removed_node() -> None:
+def test_recovery_of_a_removal_counts_the_vote_of_the_removed_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    predictor = Mock(wraps=Predictor)
+    monkeypatch.setattr("corotui.rollout.execute.recovery.Predictor", predictor)
     run = run_safely("promotable/member-remove/killed@after-stop-pacemaker#1,colleague-stops:node2@between")
-    recovery = run.workstation.invocations[1]
-    assert recovery.code == 4
-    (plan,) = (document for document in recovery.documents if "impact" in document)
-    assert plan["impact"]["quorum"]["effect"] == "interrupted"
+    assert run.workstation.invocations[1].code == 4  # node2 cannot reload
+    impact = predictor.call_args_list[0].args[0]
+    assert impact.quorum.is_lost
 
 
 def test_rollback_keeps_a_quorum_device_whose_vote_is_needed() -> None:
