@@ -109,3 +109,11 @@ def test_quorum_device_starts_and_restores_quorum_if_a_member_dies_during_the_re
 def test_recovery_announces_a_halt_for_a_failure_in_maintenance_mode(later: str, failed: tuple, code: int) -> None:
     recovery = run_safely(f"promotable/restart/killed@after-start-pacemaker#1{later}").workstation.invocations[1]
     assert (recovery.plans[0].failed_resources, recovery.code) == (failed, code)
+
+
+def test_rollback_of_a_removal_gives_up_quorum_only_with_a_plan() -> None:
+    run = run_safely("corosync/member-remove/colleague-stops:node3@after-while-running#1/undo")
+    recovery = run.workstation.invocations[1]
+    assert all(at >= recovery.began for at, _ in run.cluster.harms)
+    assert recovery.plans[0].impact.quorum.is_lost
+    assert not recovery.plans[0].inherited.checks

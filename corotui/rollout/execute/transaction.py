@@ -80,6 +80,7 @@ from corotui.rollout.members import MemberRegistry
 from corotui.rollout.model import STARTS, ConfAction, LinkMove, Outcome, Plan, ServiceAction, ServiceChange
 from corotui.rollout.node import service
 from corotui.rollout.plan.members import with_member_changes
+from corotui.rollout.plan.recovery import reload_back_costs_quorum
 from corotui.rollout.plan.report import revert_sentence
 from corotui.rollout.proxmox.completion import with_proxmox
 from corotui.rollout.proxmox.ha import pause_ha
@@ -281,6 +282,11 @@ async def _end_with_lost_nodes(run: RolloutRun, ring: Ring, lost: NodeResults[st
 
 async def _roll_back_failure(run: RolloutRun, failed: Outcome) -> Outcome:
     """Roll back a failed change, and return an outcome that describes the failure and the rollback."""
+    members = run.plan.members
+    if (members.leaving or members.dead) and reload_back_costs_quorum(run.plan, await query_cluster(run)):
+        run.end(RunState.OPEN)
+        what = f"{failed.what} The change was not rolled back, because the cluster would lose quorum."
+        return replace(failed, what=what, next_step=f"Bring the missing members back. {RECOVER}")
     run.note(f"{failed.what} Rolling back.")
     run.ignore_stop_requests()  # an earlier stop request must not cut the rollback short
     undone, remaining = await roll_back(run)

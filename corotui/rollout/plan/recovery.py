@@ -183,7 +183,19 @@ def rollback_impact(
         is_unmanaged=is_unmanaged,
         reloads=any(node.name in touched and node.service_action is ServiceAction.RELOAD for node in plan.nodes),
         rollback=Rollback.NONE,
+        interrupts_quorum=bool(touched) and reload_back_costs_quorum(plan, ring),
     )
+
+
+def reload_back_costs_quorum(plan: Plan, ring: Ring) -> bool:
+    """True if a member is missing, and the others lose quorum once they expect the votes of the removed nodes again."""
+    removed = len(plan.members.leaving) + len(plan.members.dead)
+    if not removed or all(node.name in ring.members for node in plan.nodes if node.was_in_ring):
+        return False
+    for view in ring.nodes:
+        if view.quorate and view.total_votes and view.expected_votes:
+            return 2 * view.total_votes <= view.expected_votes + removed
+    return False
 
 
 def plan_rollback(plan: Plan) -> Rollback:
@@ -238,7 +250,8 @@ def inherited_overrides(plan: Plan, recorded: Sequence[str] | None, action: Reco
         checks.discard(Override.PACEMAKER)  # it must not accept the actions for which maintenance mode was left on
     checks.discard(Override.RESET)  # the recovery may reset other nodes than the change would have
     restarts_member = any(node.rejoins for node in plan.nodes)
-    if action is RecoveryAction.ROLL_BACK and not restarts_member:
+    removes_member = bool(plan.members.leaving or plan.members.dead)
+    if action is RecoveryAction.ROLL_BACK and not restarts_member and not removes_member:
         # The rollback stops only nodes that the change started, so it gives up only a quorum that the change created.
         checks.add(Override.QUORUM)
     return Overrides(frozenset(checks))
@@ -257,6 +270,7 @@ def _impact(
     is_unmanaged: bool,
     reloads: bool,
     rollback: Rollback,
+    interrupts_quorum: bool = False,
 ) -> RemainingWork:
     """`nodes` still have to be changed. On `running_after`, Pacemaker is started if it is stopped."""
     members = [node for node in nodes if node.name in ring.members and node.service_action in STOPS]
@@ -275,6 +289,8 @@ def _impact(
         groups.insert(0, [name for name in ring.members if name not in staying])
     states = {name: snapshot.pacemaker for name, snapshot in snapshots.items()}
     quorum = quorum_during_stops(ring, groups, is_quorate_after=is_quorate_after, joining=joining)
+    if interrupts_quorum:
+        quorum = QuorumImpact(QuorumEffect.INTERRUPTED)
     absent = tuple(
         view.name for view in ring.nodes if view.name not in (*ring.members, *started) or view.name in stopped
     )
