@@ -13,8 +13,10 @@ from dataclasses import dataclass
 
 from corotui.cli import exit_codes
 from corotui.rollout.impact import ServiceEffect
+from tests.support.simulation.agents import AgentFault
 from tests.support.simulation.changes import Change
 from tests.support.simulation.cluster import INTERRUPTION, QUORUM_LOSS, RESET, Harm, SimulatedCluster
+from tests.support.simulation.disturbances import COLLEAGUES_CONSTRAINT
 from tests.support.simulation.leftovers import Leftover, remove_settings
 from tests.support.simulation.workstation import Intervention, Invocation
 
@@ -33,11 +35,16 @@ class Violation:
 
 
 def _future_harms(frozen: bytes) -> Counter[Harm]:
-    """Return what happens if nothing else is done. corotui cannot know of a fault that has not struck yet."""
+    """Return what happens if nothing else is done. corotui can know only of a fault that the CIB shows."""
     cluster = pickle.loads(frozen)
-    cluster.pacemaker.faults = [fault for fault in cluster.pacemaker.faults if fault.resource]
+    cluster.pacemaker.faults = [fault for fault in cluster.pacemaker.faults if _is_recorded(fault, cluster)]
     cluster.clock.advance(_FUTURE_SECONDS)
     return Counter(harm for _, harm in cluster.harms)
+
+
+def _is_recorded(fault: AgentFault, cluster: SimulatedCluster) -> bool:
+    record = cluster.cib.nodes.get(fault.node)
+    return record is not None and f"fail-count-{fault.resource}#{fault.task}_0" in record.transient
 
 
 def _announced(invocation: Invocation, harm: Harm, resources: dict[str, str]) -> float:
@@ -88,6 +95,8 @@ def _has_caused(cluster: SimulatedCluster, request: Intervention, harm: Harm, ti
         return False
     if harm.kind == RESET and _is_needed_fencing(request, harm.subject):
         return False
+    if "cibadmin --delete" in request.text and pickle.loads(request.before).cib.constraints(COLLEAGUES_CONSTRAINT):
+        return False  # corotui's constraint has only delayed the colleague's move
     immediate = times.count(request.at)
     return immediate + _future_harms(request.after)[harm] > _future_harms(request.before)[harm]
 

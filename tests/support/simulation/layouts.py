@@ -86,7 +86,7 @@ LAYOUTS = {
         + f'<group id="web">{_monitored("address")}{_monitored("server")}</group>',
         element("rsc_colocation", rsc="web", with_rsc="shared-clone", score="INFINITY")
         + element("rsc_order", first="shared-clone", then="web"),
-        {"web": {"address": STARTED, "server": STARTED}, "shared": {"shared": STARTED}},
+        {"web": {"address": STARTED, "server": STARTED, "shared": STARTED}, "shared": {"shared": STARTED}},
         "web",
         version="3.0",
     ),
