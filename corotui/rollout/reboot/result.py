@@ -50,10 +50,16 @@ def describe_end(end: RebootEnd) -> Outcome:
     """Return the outcome of a run."""
     record = end.record
     outages = record.availability.outages
+    unknown = []
+    if end.state is None and not end.errors:
+        unknown = [outage.service for outage in outages if outage.until is None]
+        outages = tuple(outage for outage in outages if outage.until is not None)
     down = tuple(ServiceDowntime(outage.service, outage.since) for outage in outages if outage.until is None)
     outcome = Outcome(RolloutStatus.DONE, "", deviations=end.deviations, down_services=down)
     if not end.errors:
         sentences = [*_describe_progress(record), *_describe_outages(outages)]
+        if unknown:
+            sentences.append(f"It is unknown whether the outage of {format_list(unknown, most=_MAX_NAMES)} has ended.")
         if any(cycle.guests for cycle in record.cycles):
             sentences.append("Outages of guests are not measured.")
         if end.is_undo:
