@@ -96,6 +96,8 @@ class ActionRun:
                 for step in self._plan.steps:
                     await self._run_step(step, cib)
             with suppress(HaltedError):
+                await self._confirm_nodes()
+            with suppress(HaltedError):
                 await self._wait("the state of the services", _QUERY_LIMIT, self._verify())
         went_well = self._result.is_as_planned and not supervisor.is_disturbed
         result = replace(
@@ -352,10 +354,21 @@ class ActionRun:
         services = now.simulation.before.services
         return any(constraint_subject(item) == self._plan.moved_resource and not item.is_working for item in services)
 
+    async def _confirm_nodes(self) -> None:
+        """Query all nodes before a success is reported. Pacemaker lists a dead node until corosync has missed it."""
+        supervisor = self._supervisor
+        if not self._result.has_changed or not self._result.is_as_planned:
+            return
+        if supervisor.is_disturbed or supervisor.waits.abandoned:
+            return
+        if not await self._wait("all nodes to respond", _QUERY_LIMIT, supervisor.check_members()):
+            settled = self._until_idle(self._plan.steps[-1])
+            self._result.differences = await self._wait("Pacemaker to finish its actions", IDLE_LIMIT, settled)
+
     async def _verify(self) -> None:
         """Query the final state, and add the failures, interruptions and fencings that the polls have missed."""
         supervisor = self._supervisor
-        await supervisor.check_services()
+        final = await supervisor.check_services()
         expectation = self._plan.steps[-1].expectation
         if not self._result.has_changed or supervisor.waits.abandoned or not self._before.node_time:
             return
@@ -366,6 +379,8 @@ class ActionRun:
             supervisor.record(Deviation(DeviationKind.FENCING, nodes=(name,)) for name in unplanned)
         elif expectation is not None and not self._has_given_up:
             known = self._result.differences
+            if not known and final is not None:
+                known = tuple(placement_differences(expectation, final.state))
             found = history_differences(expectation, self._plan.impact, self._before, after, known)
             self._result.differences = tuple(dict.fromkeys(found))
 
