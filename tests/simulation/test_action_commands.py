@@ -252,7 +252,7 @@ def test_cleanup_is_possible_during_an_interrupted_move(driver: Driver, node: st
     interrupt_move(driver)
     assert driver.run("cleanup", *ALLOWED)["result"] == "done"
     assert constraints(driver) == left
-    assert driver.run("recover")["result"] == "done"
+    assert driver.run("recover")["result"] == ("undone" if node == "node3" else "done")
     assert constraints(driver) == []
 
 

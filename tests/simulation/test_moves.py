@@ -15,3 +15,16 @@ pytestmark = pytest.mark.nodes
 def test_move_fails_if_its_target_dies_before_the_cluster_notices(scenario: str) -> None:
     run = run_safely(scenario)
     assert run.workstation.invocations[0].code == 1
+
+
+@pytest.mark.parametrize(
+    ("disturbances", "result"),
+    [
+        ("killed@cibadmin#1", "undone"),
+        ("killed@after-cibadmin#1", "done"),
+        ("killed@cibadmin#1,node-dies:node1@between", "done"),
+    ],
+)
+def test_result_of_a_recovered_move_follows_from_the_place_of_the_service(disturbances: str, result: str) -> None:
+    run = run_safely(f"promotable/move/{disturbances}")
+    assert run.workstation.invocations[-1].outcome["result"] == result

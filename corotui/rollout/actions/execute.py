@@ -63,7 +63,7 @@ async def run_to_end(
         state = RunState.OPEN
     elif outcome.status is RolloutStatus.DONE:
         state = success
-    elif run.has_changed:
+    elif run.has_changed and outcome.status is not RolloutStatus.UNDONE:
         state = RunState.FAILED
     else:
         state = RunState.UNDONE

@@ -60,6 +60,8 @@ class ActionPlan:
     expected_ring: ExpectedRing | None = field(default=None, compare=False, repr=False)
     gives_up: bool = False
     """True if the plan only removes the constraints of a move whose target has failed."""
+    resumed_route: tuple[str, str] | None = None
+    """The source and the target of the move that the plan recovers. The target is "" if Pacemaker was to choose it."""
 
     @property
     def title(self) -> str:

@@ -19,6 +19,7 @@ from corotui.rollout.actions.model import APPLIED, CHANGE, ActionPlan, ActionSte
 from corotui.rollout.actions.move import release_step
 from corotui.rollout.actions.planner import Forecast, Simulate, forecast_action, forecast_steps, plan_with
 from corotui.rollout.actions.record import ActionRecord, read_record
+from corotui.rollout.actions.requests import MoveRequest
 from corotui.rollout.actions.subjects import Subjects
 from corotui.rollout.actions.target import interrupted_setback
 from corotui.rollout.approval import Approved, verify
@@ -102,8 +103,22 @@ async def forecast_recovery(
         if constraints := move_constraints(subjects.cib.config, record.moved_resource):
             steps.append(release_step(constraints))
         result = "No constraint is left."
-    plan = ActionPlan(record.request, tuple(steps), result, moved_resource=record.moved_resource)
+    plan = ActionPlan(
+        record.request,
+        tuple(steps),
+        result,
+        moved_resource=record.moved_resource,
+        resumed_route=_route(record, subjects),
+    )
     return await forecast_steps(plan, subjects, run_scheduler)
+
+
+def _route(record: ActionRecord, subjects: Subjects) -> tuple[str, str] | None:
+    """Return the source and the target of a move. None for other actions, and if the service was not meant to stay."""
+    if not isinstance(record.request, MoveRequest) or not isinstance(record.inverse, MoveRequest):
+        return None
+    target = record.request.target
+    return record.inverse.target, subjects.pacemaker_names.get(target, target)
 
 
 def _plan_to_give_up(record: ActionRecord, subjects: Subjects, setback: str) -> ActionPlan:
@@ -114,6 +129,7 @@ def _plan_to_give_up(record: ActionRecord, subjects: Subjects, setback: str) -> 
         (f"The move cannot be finished, because {setback}.",),
         moved_resource=record.moved_resource,
         gives_up=True,
+        resumed_route=_route(record, subjects),
     )
 
 

@@ -22,7 +22,7 @@ from corotui.rollout.actions.requests import (
     MoveRequest,
     StandbyRequest,
 )
-from corotui.rollout.actions.subjects import constraint_subject, describe_place
+from corotui.rollout.actions.subjects import constraint_subject, describe_place, hosts_of
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import Deviation
 from corotui.rollout.downtime import ServiceDowntime
@@ -114,11 +114,14 @@ def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:
         sentences += [f"corotui stopped waiting for {result.abandoned}.", _describe_setting(plan, result)]
         next_step = f"Pacemaker continues its actions. {_RUN_STATUS}"
     elif result.is_as_planned and not result.is_disturbed:
-        status = RolloutStatus.DONE
+        status = _status_of_recovery(plan, result.state)
+        if status is not RolloutStatus.DONE:
+            sentences.append(f"{plan.title} is not in effect.")
         sentences.append(plan.result)
         if not isinstance(plan.request, MoveRequest) or plan.inverse is None:
             sentences += _describe_places(plan, result)
-        next_step = ""
+        if status is not RolloutStatus.FAILED:
+            next_step = ""
         revert = describe_revert(plan.inverse)
     else:
         status = RolloutStatus.FAILED
@@ -138,6 +141,22 @@ def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:
         deviations=result.deviations,
         down_services=tuple(outage for outage in result.outages if outage.until is None),
     )
+
+
+def _status_of_recovery(plan: ActionPlan, state: Pacemaker | None) -> RolloutStatus:
+    """Return DONE, unless the plan recovers a move and has left the service elsewhere than on its target."""
+    if plan.resumed_route is None or state is None:
+        return RolloutStatus.DONE
+    source, target = plan.resumed_route
+    for service in state.services:
+        if constraint_subject(service) != plan.moved_resource or not service.is_working:
+            continue
+        hosts = hosts_of(service, state)
+        if source in hosts:
+            return RolloutStatus.UNDONE
+        if target in hosts or not (target or plan.gives_up):
+            return RolloutStatus.DONE
+    return RolloutStatus.FAILED
 
 
 def _error_sentence(error: CorotuiError) -> str:
