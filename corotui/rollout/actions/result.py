@@ -105,9 +105,13 @@ def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:
         status = RolloutStatus.FAILED if result.deviations or result.errors else RolloutStatus.INTERRUPTED
         sentences += [*map(_error_sentence, result.errors), f"The action did not begin. {NOTHING_CHANGED}"]
         next_step = "Run the command again to see a new plan."
-    elif result.is_aborted and not result.needs_recovery and not result.abandoned:
+    elif result.is_aborted and not result.needs_recovery:
         status = RolloutStatus.INTERRUPTED
-        sentences += ["The move was aborted.", *_describe_places(plan, result), _describe_setting(plan, result)]
+        sentences += ["The move was aborted.", _describe_setting(plan, result)]
+        if result.abandoned:
+            sentences.append("Pacemaker has not finished its actions, so the service may still be down or moving.")
+        else:
+            sentences += _describe_places(plan, result)
         next_step = _RUN_STATUS
     elif result.abandoned and not result.errors:
         status = RolloutStatus.INTERRUPTED
