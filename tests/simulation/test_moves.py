@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from corotui.rollout.downtime import DowntimeTracker
 from tests.support.simulation.scenarios import run_safely
 
 pytestmark = pytest.mark.nodes
@@ -28,3 +29,13 @@ def test_move_fails_if_its_target_dies_before_the_cluster_notices(scenario: str)
 def test_result_of_a_recovered_move_follows_from_the_place_of_the_service(disturbances: str, result: str) -> None:
     run = run_safely(f"promotable/move/{disturbances}")
     assert run.workstation.invocations[-1].outcome["result"] == result
+
+
+@pytest.mark.parametrize(("is_seen", "kinds"), [(True, []), (False, ["interrupted"])])
+def test_outage_that_the_polls_miss_is_reported_from_the_history(
+    monkeypatch: pytest.MonkeyPatch, is_seen: bool, kinds: list[str]
+) -> None:
+    if not is_seen:
+        monkeypatch.setattr(DowntimeTracker, "update", lambda *_: None)
+    outcome = run_safely("promotable/move/node-crashes:node2@fetch-cib#4").workstation.invocations[0].outcome
+    assert [difference["kind"] for difference in outcome["differences"]] == kinds

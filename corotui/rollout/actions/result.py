@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from corotui.cluster.commands import command
 from corotui.errors import NOTHING_CHANGED, CorotuiError
+from corotui.pacemaker.cib_history import RecordedOperation
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.moves import MOVE_LIFETIME
 from corotui.pacemaker.resource_config import ExitCode
@@ -92,6 +93,22 @@ def repeated_failures(scenario: Scenario, cib: CibCopy) -> tuple[Difference, ...
         if is_selected and not is_harmless:
             differences.append(Difference(DifferenceKind.FAILED, failure.resource, (failure.node,)))
     return tuple(differences)
+
+
+def missed_interruptions(
+    state: Pacemaker, operations: Collection[RecordedOperation], outages: Collection[ServiceDowntime]
+) -> Iterator[Difference]:
+    """Yield the services that these new operations have brought back, although no poll has seen them down.
+
+    The CIB is not updated between the death of a node and the next membership, so polls can miss a whole outage.
+    """
+    reported = {outage.name for outage in outages}
+    done = {(operation.resource, operation.node, operation.task) for operation in operations}
+    for service in state.services:
+        main = service.main
+        nodes, task = (main.promoted, "promote") if main.needs_promotion else (main.working, "start")
+        if service.name not in reported and nodes and all((main.name, node, task) in done for node in nodes):
+            yield Difference(DifferenceKind.INTERRUPTED, main.name, nodes)
 
 
 def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:

@@ -21,7 +21,13 @@ from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.actions.model import APPLIED, RELEASE, ActionPlan, ActionStep
 from corotui.rollout.actions.requests import MaintenanceRequest
-from corotui.rollout.actions.result import ActionResult, describe_result, is_in_effect, repeated_failures
+from corotui.rollout.actions.result import (
+    ActionResult,
+    describe_result,
+    is_in_effect,
+    missed_interruptions,
+    repeated_failures,
+)
 from corotui.rollout.actions.subjects import constraint_subject, hosts_of
 from corotui.rollout.actions.target import MoveTarget
 from corotui.rollout.deviations import Deviation, DeviationKind, Sample
@@ -373,6 +379,11 @@ class ActionRun:
         if not self._result.has_changed or supervisor.waits.abandoned or not self._before.node_time:
             return
         after = await read_first_history(supervisor.shells, self._nodes)
+        if self._release_now.is_set() and final is not None:
+            operations = after.operations - self._before.operations
+            self._result.differences += tuple(
+                missed_interruptions(final.state, operations, supervisor.downtime.outages)
+            )
         if supervisor.is_disturbed:
             fenced = set(map(supervisor.assumed.own_name, newly_fenced(self._before, after)))
             unplanned = sorted(fenced - supervisor.assumed.resets)
