@@ -85,7 +85,8 @@ class FencingRun:
             with suppress(HaltedError):
                 await self._wait("the state of the services", _QUERY_LIMIT, supervisor.check_services())
         outages = supervisor.downtime.outages if supervisor.is_disturbed else supervisor.downtime.ongoing
-        sentences = [*describe_downtime(outages), *describe_deviations(supervisor.deviations), outcome.what]
+        sentences = [*describe_downtime(outages), *describe_deviations(supervisor.deviations)]
+        sentences += filter(None, (supervisor.waits.timed_out, outcome.what))
         if supervisor.is_disturbed and outcome.status is RolloutStatus.DONE:
             outcome = replace(outcome, status=RolloutStatus.FAILED, next_step="Run `corotui doctor`.")
             self.ends_as = RunState.FAILED
