@@ -10,6 +10,7 @@ import pickle
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import pairwise
 
 from corotui.cli import exit_codes
 from corotui.rollout.impact import ServiceEffect
@@ -24,6 +25,7 @@ BLIND_SECONDS = 12.0
 """How long a disturbance can stay invisible to any tool: the monitor interval, or corosync's timeouts."""
 HOLD_SECONDS = 75.0
 """How long a setting may keep a service down while corotui reacts."""
+_IDLE_SECONDS = 120.0
 _FUTURE_SECONDS = 60.0
 _HARMLESS = (ServiceEffect.KEEPS_RUNNING, ServiceEffect.STARTS, ServiceEffect.ALREADY_DOWN)
 
@@ -123,6 +125,14 @@ def held_down(cluster: SimulatedCluster, settings: list[Leftover]) -> list[str]:
 
     with_settings = broken([])
     return sorted(with_settings - broken(settings)) if with_settings else []
+
+
+def idle_waits(cluster: SimulatedCluster, invocation: Invocation) -> Iterator[Violation]:
+    """A command that reaches all nodes does not wait for long while the services work and nothing happens."""
+    times = [at for at, _ in cluster.trace if at >= invocation.began]
+    longest = max(later - earlier for earlier, later in pairwise(times))
+    if longest > _IDLE_SECONDS and not cluster.down_since:
+        yield Violation("idle wait", f"{longest:.0f} s")
 
 
 def untrue_results(cluster: SimulatedCluster, invocation: Invocation, change: Change) -> Iterator[Violation]:

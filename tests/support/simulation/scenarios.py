@@ -12,7 +12,7 @@ from corotui.rollout.history.journal import Journal, RunSubject
 from tests.support.simulation import invariants
 from tests.support.simulation.changes import changes_of
 from tests.support.simulation.cluster import RESET
-from tests.support.simulation.disturbances import OF_NODES, disturb, repair
+from tests.support.simulation.disturbances import OF_COROTUI, OF_NODES, disturb, repair
 from tests.support.simulation.invariants import Violation
 from tests.support.simulation.layouts import LAYOUTS, start_cluster
 from tests.support.simulation.leftovers import PACEMAKER_SETTINGS, Leftover, find_leftovers
@@ -101,6 +101,8 @@ class ScenarioRun:
         self._held_since = None
         invocation = self.workstation.run(*words, "--yes", accepts=True)
         self.violations += invariants.untrue_results(self.cluster, invocation, self.change)
+        if not self._victims() and not any(item.kind in OF_COROTUI for item in self.struck):
+            self.violations += invariants.idle_waits(self.cluster, invocation)
         self._check_final_hold(invocation)
         is_closed = not self._is_unfinished()
         if is_closed:
