@@ -117,3 +117,7 @@ def test_rollback_of_a_removal_gives_up_quorum_only_with_a_plan() -> None:
     assert all(at >= recovery.began for at, _ in run.cluster.harms)
     assert recovery.plans[0].impact.quorum.is_lost
     assert not recovery.plans[0].inherited.checks
+
+
+def test_new_node_is_not_rolled_back_while_quorum_depends_on_it() -> None:
+    assert not run_safely("sbd/member-add/colleague-stops:node3@start-pacemaker#1").cluster.harms

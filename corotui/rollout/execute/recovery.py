@@ -94,6 +94,8 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
     nodes = shells.for_nodes((*plan.names, *plan.members.leaving_names))
     snapshots = (await on_nodes(nodes, partial(take_snapshot, key_path=plan.key_path))).ok
     ring = await ring_query.query_ring(shells.for_nodes(plan.names), plan.expected_ring)
+    if any(node.was_in_ring and node.name not in ring.members for node in plan.nodes):
+        inherited = inherited_overrides(plan, record.plan.get("overrides"), action, lacks_member=True)
     for name, snapshot in snapshots.items():
         observed[f"the state of {name}"] = (snapshot.sums, snapshot.running)
     status = stack_of(snapshots).status

@@ -282,8 +282,7 @@ async def _end_with_lost_nodes(run: RolloutRun, ring: Ring, lost: NodeResults[st
 
 async def _roll_back_failure(run: RolloutRun, failed: Outcome) -> Outcome:
     """Roll back a failed change, and return an outcome that describes the failure and the rollback."""
-    members = run.plan.members
-    if (members.leaving or members.dead) and reload_back_costs_quorum(run.plan, await query_cluster(run)):
+    if reload_back_costs_quorum(run.plan, await query_cluster(run)):
         run.end(RunState.OPEN)
         what = f"{failed.what} The change was not rolled back, because the cluster would lose quorum."
         return replace(failed, what=what, next_step=f"Bring the missing members back. {RECOVER}")

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.ring.model import Ring
+from corotui.ring.quorum import forecast_stop
 from corotui.rollout.actions.model import ActionPlan
 from corotui.rollout.approval import Fingerprint, gate_json
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
@@ -22,6 +23,7 @@ from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
 from corotui.rollout.plan.forecast import quorum_during_stops, stop_groups
 from corotui.rollout.plan.resets import ChangeContext, with_resets
 from corotui.rollout.plan.resource_impacts import resource_impacts
+from corotui.rollout.qdevice.changes import has_device
 from corotui.rollout.reboot.model import RebootPlan
 from corotui.rollout.requests import StartOrder
 from corotui.stack.consequences import IMPACT_UNKNOWN
@@ -183,14 +185,21 @@ def rollback_impact(
         is_unmanaged=is_unmanaged,
         reloads=any(node.name in touched and node.service_action is ServiceAction.RELOAD for node in plan.nodes),
         rollback=Rollback.NONE,
-        interrupts_quorum=bool(touched) and reload_back_costs_quorum(plan, ring),
+        interrupts_quorum=bool(touched) and reload_back_costs_quorum(replace(plan, current_conf=previous_conf), ring),
     )
 
 
 def reload_back_costs_quorum(plan: Plan, ring: Ring) -> bool:
-    """True if a member is missing, and the others lose quorum once they expect the votes of the removed nodes again."""
+    """True if a reloaded member is missing, and the others may lose quorum on the way back to the previous votes."""
+    reloaded = [node.name for node in plan.nodes if node.service_action is ServiceAction.RELOAD]
+    if not ring.quorate or set(reloaded) <= set(ring.members):
+        return False
+    if not forecast_stop(ring, [node.name for node in plan.nodes if not node.was_in_ring]).keeps_quorum:
+        return True
+    if has_device(plan.current_conf) and not has_device(plan.conf):
+        return True  # its votes are expected again before it runs
     removed = len(plan.members.leaving) + len(plan.members.dead)
-    if not removed or all(node.name in ring.members for node in plan.nodes if node.was_in_ring):
+    if not removed:
         return False
     for view in ring.nodes:
         if view.quorate and view.total_votes and view.expected_votes:
@@ -235,7 +244,9 @@ def refuse_stopped_reloads(plan: Plan, snapshots: Mapping[str, NodeSnapshot]) ->
     )
 
 
-def inherited_overrides(plan: Plan, recorded: Sequence[str] | None, action: RecoveryAction) -> Overrides:
+def inherited_overrides(
+    plan: Plan, recorded: Sequence[str] | None, action: RecoveryAction, *, lacks_member: bool = False
+) -> Overrides:
     """Return the overrides that were approved with the interrupted change. They also apply to its recovery.
 
     `recorded` is the list of overrides in the journal. Earlier corotui releases did not record that list, so it is then
@@ -250,8 +261,8 @@ def inherited_overrides(plan: Plan, recorded: Sequence[str] | None, action: Reco
         checks.discard(Override.PACEMAKER)  # it must not accept the actions for which maintenance mode was left on
     checks.discard(Override.RESET)  # the recovery may reset other nodes than the change would have
     restarts_member = any(node.rejoins for node in plan.nodes)
-    removes_member = bool(plan.members.leaving or plan.members.dead)
-    if action is RecoveryAction.ROLL_BACK and not restarts_member and not removes_member:
+    reloads_member = any(node.service_action is ServiceAction.RELOAD for node in plan.nodes)
+    if action is RecoveryAction.ROLL_BACK and not restarts_member and not (reloads_member and lacks_member):
         # The rollback stops only nodes that the change started, so it gives up only a quorum that the change created.
         checks.add(Override.QUORUM)
     return Overrides(frozenset(checks))
