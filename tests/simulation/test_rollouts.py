@@ -121,3 +121,9 @@ def test_rollback_of_a_removal_gives_up_quorum_only_with_a_plan() -> None:
 
 def test_new_node_is_not_rolled_back_while_quorum_depends_on_it() -> None:
     assert not run_safely("sbd/member-add/colleague-stops:node3@start-pacemaker#1").cluster.harms
+
+
+def test_rollback_reloads_a_member_that_only_lacks_quorum() -> None:
+    run = run_safely("promotable/link/killed@map#1,colleague-stops:node2@between,colleague-stops:node3@between/undo")
+    assert run.workstation.invocations[1].outcome["result"] == "undone"
+    assert run.cluster.nodes["node1"].units[COROSYNC] < run.workstation.invocations[0].began

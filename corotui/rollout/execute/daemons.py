@@ -41,6 +41,7 @@ from corotui.rollout.members import REMOVED_SUFFIX, LeavingNode
 from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node import service, snapshot
 from corotui.rollout.plan.inputs import unapplied_settings
+from corotui.rollout.plan.recovery import reloadable_nodes
 from corotui.rollout.proxmox.supervision import halt_if_pmxcfs_fails, raise_if_pmxcfs_is_down, wait_until_reconnected
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, attempts, on_each
@@ -601,9 +602,7 @@ async def restore_daemons(run: RolloutRun, without: Collection[str]) -> NodeResu
         in_ring = [node for node in nodes if node.service_action is ServiceAction.RELOAD or node in plan.rolling_nodes]
     results = dict((await _restore_together(run, [node for node in nodes if node not in in_ring])).by_node)
     if in_ring:
-        current = await query_cluster(run)
-        views = sorted(current.nodes, key=lambda view: not view.is_responding)
-        members = [view.name for view in views if current.may_be_member(view.name)]
+        members = reloadable_nodes(plan, await query_cluster(run))
         if plan.service_change is not None:
             back = await _restore_one_at_a_time(run, in_ring)
         elif not plan.rolling_nodes:

@@ -160,10 +160,11 @@ def rollback_impact(
     is_unmanaged: bool,
 ) -> RemainingWork:
     """Return the impact of rolling back corosync on the nodes in `touched`, to `previous_conf` if that is known."""
+    reloadable = reloadable_nodes(plan, ring)
     nodes = []
     for node in plan.nodes:
         # A reload is reverted by another reload, which stops nothing but reaches only the members.
-        is_reloaded = node.service_action is ServiceAction.RELOAD and ring.may_be_member(node.name)
+        is_reloaded = node.service_action is ServiceAction.RELOAD and node.name in reloadable
         if node.name in touched and not is_reloaded:
             nodes.append(plan.rollback_plan(node))
     returning = [
@@ -187,6 +188,19 @@ def rollback_impact(
         rollback=Rollback.NONE,
         interrupts_quorum=bool(touched) and reload_back_costs_quorum(replace(plan, current_conf=previous_conf), ring),
     )
+
+
+def reloadable_nodes(plan: Plan, ring: Ring) -> list[str]:
+    """Return the nodes that a rollback reloads instead of restarting them, those that respond first."""
+    former = {node.name for node in plan.nodes if node.was_in_ring}
+    # A restart does not help the nodes that lack quorum only because others are down.
+    is_depleted = not _is_split(ring) and any(view.name in former and not view.running for view in ring.nodes)
+    views = sorted(ring.nodes, key=lambda view: not view.is_responding)
+    return [view.name for view in views if ring.may_be_member(view.name) or (is_depleted and view.is_responding)]
+
+
+def _is_split(ring: Ring) -> bool:
+    return len({frozenset(view.members) for view in ring.nodes if view.is_responding and view.members}) > 1
 
 
 def reload_back_costs_quorum(plan: Plan, ring: Ring) -> bool:
