@@ -127,3 +127,9 @@ def test_rollback_reloads_a_member_that_only_lacks_quorum() -> None:
     run = run_safely("promotable/link/killed@map#1,colleague-stops:node2@between,colleague-stops:node3@between/undo")
     assert run.workstation.invocations[1].outcome["result"] == "undone"
     assert run.cluster.nodes["node1"].units[COROSYNC] < run.workstation.invocations[0].began
+
+
+def test_rollback_restarts_a_node_that_has_booted_with_the_new_key() -> None:
+    run = run_safely("corosync/key/killed@after-commit#3,node-crashes:node3@between/undo")
+    assert run.workstation.invocations[1].plans[0].impact.started == ("node3",)
+    assert len(run.cluster.nodes["node3"].members) == 3

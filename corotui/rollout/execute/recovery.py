@@ -63,6 +63,7 @@ from corotui.rollout.plan.recovery import (
     refuse_package_rollback,
     refuse_stopped_reloads,
     rollback_impact,
+    stranded_nodes,
 )
 from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.proxmox.completion import with_proxmox
@@ -100,11 +101,13 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         observed[f"the state of {name}"] = (snapshot.sums, snapshot.running)
     status = stack_of(snapshots).status
     is_held = ends_maintenance and (status is None or status.maintenance)
+    stranded = stranded_nodes(plan, ring) if action is RecoveryAction.ROLL_BACK else frozenset()
+    touched = nodes_to_restore(entries) | stranded
 
     def remaining(*, is_unmanaged: bool) -> RemainingWork:
         if action is RecoveryAction.FINISH:
             return finishing_impact(plan, finished_nodes(entries, START), ring, snapshots, is_unmanaged=is_unmanaged)
-        return rollback_impact(plan, nodes_to_restore(entries), previous, ring, snapshots, is_unmanaged=is_unmanaged)
+        return rollback_impact(plan, touched, previous, ring, snapshots, is_unmanaged=is_unmanaged)
 
     work = remaining(is_unmanaged=is_held)
     can_detach = status is not None and status.can_detach
@@ -140,6 +143,7 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         ends_maintenance=is_held,
         sets_maintenance=sets_maintenance,
         failed_resources=failed,
+        stranded=stranded,
         assumed=assumed,
     )
 
@@ -283,6 +287,8 @@ async def _run_recovery(run: RolloutRun, recovery: RecoveryPlan) -> Outcome:
         run.note(f"{title} was interrupted after its commit began. Finishing it now.")
         return await run_from_commit(run)
     run.note(f"Rolling back the interrupted change ({title}).")
+    for name in sorted(recovery.stranded):
+        run.journal.add_entries(run.run_id, UNDO, ProgressState.FAILED, (name,), "is cut off from the other nodes")
     undone, remaining = await roll_back(run)
     advice = f"{rollback_advice(remaining)} If the problem cannot be fixed, run `corotui recover --forget`."
     for error in remaining.errors.values():

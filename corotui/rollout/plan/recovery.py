@@ -74,6 +74,8 @@ class RecoveryPlan:
     """True if the change's maintenance mode has ended, and is set again for the remaining restarts."""
     failed_resources: tuple[str, ...] = ()
     """The resources that have lost an instance in the change's maintenance mode, which halts the remaining restarts."""
+    stranded: frozenset[str] = frozenset()
+    """The nodes that the rollback restarts, whether or not the change has restarted them."""
     assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
     """The state that the cluster is compared with during the recovery."""
     everyday_action: ActionPlan | None = None
@@ -197,6 +199,14 @@ def reloadable_nodes(plan: Plan, ring: Ring) -> list[str]:
     is_depleted = not _is_split(ring) and any(view.name in former and not view.running for view in ring.nodes)
     views = sorted(ring.nodes, key=lambda view: not view.is_responding)
     return [view.name for view in views if ring.may_be_member(view.name) or (is_depleted and view.is_responding)]
+
+
+def stranded_nodes(plan: Plan, ring: Ring) -> frozenset[str]:
+    """Return the members that a rollback must restart because they are cut off. They may have booted with new files."""
+    if not _is_split(ring):
+        return frozenset()
+    changed = [node.name for node in plan.nodes if node.rejoins and plan.changed_files(node)]
+    return frozenset(name for name in changed if not ring.may_be_member(name))
 
 
 def _is_split(ring: Ring) -> bool:
