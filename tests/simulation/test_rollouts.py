@@ -133,3 +133,9 @@ def test_rollback_restarts_a_node_that_has_booted_with_the_new_key() -> None:
     run = run_safely("corosync/key/killed@after-commit#3,node-crashes:node3@between/undo")
     assert run.workstation.invocations[1].plans[0].impact.started == ("node3",)
     assert len(run.cluster.nodes["node3"].members) == 3
+
+
+def test_recovery_ends_maintenance_mode_to_start_a_service_that_it_could_not_see() -> None:
+    run = run_safely("promotable/key/killed@!#1,node-crashes:node1@between/undo")
+    assert len(run.workstation.invocations) == 2
+    assert not run.cluster.down_since

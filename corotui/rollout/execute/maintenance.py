@@ -18,7 +18,7 @@ from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
 from corotui.pacemaker.commands import maintenance_command
-from corotui.pacemaker.graph import Action
+from corotui.pacemaker.graph import Action, ActionKind
 from corotui.pacemaker.query import fetch_pacemaker
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import MAINTENANCE_OFF, Pacemaker, PacemakerStatus
@@ -31,6 +31,7 @@ from corotui.rollout.execute.settling import AttributeWait, Observation, observa
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import Expectation, unannounced_actions
 from corotui.rollout.history.journal import RESOURCES
+from corotui.rollout.impact import ServiceEffect
 from corotui.rollout.impact_text import describe_actions
 from corotui.ssh.fanout import NodeResults, attempts, on_each
 
@@ -214,7 +215,7 @@ async def _wait_until_safe(run: RolloutRun, accepted: Collection[Action]) -> Hol
             continue
         unannounced = unannounced_actions(observation.simulation, run.plan.impact, expectation)
         unplanned = await _beyond_recovery(run, [action for action in unannounced if action not in accepted])
-        if not unplanned:
+        if not unplanned or (is_settled and _only_starts_unknown_services(run, unplanned)):
             return None
         if not observation.missing and not any(action.interrupts for action in unplanned):
             break  # a resource is down, and waiting would only prolong its downtime
@@ -230,6 +231,17 @@ async def _wait_until_safe(run: RolloutRun, accepted: Collection[Action]) -> Hol
             next_step=f"To let Pacemaker recover now, run `{MAINTENANCE_OFF}` on a member. Otherwise: {hold.next_step}",
         )
     return hold
+
+
+def _only_starts_unknown_services(run: RolloutRun, actions: Sequence[Action]) -> bool:
+    """True if the actions only bring up services, which a recovery could not predict while Pacemaker was stopped."""
+    supervisor = run.supervisor
+    if supervisor.nodes_with(DeviationKind.NODE_LOST):
+        return False  # the resources may still run there
+    was_unknown = any(service.effect is ServiceEffect.UNKNOWN for service in run.plan.impact.services)
+    down = {outage.name for outage in supervisor.downtime.ongoing}
+    harmless = (ActionKind.START, ActionKind.PROMOTE)
+    return was_unknown and all(action.kind in harmless or action.resource in down for action in actions)
 
 
 async def _beyond_recovery(run: RolloutRun, actions: Sequence[Action]) -> tuple[Action, ...]:
