@@ -137,5 +137,10 @@ def test_rollback_restarts_a_node_that_has_booted_with_the_new_key() -> None:
 
 def test_recovery_ends_maintenance_mode_to_start_a_service_that_it_could_not_see() -> None:
     run = run_safely("promotable/key/killed@!#1,node-crashes:node1@between/undo")
-    assert len(run.workstation.invocations) == 2
+    assert [item.code for item in run.workstation.invocations[1:] if item.plans] == [0]
     assert not run.cluster.down_since
+
+
+def test_rollback_restarts_a_booted_node_that_has_won_quorum_with_the_new_key() -> None:
+    run = run_safely("pair/key/killed@after-commit#2,node-dies:node1@between/undo")
+    assert len(run.cluster.nodes["node1"].members) == 2

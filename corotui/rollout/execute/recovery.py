@@ -101,7 +101,9 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         observed[f"the state of {name}"] = (snapshot.sums, snapshot.running)
     status = stack_of(snapshots).status
     is_held = ends_maintenance and (status is None or status.maintenance)
-    stranded = stranded_nodes(plan, ring) if action is RecoveryAction.ROLL_BACK else frozenset()
+    booted = {name for name, snapshot in snapshots.items() if (snapshot.started or 0) > record.began}
+    booted -= finished_nodes(entries, UNDO)
+    stranded = stranded_nodes(plan, ring, booted) if action is RecoveryAction.ROLL_BACK else frozenset()
     touched = nodes_to_restore(entries) | stranded
 
     def remaining(*, is_unmanaged: bool) -> RemainingWork:

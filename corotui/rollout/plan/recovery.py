@@ -201,12 +201,12 @@ def reloadable_nodes(plan: Plan, ring: Ring) -> list[str]:
     return [view.name for view in views if ring.may_be_member(view.name) or (is_depleted and view.is_responding)]
 
 
-def stranded_nodes(plan: Plan, ring: Ring) -> frozenset[str]:
-    """Return the members that a rollback must restart because they are cut off. They may have booted with new files."""
+def stranded_nodes(plan: Plan, ring: Ring, booted: Collection[str]) -> frozenset[str]:
+    """Return the members that a rollback must restart to end a split. `booted` may have loaded the new files."""
     if not _is_split(ring):
         return frozenset()
     changed = [node.name for node in plan.nodes if node.rejoins and plan.changed_files(node)]
-    return frozenset(name for name in changed if not ring.may_be_member(name))
+    return frozenset(name for name in changed if name in booted or not ring.may_be_member(name))
 
 
 def _is_split(ring: Ring) -> bool:
