@@ -144,3 +144,7 @@ def test_recovery_ends_maintenance_mode_to_start_a_service_that_it_could_not_see
 def test_rollback_restarts_a_booted_node_that_has_won_quorum_with_the_new_key() -> None:
     run = run_safely("pair/key/killed@after-commit#2,node-dies:node1@between/undo")
     assert len(run.cluster.nodes["node1"].members) == 2
+
+
+def test_removal_is_not_rolled_back_while_the_votes_are_unknown() -> None:
+    assert not run_safely("corosync/member-remove/node-dies:node2@map#1,queries-fail@map#1").cluster.harms

@@ -284,7 +284,7 @@ async def _roll_back_failure(run: RolloutRun, failed: Outcome) -> Outcome:
     """Roll back a failed change, and return an outcome that describes the failure and the rollback."""
     if reload_back_costs_quorum(run.plan, await query_cluster(run)):
         run.end(RunState.OPEN)
-        what = f"{failed.what} The change was not rolled back, because the cluster would lose quorum."
+        what = f"{failed.what} The change was not rolled back, because the cluster could lose quorum."
         return replace(failed, what=what, next_step=f"Bring the missing members back. {RECOVER}")
     run.note(f"{failed.what} Rolling back.")
     run.ignore_stop_requests()  # an earlier stop request must not cut the rollback short

@@ -216,13 +216,16 @@ def _is_split(ring: Ring) -> bool:
 def reload_back_costs_quorum(plan: Plan, ring: Ring) -> bool:
     """True if a reloaded member is missing, and the others may lose quorum on the way back to the previous votes."""
     reloaded = [node.name for node in plan.nodes if node.service_action is ServiceAction.RELOAD]
-    if not ring.quorate or set(reloaded) <= set(ring.members):
+    removed = len(plan.members.leaving) + len(plan.members.dead)
+    if set(reloaded) <= set(ring.members):
         return False
+    if not ring.quorate:
+        is_unknown = any(view.running and ring.may_be_member(view.name) for view in ring.nodes)
+        return is_unknown and bool(removed)
     if not forecast_stop(ring, [node.name for node in plan.nodes if not node.was_in_ring]).keeps_quorum:
         return True
     if has_device(plan.current_conf) and not has_device(plan.conf):
         return True  # its votes are expected again before it runs
-    removed = len(plan.members.leaving) + len(plan.members.dead)
     if not removed:
         return False
     for view in ring.nodes:
