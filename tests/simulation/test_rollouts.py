@@ -148,3 +148,7 @@ def test_rollback_restarts_a_booted_node_that_has_won_quorum_with_the_new_key() 
 
 def test_removal_is_not_rolled_back_while_the_votes_are_unknown() -> None:
     assert not run_safely("corosync/member-remove/node-dies:node2@map#1,queries-fail@map#1").cluster.harms
+
+
+def test_maintenance_mode_stays_on_for_a_stopped_node_that_pacemaker_has_not_seen() -> None:
+    assert run_safely("pair/reconfigure/colleague-stops:node2@check-resource#7").cluster.nodes["node2"].boots == 0

@@ -150,7 +150,12 @@ class Supervisor:
         """Return the lost nodes that were stopped cleanly in maintenance mode. Their resources keep running."""
         if not sample.state.maintenance:
             return set()
-        stopped = {self.assumed.own_name(node.name) for node in sample.state.members if node.state == "offline"}
+        stopped = set()
+        for node in sample.state.members:
+            # After a restart of all other nodes, Pacemaker has forgotten that the stop was clean.
+            has_failed = node.unclean and bool(sample.cib.history.probed.get(node.name))
+            if not node.online and not node.pending and not has_failed:
+                stopped.add(self.assumed.own_name(node.name))
         return (stopped & self._alive) - self.nodes_with(DeviationKind.NODE_UNREACHABLE)
 
     def has(self, kind: DeviationKind) -> bool:
