@@ -16,27 +16,25 @@ import hashlib
 import json
 import os
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, closing
 from functools import partial
+from multiprocessing import Pipe
 from pathlib import Path
 from queue import SimpleQueue
 from typing import Any
 
-import pytest
-
 from tests.bench.mutants import CHECKS, Mutant, functions, generated_sample, module_paths, without_check
+from tests.support.simulation import memory
 
 ROOT = Path(__file__).parents[2]
 TEST_FOLDERS = ("cli", "failover", "pacemaker", "released", "rollout", "simulation", "stack", "workflow")
 """No test in these folders boots a node. Those with the mark `nodes` only run programs from the practice images."""
-_NORMAL_ENDS = (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED)
 
 Json = dict[str, Any]
 
@@ -54,31 +52,46 @@ def copy_checkout(copy: Path) -> Path:
     return copy
 
 
-def run_pytest(
-    copy: Path, arguments: Sequence[str], *, order: Sequence[str] = (), traced: Sequence[str] = (), limit: float = 7200
-) -> Json:
-    """Return the results of `mutation_runner`. Raises PytestError and subprocess.TimeoutExpired."""
-    exchange = copy.with_suffix(".json")
-    log = copy.with_suffix(".log")
-    arguments = [f"--basetemp={copy}.tmp", *arguments]
-    exchange.write_text(json.dumps({"arguments": arguments, "order": order, "traced": traced}))
-    environment = {**os.environ, "PYTHONHASHSEED": "0", "PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": ""}
-    environment["PYTHONPATH"] = os.pathsep.join(filter(None, (str(copy), os.environ.get("PYTHONPATH"))))
-    words = [sys.executable, "-m", "tests.bench.mutation_runner", exchange]
-    with log.open("w") as output:
-        process = subprocess.Popen(
-            words, cwd=copy, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output, process_group=0
-        )
-    try:
-        code = process.wait(limit)
-    finally:
-        with suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
-        process.wait()
-    results = json.loads(exchange.read_text())
-    if code not in _NORMAL_ENDS or "failed" not in results:
-        raise PytestError(log.read_text()[-2000:])
-    return results
+class Copy:
+    """A copy of the checkout, and the `mutation_runner` that has collected its tests."""
+
+    def __init__(self, root: Path, files: Sequence[str], cache: Path) -> None:
+        self.root = root
+        self._log = root.with_suffix(".log")
+        self._connection, other = Pipe()
+        environment = {memory.FILE_VARIABLE: str(cache.resolve() / "simulation.db"), **os.environ}
+        environment |= {"PYTHONHASHSEED": "0", "PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": ""}
+        environment["TMPDIR"] = str(root.parent)  # forked processes remove no temporary files
+        environment["PYTHONPATH"] = os.pathsep.join(filter(None, (str(root), os.environ.get("PYTHONPATH"))))
+        runner = [sys.executable, "-m", "tests.bench.mutation_runner", str(other.fileno())]
+        words = [*runner, f"--basetemp={root}.tmp", *files]
+        with other, self._log.open("w") as log:
+            self._process = subprocess.Popen(
+                words, cwd=root, env=environment, stdout=log, stderr=log, pass_fds=[other.fileno()]
+            )
+
+    def run(self, tests: Sequence[str], limit: float, **request: object) -> Json:
+        """Return the results of these tests or test files. Raises PytestError and TimeoutError."""
+        try:
+            self._connection.send({"tests": tests, "limit": limit, **request})
+            results = self._connection.recv()
+        except (EOFError, ConnectionError):
+            results = {"problem": "error"}
+        if results.get("problem") == "timeout":
+            raise TimeoutError
+        if "problem" in results:
+            raise PytestError(self._log.read_text()[-2000:])
+        return results
+
+    def write(self, name: str, source: str) -> None:
+        path = self.root / name
+        path.write_text(source)
+        for compiled in path.parent.glob(f"__pycache__/{path.stem}.*"):  # Python compares only the size and the second
+            compiled.unlink()
+
+    def close(self) -> None:
+        self._connection.close()
+        self._process.wait()
 
 
 def digest(text: str) -> str:
@@ -93,20 +106,20 @@ def function_spans(path: str, source: str) -> Iterator[tuple[str, str, range]]:
         yield f"{path}:{name}", digest(text), range(node.lineno, node.end_lineno + 1)
 
 
-def measure_coverage(cache: Path, copy: Path, test_file: str) -> Json:
+def measure_coverage(cache: Path, copy: Copy, test_file: str) -> Json:
     """Return the tests of a file that run each line. Lines count from their function's start, so functions can move."""
-    paths = module_paths(copy)
-    saved = cache / f"{digest(repr((test_file, paths, (copy / test_file).read_text())))}.json"
+    paths = module_paths(copy.root)
+    saved = cache / f"{digest(repr((test_file, paths, (copy.root / test_file).read_text())))}.json"
     if saved.exists():
         return json.loads(saved.read_text())
     print(f"Measuring the coverage of {test_file}", file=sys.stderr)
-    results = run_pytest(copy, [test_file], traced=paths)
+    results = copy.run([test_file], 7200, traced=paths)
     passed = [(test, seconds) for test, seconds in results["seconds"].items() if test not in results["failed"]]
     numbers = {test: number for number, (test, _) in enumerate(passed)}
     covered = {}
     for path, by_line in results["lines"].items():
-        for name, version, span in function_spans(path, (copy / path).read_text()):
-            lines = [[numbers[test] for test in by_line.get(str(line), ()) if test in numbers] for line in span]
+        for name, version, span in function_spans(path, (copy.root / path).read_text()):
+            lines = [[numbers[test] for test in by_line.get(line, ()) if test in numbers] for line in span]
             if any(lines):
                 covered[name] = (version, lines)
     measured = {"tests": passed, "failed": results["failed"], "functions": covered}
@@ -115,9 +128,13 @@ def measure_coverage(cache: Path, copy: Path, test_file: str) -> Json:
     return measured
 
 
+def mutated_function(mutant: Mutant) -> tuple[str, str, range]:
+    return next(item for item in function_spans(mutant.path, mutant.original) if mutant.line in item[2])
+
+
 def covering_tests(coverage: Sequence[Json], mutant: Mutant) -> list[tuple[str, float]]:
     """Return the tests that run the mutated statement with their seconds, quickest first."""
-    name, version, span = next(item for item in function_spans(mutant.path, mutant.original) if mutant.line in item[2])
+    name, version, span = mutated_function(mutant)
     starts = [
         node.lineno for node in ast.walk(ast.parse(mutant.original)) if isinstance(node, ast.stmt | ast.ExceptHandler)
     ]
@@ -131,67 +148,39 @@ def covering_tests(coverage: Sequence[Json], mutant: Mutant) -> list[tuple[str, 
     return sorted(tests, key=lambda test: test[::-1])
 
 
-def batches(tests: Sequence[tuple[str, float]], budget: float) -> Iterator[dict[str, float]]:
-    """Yield growing batches until the budget is spent. Most mutants fail the first, which imports few test files."""
-    batch: dict[str, float] = {}
-    size = 8
-    for test, seconds in tests:
-        batch[test] = seconds
-        budget -= seconds
-        if budget <= 0:
-            break
-        if len(batch) == size:
-            yield batch
-            batch = {}
-            size *= 8
-    if batch:
-        yield batch
-
-
-@contextmanager
-def applied(copy: Path, mutant: Mutant) -> Iterator[None]:
-    path = copy / mutant.path
-
-    def write(source: str) -> None:
-        path.write_text(source)
-        for compiled in path.parent.glob(f"__pycache__/{path.stem}.*"):  # Python compares only the size and the second
-            compiled.unlink()
-
-    write(mutant.mutated)
-    try:
-        yield
-    finally:
-        write(mutant.original)
-
-
-def run_until_failure(copy: Path, tests: dict[str, float]) -> Json:
-    files = sorted({test.partition("::")[0] for test in tests})
-    return run_pytest(copy, ["-x", *files], order=list(tests), limit=90 + 4 * sum(tests.values()))
-
-
-def run_mutant(copy: Path, mutant: Mutant, tests: Sequence[tuple[str, float]], budget: float) -> Json:
+def run_mutant(copy: Copy, mutant: Mutant, tests: Sequence[tuple[str, float]], budget: float) -> Json:
     if not tests:
         return {"result": "uncovered"}
-    count = 0
-    for batch in batches(tests, budget):
-        with applied(copy, mutant):
-            results = run_until_failure(copy, batch)
-        count += len(results["seconds"])
-        if results["failed"]:
-            test = results["failed"][0]
-            if run_until_failure(copy, {test: batch[test]})["failed"]:
-                raise PytestError(f"{test} also fails without the mutation.")
-            return {"result": "caught", "by": test}
+    chosen = []
+    total = 0.0
+    for test, seconds in tests:
+        if total < budget:
+            chosen.append(test)
+            total += seconds
+    limit = 90 + 4 * total
+    function, _, _ = mutated_function(mutant)
+    copy.run([], limit)  # the runner must have imported the original
+    copy.write(mutant.path, mutant.mutated)
+    try:
+        results = copy.run(chosen, limit, mutated=function)
+    finally:
+        copy.write(mutant.path, mutant.original)
+    if results["failed"]:
+        test = results["failed"][0]
+        if copy.run([test], limit)["failed"]:
+            raise PytestError(f"{test} also fails without the mutation.")
+        return {"result": "caught", "by": test}
+    count = len(results["seconds"])
     return {"result": "survived" if count == len(tests) else "undecided", "tests_run": count}
 
 
-def evaluate(coverage: Sequence[Json], budget: float, copy: Path, mutant: Mutant) -> Json:
+def evaluate(coverage: Sequence[Json], budget: float, copy: Copy, mutant: Mutant) -> Json:
     tests = covering_tests(coverage, mutant)
     row = {"name": mutant.name, "line": mutant.line, "covering_tests": len(tests)}
     try:
         ast.parse(mutant.mutated)
         row |= run_mutant(copy, mutant, tests, budget)
-    except subprocess.TimeoutExpired:
+    except TimeoutError:
         row["result"] = "timeout"
     except (PytestError, SyntaxError) as error:
         row |= {"result": "error", "error": str(error)}
@@ -201,9 +190,9 @@ def evaluate(coverage: Sequence[Json], budget: float, copy: Path, mutant: Mutant
     return row
 
 
-def on_copies(copies: Sequence[Path], work: Callable[[Path, Any], Json], items: Sequence[Any]) -> list[Json]:
+def on_copies(copies: Sequence[Copy], work: Callable[[Copy, Any], Json], items: Sequence[Any]) -> list[Json]:
     """Process the items in parallel, each in a copy that no other item is using."""
-    idle: SimpleQueue[Path] = SimpleQueue()
+    idle: SimpleQueue[Copy] = SimpleQueue()
     for copy in copies:
         idle.put(copy)
 
@@ -244,9 +233,9 @@ def parse_arguments() -> argparse.Namespace:
 def main() -> None:
     args = parse_arguments()
     args.cache.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="mutations-") as folder:
+    with tempfile.TemporaryDirectory(prefix="mutations-") as folder, ExitStack() as stack:
         root = copy_checkout(Path(folder, "0"))
-        copies = [root, *(shutil.copytree(root, Path(folder, str(job))) for job in range(1, args.jobs))]
+        roots = [root, *(shutil.copytree(root, Path(folder, str(job))) for job in range(1, args.jobs))]
         paths = [path for path in module_paths(root) if path.startswith(tuple(args.modules))]
         generated, population = generated_sample(root, paths, args.sample, args.seed)
         mutants = [*(without_check(root, name) for name in args.checks), *generated]
@@ -255,6 +244,7 @@ def main() -> None:
             mutants = [by_name[name] for name in args.only]
         found = [path.relative_to(root) for name in TEST_FOLDERS for path in root.glob(f"tests/{name}/**/test_*.py")]
         files = sorted(path for path in map(str, found) if path.startswith(tuple(args.tests)))
+        copies = [stack.enter_context(closing(Copy(path, files, args.cache))) for path in roots]
         coverage = on_copies(copies, partial(measure_coverage, args.cache), files)
         rows = on_copies(copies, partial(evaluate, coverage, args.budget), mutants)
     report = {
