@@ -133,6 +133,10 @@ class Driver:
     def events(self, kind: str) -> list[dict]:
         return [document for document in self.last.documents if document.get("event") == kind]
 
+    def steps(self, state: str) -> list[str]:
+        """Return the steps of the last command that have reached this state."""
+        return [event["step"] for event in self.events("step-changed") if event["state"] == state]
+
     def nodes_that_ran(self, line: str) -> list[str]:
         return [node for node, called in self.calls if called == line]
 
