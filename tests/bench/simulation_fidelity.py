@@ -80,7 +80,12 @@ def _cib_leftovers(cib: ET.Element) -> list[str]:
 
 
 def _services(cluster: SimulatedCluster) -> dict:
+    operations: dict[str, list[str]] = {}
+    for node, resource, task, code in cluster.operations:
+        if resource not in cluster.cib.devices():
+            operations.setdefault(f"{resource} on {node}", []).append(f"{task}: {code}")
     return {
+        "operations": operations,
         "interruptions": Counter(harm.subject for _, harm in cluster.harms if harm.kind == INTERRUPTION),
         "placement": {
             f"{resource} on {node.name}": role
@@ -115,6 +120,8 @@ def _replay(operations: list[list[str]], cluster: SimulatedCluster) -> None:
     """Apply the agents' log to a cluster whose clock stands still, so that both sides count an interruption alike."""
     for _, name, resource, task, code in operations:
         node = cluster.nodes[name]
+        if code != "begins" and task not in ("crash", "fence"):
+            cluster.operations.append((name, resource, task, int(code)))
         if resource == "-":
             node.roles.clear()
         elif code == "begins" and task in ("stop", "demote"):

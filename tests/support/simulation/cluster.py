@@ -42,6 +42,8 @@ class SimulatedCluster:
         self.harms: list[tuple[float, Harm]] = []
         self.disturbed_at: list[float] = []
         self.trace: list[tuple[float, str]] = []
+        self.operations: list[tuple[str, str, str, int]] = []
+        """The node, resource, task and exit code of each finished operation other than a monitor."""
         self._rings = 0
         self._is_quorate = False
 
@@ -50,7 +52,7 @@ class SimulatedCluster:
         return pickle.dumps(self)
 
     def __getstate__(self) -> dict:
-        return vars(self) | {"trace": [], "harms": []}
+        return vars(self) | {"trace": [], "harms": [], "operations": []}
 
     def log(self, text: str) -> None:
         self.trace.append((self.clock.now, text))

@@ -210,6 +210,8 @@ class Controller:
     def _run_agent(self, action: Action, *, fails: bool) -> int:
         before = [record.permanent | record.transient for record in self.cib.nodes.values()]
         code = run_agent(action, self._cluster.nodes, self.cib, fails=fails)
+        if action.task != "monitor":
+            self._cluster.operations.append((action.node, action.resource, action.task, code))
         if before != [record.permanent | record.transient for record in self.cib.nodes.values()]:
             self.abort()
         return code
