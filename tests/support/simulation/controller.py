@@ -188,10 +188,19 @@ class Controller:
         self._clock.later(seconds, self._finish_operation, action, self._clock.now, fails)
 
     def _finish_operation(self, action: Action, began: float, fails: bool) -> None:
-        if self._running.get(action) != began or not self.has_joined(self._cluster.nodes[action.node]):
+        if self._is_running(action, began):
+            self._report_result(action, began, self._run_agent(action, fails=fails))
+
+    def _is_running(self, action: Action, began: float) -> bool:
+        return self._running.get(action) == began and self.has_joined(self._cluster.nodes[action.node])
+
+    def _report_result(self, action: Action, began: float, code: int) -> None:
+        if not self._is_running(action, began):
+            return
+        if self._cluster.undetected:
+            self._clock.later(0.25, self._report_result, action, began, code)
             return
         del self._running[action]
-        code = self._run_agent(action, fails=fails)
         self._record(action, code)
         self._done.add(action.number)
         if action.interval:

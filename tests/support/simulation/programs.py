@@ -72,6 +72,9 @@ class Job:
     def _call(self, program: str, *words: str) -> Step:
         if program in _PACEMAKER_TOOLS and PACEMAKER not in self._node.units:
             return NOT_CONNECTED
+        is_cib_update = program in ("cibadmin", "crm_attribute") and _options(words).get("--lifetime") != "reboot"
+        if is_cib_update and self._cluster.undetected:  # the update waits for corosync's new membership
+            return partial(self._call, program, *words)
         return getattr(self, f"_{program.replace('-', '_')}")(*words)
 
     def _systemctl(self, action: str, *units: str) -> Step:
