@@ -1,6 +1,8 @@
 """Run scenarios both in the simulation and on Debian 12 practice nodes, and print the differences. Needs root.
 
 The state of the practice nodes comes from a log of their agents, their boot IDs and the CIB, and never from corotui.
+A real disturbance strikes about a second later than a simulated one, so a race with Pacemaker can end differently.
+Before you correct the model, simulate the disturbance at the next request.
 """
 
 from __future__ import annotations
