@@ -66,7 +66,7 @@ def restart_database(driver: Driver) -> None:
 
 
 def fail_fence_device(driver: Driver) -> None:
-    driver.cluster.pacemaker.faults.append(AgentFault("start", "", is_lasting=True, resource="pdu"))
+    driver.cluster.pacemaker.faults.append(AgentFault("start", ""))
     device = '<primitive id="pdu" class="stonith" type="fence_ipmilan"/>'
     driver.as_colleague("cibadmin", "--create", "--scope=resources", "--xml-text", device)
     driver.settle()

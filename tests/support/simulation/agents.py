@@ -21,13 +21,13 @@ class AgentFault:
     is_lasting: bool = False
     is_slow: bool = False
     resource: str = ""
-    """Empty until the fault has struck. A fence device is affected only if a lasting fault names it."""
+    """Empty until the fault has struck."""
 
     def strikes(self, action: Action) -> bool:
         is_probe = action.task == "monitor" and not action.interval
         if action.task != self.task or is_probe or self.node not in ("", action.node):
             return False
-        if ("class", "stonith") in action.agent and not self.resource:
+        if ("class", "stonith") in action.agent and action.task == "stop":  # that stop runs no agent
             return False
         if self.resource and (not self.is_lasting or self.resource != action.resource):
             return False
