@@ -24,7 +24,7 @@ from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.returning import ReturningNode
 from corotui.rollout.reboot.scores import Probation
 from corotui.rollout.reboot.system import BootState
-from corotui.rollout.reboot.takeover import fail_counts, stuck_services
+from corotui.rollout.reboot.takeover import stuck_services
 from corotui.ssh.fanout import on_each
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
@@ -76,7 +76,7 @@ class Restoration:
             if sample is None:
                 return ""
             if known is None:
-                known = fail_counts(sample)
+                known = sample.cib.config.instance_fail_counts
             if not sample.state.pending_fencing and stuck_services(sample, moved, known):
                 return ""  # the target may be able to run them
             return BUSY if sample.state.in_transition else ""

@@ -165,6 +165,15 @@ class Cib:
         """Return a resource's configuration. A resource that Pacemaker creates itself has the defaults."""
         return self.resources.get(resource) or ResourceConfig()
 
+    @property
+    def instance_fail_counts(self) -> dict[tuple[str, str], int]:
+        """The fail count of each pair of a resource and a node that has one."""
+        counts = {}
+        for resource, by_node in self.fail_counts.items():
+            for node, count in by_node.items():
+                counts[resource, node] = count
+        return counts
+
     def promotion_score(self, resource: str, node: str) -> int | None:
         """Return the promotion score that a resource's agent has set on a node, or None if it has set none.
 

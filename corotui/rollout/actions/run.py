@@ -281,7 +281,7 @@ class ActionRun:
         now = await observe_first(self._supervisor.shells, self._nodes, scenario)
         self._is_blind = now is None
         if now is not None:
-            self._watch_target(Sample(now.simulation.before, now.cib))
+            self._watch_target(now.sample)
         return now
 
     async def _until_idle(self, step: ActionStep) -> tuple[Difference, ...]:

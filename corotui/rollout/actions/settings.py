@@ -156,8 +156,7 @@ def _failed_instances(subjects: Subjects) -> set[tuple[str, str]]:
     failed = {(failure.resource, failure.node) for failure in subjects.state.failures}
     online = {node.name for node in subjects.state.nodes if node.online}
     failed |= {(failure.resource, failure.node) for failure in config.failures if failure.node in online}
-    for resource, counts in config.fail_counts.items():
-        failed |= {(resource, node) for node, count in counts.items() if count}
+    failed |= {instance for instance, count in config.instance_fail_counts.items() if count}
     return failed
 
 

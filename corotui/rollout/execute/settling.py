@@ -15,6 +15,7 @@ from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulation, simulate
+from corotui.rollout.deviations import Sample
 from corotui.rollout.execute.deadline import ProgressDeadline
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.waits import HaltedError, Waits
@@ -39,6 +40,11 @@ class Observation:
     simulation: Simulation
     missing: tuple[NodeAttribute, ...]
     """The transient attributes that have not returned since the restart."""
+
+    @property
+    def sample(self) -> Sample:
+        """The current state, without the prediction."""
+        return Sample(self.simulation.before, self.cib)
 
     @property
     def is_busy(self) -> bool:

@@ -46,8 +46,7 @@ def known_failures(stack: Stack, status: Pacemaker) -> dict[Instance, int]:
     counts = {(failure.resource, failure.node): 0 for failure in status.failures}
     if stack.cib is not None:
         counts |= {(failure.resource, failure.node): 0 for failure in stack.cib.failures}
-        for resource, by_node in stack.cib.fail_counts.items():
-            counts |= {(resource, node): count for node, count in by_node.items()}
+        counts |= stack.cib.instance_fail_counts
     return counts
 
 

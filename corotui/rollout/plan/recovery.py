@@ -214,7 +214,7 @@ def _is_split(ring: Ring) -> bool:
 
 
 def reload_back_costs_quorum(plan: Plan, ring: Ring) -> bool:
-    """True if a reloaded member is missing, and the others may lose quorum on the way back to the previous votes."""
+    """True if a reloaded member is missing, and the others may lose quorum while the previous votes are restored."""
     reloaded = [node.name for node in plan.nodes if node.service_action is ServiceAction.RELOAD]
     removed = len(plan.members.leaving) + len(plan.members.dead)
     if set(reloaded) <= set(ring.members):

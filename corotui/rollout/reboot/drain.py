@@ -23,7 +23,6 @@ from corotui.pacemaker.graph import ActionKind
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.actions.run import AGENT_LIMIT
-from corotui.rollout.deviations import Sample
 from corotui.rollout.execute.settling import ATTRIBUTE_LIMIT, IDLE_LIMIT, Observation, observe_first
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import NodePlan
@@ -119,7 +118,7 @@ class StandbyDrain:
     async def _observe(self, scenario: Scenario) -> Observation | None:
         self._last = await observe_first(self._run.access.shells, self._nodes, scenario)
         if self._last is not None:
-            self._run.seen = Sample(self._last.simulation.before, self._last.cib)
+            self._run.seen = self._last.sample
         return self._last
 
     async def has_ended(self) -> bool:
@@ -206,10 +205,9 @@ class StandbyDrain:
         supervisor = self._run.supervisor
         if present is None:
             return []
-        sample = Sample(present.simulation.before, present.cib)
         # Unless something has failed, a service without actions may be waiting for its agent to elect a primary.
         actions = present.simulation.actions if supervisor.is_disturbed else None
-        return stuck_services(sample, self._run.record.moving, supervisor.assumed.fail_counts, actions)
+        return stuck_services(present.sample, self._run.record.moving, supervisor.assumed.fail_counts, actions)
 
     async def _has_failed(self) -> bool:
         """True if something has failed and Pacemaker has finished its reaction."""

@@ -185,7 +185,7 @@ def _new_outages(record: RebootRecord, situation: Situation) -> list[HealthProbl
     current = record.current
     stack = stack_of(situation.inputs.snapshots)
     if current is None or not current.is_stopped or current.rebooted_from or current.after is not None:
-        return []  # the drain checks the services, or the node is already on its way back
+        return []  # the drain checks the services, or the reboot has already begun
     if stack.status is None or stack.cib is None:
         return []
     planned = {move.service for move in record.remaining[0].leaving if not move.targets}

@@ -14,15 +14,6 @@ _LOOP = 2
 """The number of new failures of one instance that count as a loop. The first retry often succeeds."""
 
 
-def fail_counts(sample: Sample) -> dict[Instance, int]:
-    """Return the fail count of each instance that has one."""
-    counts = {}
-    for resource, by_node in sample.cib.config.fail_counts.items():
-        for node, count in by_node.items():
-            counts[resource, node] = count
-    return counts
-
-
 def stuck_services(
     sample: Sample, moved: Collection[str], known: Mapping[Instance, int], actions: Sequence[Action] | None = None
 ) -> list[str]:
