@@ -74,7 +74,7 @@ while IFS= read -r -t {LEASE} line && [ -n "$line" ]; do
     fi
     held=yes
     announce begin
-    save "${{line#* }}" && echo held ;;
+    if save "${{line#* }}"; then echo held; else echo "error cannot write $dir/holder"; fi ;;
   "hold "*) [ -n "$held" ] && save "${{line#hold }}"; echo held ;;
   esac
 done

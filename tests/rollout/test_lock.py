@@ -173,6 +173,13 @@ async def test_unwritable_lock_file_fails_locking(machines: Machines, file: str)
             pytest.fail("the change continued without the lock")
 
 
+async def test_silent_failure_to_write_the_holder_file_names_the_file(machines: Machines) -> None:
+    machines["node2"].install("mv", "exit 1")
+    with pytest.raises(WorkError, match=r"node2: .*/holder"):
+        async with lock_nodes(Shells(machines), HOLDER):
+            pytest.fail("the change continued without the lock")
+
+
 async def test_apply_is_refused_while_nodes_are_locked_from_another_cluster_directory(
     machines: Machines, other: Directory
 ) -> None:

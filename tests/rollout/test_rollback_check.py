@@ -71,7 +71,7 @@ async def test_node_that_differs_after_the_rollback_keeps_the_change_open(
     monkeypatch.setattr(rollback_check, "SETTLE_LIMIT", 0.0)
     versions = RunningVersions(running)
     plan = await running.plan(RELOADED)
-    running["node3"].install("mv", "exit 1")
+    running["node3"].install("mv", f'case "$*" in *corosync.conf*) exit 1; esac; exec {shutil.which("mv")} "$@"')
     disturbed = running["node2"]
     with pytest.raises(WorkError) as caught:
         await running.apply(plan, at(partial(disturb, disturbed), "undo", state=ProgressState.DONE, node=None))
