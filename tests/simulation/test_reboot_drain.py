@@ -42,3 +42,13 @@ def test_standby_stays_if_its_end_would_cause_an_unannounced_switchover(start: S
     driver.at("colleague-moves:node2", request="after-stop")
     driver.accept("reboot node2", code=1)
     assert (driver.cluster.harms, driver.standbys, driver.is_interrupted) == ([], ["node2"], True)
+
+
+@pytest.mark.parametrize("kind", ["node-dies", "colleague-stops"])
+def test_drain_ends_as_soon_as_the_only_other_node_is_gone(start: Start, kind: str) -> None:
+    driver = start("pair")
+    driver.at(f"{kind}:node2", request="after-crm_attribute")
+    outcome = driver.accept("reboot node1", code=1)
+    assert "node-lost" in [deviation["kind"] for deviation in outcome["deviations"]]
+    assert driver.cluster.hosts("db") == ["node1"]
+    assert driver.cluster.up_since["db"] - driver.cluster.disturbed_at[0] < 45

@@ -335,9 +335,10 @@ class Supervisor:
             if sample is None and comparable:
                 sample = await self._sample_started_nodes()
             if sample is None and comparable:
-                # A node that is shutting down may be the only one that can still show what blocks it.
-                comparable = []
+                # The node that the change is taking down may be the only one left.
                 sample = await self._witnesses.sample([name for name in self._pacemaker_nodes if name in self.away])
+                if sample is None or not self._is_complete_view(sample):
+                    comparable = []
             if sample is None or phase != self._phase:
                 return None
             self._actions.report_pending(sample)
@@ -345,6 +346,13 @@ class Supervisor:
                 self._compare(sample)
             await self._detect_blocked_shutdown(sample)
             return sample if comparable else None
+
+    def _is_complete_view(self, sample: Sample) -> bool:
+        """True if the node that has responded has quorum, and is neither joining nor leaving."""
+        state = sample.state
+        name = self.assumed.pacemaker_names.get(state.asked)
+        is_staying = any(node.name == name and node.online and not node.shutting_down for node in state.members)
+        return state.quorate and is_staying and name not in state.unprobed
 
     async def _sample_started_nodes(self) -> Sample | None:
         """Query the nodes that the change starts. A new node's view counts only after it has left its own cluster."""
