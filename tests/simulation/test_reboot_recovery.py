@@ -81,3 +81,25 @@ def test_recovery_of_a_stopped_node_is_refused_only_if_its_start_cannot_be_simul
     driver.plan("recover", code=code)
     if not is_readable:
         driver.plan("recover", "--allow-finding", "fencing-unknown")
+
+
+@pytest.mark.parametrize("layout", ["pair", "promotable"])
+def test_drained_node_is_not_rebooted_after_another_node_has_stopped(start: Start, layout: str) -> None:
+    driver = start(layout)
+    driver.at("killed", step="drain", state="done")
+    driver.accept("reboot node1", code=KILLED)
+    driver.disturb("colleague-stops:node2")
+    driver.settle()
+    assert driver.refusal_codes("recover") == ["degraded"]
+    assert driver.accept("recover --undo")["result"] == "undone"
+    assert (driver.standbys, any(driver.boots)) == ([], False)
+
+
+def test_rollback_announces_nothing_for_a_node_that_is_back_in_service(driver: Driver) -> None:
+    driver.at("killed", step="drain", state="done")
+    driver.accept("reboot node1", code=KILLED)
+    driver.accept("unstandby node1")
+    assert driver.plan("recover", "--undo")["impact"]["services"] == []
+    driver.calls.clear()
+    assert driver.accept("recover --undo")["result"] == "undone"
+    assert (driver.calls, driver.is_interrupted) == ([], False)

@@ -31,7 +31,7 @@ from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot.cycle_run import CycleContext
 from corotui.rollout.reboot.execute import RebootContext, run_to_end, with_plan
-from corotui.rollout.reboot.health import HealthKind, HealthProblem, pacemaker_problems
+from corotui.rollout.reboot.health import HealthKind, HealthProblem, pacemaker_problems, ring_problems
 from corotui.rollout.reboot.model import NodeCycle, RebootPlan
 from corotui.rollout.reboot.moves import moves_of, unannounced_moves
 from corotui.rollout.reboot.plan_text import describe_guest_moves, describe_moves, plan_sentences, quoted_command
@@ -72,12 +72,14 @@ async def plan_reboot_recovery(
 ) -> RecoveryPlan:
     """Return the plan that continues the reboot or, with `undo`, brings its node back and ends it. Changes nothing."""
     record = reboot.record
-    returned = "" if undo else await _find_returned(record, situation, shells)
+    returned = await _find_returned(record, situation, shells, undo=undo)
     if returned:
         record = record.with_returned(returned)
     if record.current is None and record.settling is None and record.remaining and not undo:
         names = [cycle.node for cycle in record.remaining]
         plan = await plan_reboot(record.request, names, situation, shells, expected, record.tolerated)
+    elif not undo and (absent := _absent_peers(record, situation, expected)):
+        plan = RebootPlan(record.request, failed_checks=tuple(refuse_problems(absent)))
     else:
         plan = await _plan_rest(record, situation, shells, expected, undo=undo)
     finished = [progress.node for progress in record.nodes if progress.is_finished]
@@ -95,7 +97,18 @@ async def plan_reboot_recovery(
     )
 
 
-async def _find_returned(record: RebootRecord, situation: Situation, shells: Shells) -> str:
+def _absent_peers(record: RebootRecord, situation: Situation, expected: ExpectedRing) -> list[HealthProblem]:
+    """Return the problems of the membership if the current node has yet to leave it."""
+    current = record.current
+    if current is None or current.node not in situation.inputs.in_ring:
+        return []
+    if current.rebooted_from or current.after is not None:
+        return []
+    problems = ring_problems(situation.current, expected)
+    return [problem for problem in problems if problem.kind is HealthKind.MEMBERSHIP]
+
+
+async def _find_returned(record: RebootRecord, situation: Situation, shells: Shells, *, undo: bool) -> str:
     """Return the current node if it can run services although its reboot is still to come, or "".
 
     The journal has the standby before Pacemaker has it, and an operator may end it.
@@ -103,6 +116,8 @@ async def _find_returned(record: RebootRecord, situation: Situation, shells: She
     current = record.current
     if current is None or current.node not in situation.inputs.in_ring:
         return ""
+    if undo and current.is_held:
+        return ""  # the rollback has yet to remove the hold
     stack = stack_of(situation.inputs.snapshots)
     name = stack.of(current.node).pacemaker_name
     members = stack.status.members if stack.status else ()
@@ -276,7 +291,7 @@ def _describe_rest(record: RebootRecord, cycles: list[NodeCycle], *, stays: bool
         return
     if len(cycles) > 1:
         yield from plan_sentences(record.request, cycles, ())
-    yield f"{current.node} has already begun. What is left: {steps}."
+    yield f"The remaining steps for {current.node} are: {steps}."
 
 
 def _remaining_steps(
