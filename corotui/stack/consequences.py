@@ -23,6 +23,8 @@ class ResetReason(StrEnum):
     """corosync ends while diskless SBD is running."""
     NODE_LOST = "node-lost"
     """The node leaves without stopping Pacemaker, so its peers fence it."""
+    DETACHED_RESOURCES = "detached-resources"
+    """corosync stops on a node that runs managed resources without Pacemaker."""
     DLM_LOCKSPACE = "dlm-lockspace"
     """corosync stops while DLM is in use, and Pacemaker will not stop DLM first."""
     DLM_NO_QUORUM = "dlm-no-quorum"

@@ -30,6 +30,10 @@ _SENTENCES = {
     ),
     ResetReason.SBD_COROSYNC_LOST: "SBD would reset {nodes} about {watchdog} s after corosync ends.",
     ResetReason.NODE_LOST: "Pacemaker would fence {nodes}{device}, because corosync would end before Pacemaker.",
+    ResetReason.DETACHED_RESOURCES: (
+        "Pacemaker would fence {nodes}{device}, because resources run there while Pacemaker is stopped, and "
+        "maintenance mode has ended."
+    ),
     ResetReason.DLM_LOCKSPACE: (
         "{nodes} would be fenced{device}, because corosync would stop while DLM is in use and Pacemaker would not stop "
         "DLM first. Shared file systems would hang on all nodes until the fencing succeeds or you reboot {nodes}."
@@ -61,6 +65,7 @@ _PROCEDURES = {
     ),
     ResetReason.SBD_COROSYNC_LOST: "Move the node's resources away first, and expect the node to reboot.",
     ResetReason.NODE_LOST: "Move the node's resources away first, and expect the node to reboot.",
+    ResetReason.DETACHED_RESOURCES: "Run `systemctl start pacemaker` on that node first.",
     ResetReason.DLM_LOCKSPACE: (
         "End maintenance mode so that Pacemaker stops DLM, or unmount the shared file systems and stop lvmlockd until "
         "`dlm_tool ls` prints nothing. Then try again."

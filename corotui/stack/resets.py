@@ -55,6 +55,23 @@ def _stopping_resets(stack: Stack, transition: Transition, stop: Stop) -> Iterat
             yield Reset(name, ResetReason.DLM_LOCKSPACE, devices=devices)
         elif node.lockspaces and not transition.was_quorate:
             yield Reset(name, ResetReason.DLM_NO_QUORUM, devices=devices)
+        elif stop.staying and not node.runs_pacemaker and _has_detached_resources(stack, transition, name):
+            yield Reset(name, ResetReason.DETACHED_RESOURCES, devices=devices)
+
+
+def _has_detached_resources(stack: Stack, transition: Transition, node: str) -> bool:
+    """True if Pacemaker was stopped on the node in maintenance mode, and the node's resources are managed again.
+
+    The scheduler fences such a node as soon as it leaves corosync's membership (unpack.c, process_rsc_state).
+    """
+    status = stack.status
+    if status is None or not status.fences or transition.uses_maintenance:
+        return False
+    name = pacemaker_name(stack, transition, node)
+    for member in status.members:
+        if member.name == name and (member.online or member.unclean):
+            return False
+    return any(resource.managed and name in resource.nodes for resource in status.service_resources)
 
 
 def _keeps_dlm(node: NodeStack, *, uses_maintenance: bool) -> bool:
