@@ -65,7 +65,8 @@ def _leftovers(plan: CasePlan) -> Iterator[tuple[str, str]]:
         if plan.case.resets_node:
             yield node, f"the node may be fenced; if it does not rejoin, run `{command('corotui', 'start', node)}`"
         else:
-            yield node, f"the fault ends automatically, {plan.lifetime} s after it began"
+            fault = "standby" if plan.case is FailoverCase.SWITCHOVER else "fault"
+            yield node, f"the {fault} ends automatically, {plan.lifetime} s after it began"
 
 
 def read_failover(saved: Mapping[str, Any]) -> FailoverRecord | None:  # Any: JSON

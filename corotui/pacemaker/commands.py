@@ -86,7 +86,7 @@ def scenario_commands(scenario: Scenario, cib: CibCopy, now: float) -> Iterator[
     for node in scenario.ends_standby:
         yield from _switch_commands(cib, node, STANDBY, "--delete")
     for name in scenario.removes_constraints:
-        yield _constraint_command("--delete", ET.Element("rsc_location", id=name))
+        yield removal_command(name)
     yield from _cleanup_commands(scenario)
     if scenario.adds_constraints:
         section = ET.Element("constraints")
@@ -111,6 +111,11 @@ def _cleanup_commands(scenario: Scenario) -> Iterator[str]:
         return
     for resource in scenario.cleans_up:
         yield command(*cleanup, f"--resource={resource}")
+
+
+def removal_command(constraint: str) -> str:
+    """Return the command that removes the location constraint with this ID."""
+    return _constraint_command("--delete", ET.Element("rsc_location", id=constraint))
 
 
 def _constraint_command(operation: str, element: ET.Element) -> str:

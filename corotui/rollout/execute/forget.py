@@ -7,9 +7,10 @@ from dataclasses import dataclass, replace
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
-from corotui.pacemaker.moves import MOVE_LIFETIME, MOVE_PREFIX
+from corotui.pacemaker.commands import removal_command
+from corotui.pacemaker.moves import MOVE_LIFETIME, MoveConstraint
 from corotui.pacemaker.status import MAINTENANCE_OFF
-from corotui.rollout.actions.record import read_record
+from corotui.rollout.actions.record import ActionRecord, read_record
 from corotui.rollout.approval import Approved, Fingerprint, raise_if_changed
 from corotui.rollout.execute.recovery import describe_files
 from corotui.rollout.execute.run import is_in_maintenance
@@ -62,12 +63,6 @@ class ForgetPlan:
 
 
 _UNKNOWN = "the state is unknown, because another corotui version ran the rollout"
-
-
-_CONSTRAINT_LEFT = (
-    f"a constraint named {MOVE_PREFIX}… may be left, which loses its effect {MOVE_LIFETIME // 60} minutes after the "
-    "move began; the next move of the service removes it"
-)
 
 
 _LEAVING = (
@@ -125,8 +120,7 @@ async def _preview_run(shells: Shells, record: RunRecord, journal: Journal) -> F
         return ForgetPlan(record.title, record.leftovers, record.id)
     action = read_record(record.plan)
     if action is not None:
-        state = _CONSTRAINT_LEFT if action.moved_resource else "the action may or may not be in effect"
-        return ForgetPlan(record.title, (("Pacemaker", state),), record.id)
+        return ForgetPlan(record.title, (("Pacemaker", _describe_action(action)),), record.id)
     reboot = read_reboot(record.plan)
     if reboot is not None:
         return ForgetPlan(record.title, describe_leftovers(reboot), record.id)
@@ -138,6 +132,17 @@ async def _preview_run(shells: Shells, record: RunRecord, journal: Journal) -> F
     if is_in_maintenance(journal.entries(record.id)):
         left.append(("Pacemaker", _MAINTENANCE_LEFT))
     return ForgetPlan(record.title, tuple(left), record.id, next_step=SEE_DIFFERENCES)
+
+
+def _describe_action(action: ActionRecord) -> str:
+    if not action.moved_resource:
+        return "the action may or may not be in effect"
+    preference = MoveConstraint(action.moved_resource, "").name
+    ban = MoveConstraint(action.moved_resource, "", is_ban=True).name
+    return (
+        f"a constraint may be left, which loses its effect {MOVE_LIFETIME // 60} minutes after the move began; remove "
+        f"it with `{removal_command(preference)}`, and likewise {ban} if that exists"
+    )
 
 
 async def _read_rollout_leftovers(shells: Shells, record: RunRecord, journal: Journal) -> list[tuple[str, str]]:
