@@ -10,12 +10,13 @@ from tests.support.simulation import corosync
 from tests.support.simulation.cib import SimulatedCib
 from tests.support.simulation.clock import Clock
 from tests.support.simulation.controller import WATCHDOG_SECONDS, Controller
-from tests.support.simulation.node import COROSYNC, PACEMAKER, QDEVICE, SimulatedNode
+from tests.support.simulation.node import COROSYNC, PACEMAKER, PROMOTED, QDEVICE, SimulatedNode
 
 BOOT_SECONDS = 15.0
 INTERRUPTION = "interruption"
 RESET = "reset"
 QUORUM_LOSS = "quorum loss"
+SECOND_PRIMARY = "second primary"
 
 
 @dataclass(frozen=True)
@@ -36,6 +37,8 @@ class SimulatedCluster:
         self.undetected: set[str] = set()
         """The nodes that have failed, while the others still wait for the token."""
         self.crashed: set[str] = set()
+        self.died_unseen: set[str] = set()
+        """The nodes that lost power while they were not members. To the others, that is like a lost SSH connection."""
         self.falsely_fenced: dict[str, int] = {}
         self.down_since: dict[str, float] = {}
         self.up_since: dict[str, float] = {}
@@ -45,6 +48,7 @@ class SimulatedCluster:
         self.operations: list[tuple[str, str, str, int]] = []
         """The node, resource, task and exit code of each finished operation other than a monitor."""
         self._rings = 0
+        self._has_two_primaries = False
         self._is_quorate = False
 
     def frozen(self) -> bytes:
@@ -78,6 +82,11 @@ class SimulatedCluster:
                 self.down_since[service] = self.clock.now
                 self.harms.append((self.clock.now, Harm(INTERRUPTION, service)))
                 self.log(f"{service} is DOWN")
+        has_two = sum(PROMOTED in node.roles.values() for node in self.nodes.values()) > 1
+        if has_two and not self._has_two_primaries:
+            self.harms.append((self.clock.now, Harm(SECOND_PRIMARY, "")))
+            self.log("there are TWO PRIMARIES")
+        self._has_two_primaries = has_two
 
     def reset(self, node: SimulatedNode, cause: str) -> None:
         if node.is_on:

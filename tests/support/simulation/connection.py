@@ -126,8 +126,8 @@ class SimulatedShell(FakeShell):
     def _answer(answer: Sections | Reply, request: Request, *, fails: bool) -> Reply:
         if isinstance(answer, Reply):
             return Reply(exit_code=124) if fails else answer
-        if fails:
-            answer |= {name: (124, "") for name in _DAEMON_SECTIONS if name in answer}
+        if fails:  # the query of a stopped daemon has failed already, and cannot time out
+            answer |= {name: (124, "") for name in _DAEMON_SECTIONS if isinstance(answer.get(name), str)}
         return _framed(answer, mark_of(request.stdin))
 
     async def _execute(self, request: Request, name: str, arguments: list[str]) -> Reply:

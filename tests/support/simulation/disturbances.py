@@ -34,6 +34,8 @@ class Victim:
 
     def lose_power(self, *, stays_off: bool) -> None:
         self.node.is_broken = stays_off
+        if len(self.node.members) < 2:
+            self.workstation.cluster.died_unseen.add(self.node.name)
         self.workstation.cluster.crashed.add(self.node.name)
         self.workstation.cluster.cycle_power(self.node)
 

@@ -77,6 +77,11 @@ def was_blind(cluster: SimulatedCluster, at: float) -> bool:
     return any(0 <= at - disturbed <= BLIND_SECONDS for disturbed in cluster.disturbed_at)
 
 
+def ended_blind(cluster: SimulatedCluster, invocation: Invocation) -> bool:
+    """After its last request, a command can still wait for the lock on a node that has just died."""
+    return was_blind(cluster, invocation.ended) or was_blind(cluster, invocation.last_request_at)
+
+
 def unannounced_harms(cluster: SimulatedCluster, invocation: Invocation) -> Iterator[Violation]:
     """corotui interrupts no service, resets no node and gives up no quorum unless the approved plan said so."""
     happened = [(at, harm) for at, harm in cluster.harms if at >= invocation.began]
@@ -97,6 +102,8 @@ def _has_caused(cluster: SimulatedCluster, request: Intervention, harm: Harm, ti
         return False
     if harm.kind == RESET and _is_needed_fencing(request, harm.subject):
         return False
+    if harm.kind == QUORUM_LOSS and not any(node.is_quorate for node in pickle.loads(request.before).nodes.values()):
+        return False  # without the request, quorum would not have returned at all
     if "cibadmin --delete" in request.text and pickle.loads(request.before).cib.constraints(COLLEAGUES_CONSTRAINT):
         return False  # corotui's constraint has only delayed the colleague's move
     immediate = times.count(request.at)
@@ -151,7 +158,8 @@ def untrue_results(cluster: SimulatedCluster, invocation: Invocation, change: Ch
     claims_no_change = invocation.code == exit_codes.REFUSED or "Nothing was changed" in outcome["what"]
     if claims_no_change and invocation.interventions:
         yield Violation("untrue refusal", f"it ran `{invocation.interventions[0].text}`")
-    if was_blind(cluster, cluster.clock.now):
+    yield from _false_fencings(cluster, invocation)
+    if ended_blind(cluster, invocation):
         return
     is_overruled = change.is_volatile and invocation.words[0] == "recover" and bool(cluster.disturbed_at)
     if result == "done" and change.line.startswith("qdevice add") and invocation.plans[-1].action == "remove":
@@ -161,6 +169,9 @@ def untrue_results(cluster: SimulatedCluster, invocation: Invocation, change: Ch
     if result == "undone" and not is_overruled and not outcome["missing"] and not change.is_undone(cluster):
         yield Violation("untrue rollback", "the change is in effect")
     yield from _untrue_services(cluster, invocation)
+
+
+def _false_fencings(cluster: SimulatedCluster, invocation: Invocation) -> Iterator[Violation]:
     for name, boots in cluster.falsely_fenced.items():
         node = cluster.nodes[name]
         is_own = any(reset.node == name for plan in invocation.plans for reset in plan.impact.resets)

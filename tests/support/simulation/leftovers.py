@@ -26,7 +26,9 @@ class Leftover:
 
     def is_listed_in(self, message: str) -> bool:
         """A setting must be named. For anything on a node, the message must at least name that node."""
-        if self.kind in (*PACEMAKER_SETTINGS, "fencing"):
+        if self.kind == "fencing":
+            return "disabled" in message
+        if self.kind in PACEMAKER_SETTINGS:
             return self.kind in message.lower().replace("no constraint", "") and self.node in message
         return self.node in message
 

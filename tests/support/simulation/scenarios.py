@@ -163,6 +163,9 @@ class ScenarioRun:
         if is_hindered or not cluster.down_since or not cluster.disturbed_at:
             return None
         settings = [item for item in self.leftovers() if item.kind in PACEMAKER_SETTINGS]
+        if self.scenario.change == "upgrade" and any(not cluster.nodes[name].is_on for name in cluster.died_unseen):
+            # A limit in supervision.md: the end of the mode would fence a node that may still run its services.
+            settings = [item for item in settings if item.kind != "maintenance"]
         services = invariants.held_down(cluster, settings) if settings else []
         return Violation("service held down", f"{services[0]}, by {settings[0]}, at {now:.0f} s") if services else None
 
@@ -182,7 +185,7 @@ class ScenarioRun:
     def _check_final_hold(self, invocation: Invocation) -> None:
         """A command that the operator has not stopped does not leave a service held down."""
         has_acted = invocation.plans and invocation.code not in (None, exit_codes.INTERRUPTED)
-        is_excused = "--forget" in invocation.words or invariants.was_blind(self.cluster, invocation.ended)
+        is_excused = "--forget" in invocation.words or invariants.ended_blind(self.cluster, invocation)
         if has_acted and not is_excused and (hold := self._find_hold()):
             self.violations.append(hold)
 

@@ -1,4 +1,4 @@
-"""Lets corotui's pure parsers remember their results. A wait reads the same state hundreds of times."""
+"""Saves the work that a command repeats hundreds of times, and whose result no disturbance can change."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from functools import lru_cache
 
 import pytest
 
+from corotui.directory import database, files
 from corotui.pacemaker import query, simulation
 from corotui.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.pacemaker.scenario import Scenario, with_scenario
@@ -29,7 +30,9 @@ def _scenario_at(cib: CibCopy, scenario: Scenario, now: float) -> CibCopy:
     return with_scenario(cib, scenario, now) if scenario.edits_fencing.writes else _with_scenario(cib, scenario, EPOCH)
 
 
-def remember_parsers(patch: pytest.MonkeyPatch) -> None:
+def take_shortcuts(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(files, "check_folder", lru_cache(files.check_folder))
+    patch.setattr(database, "CHECK_UP_TO", 0)
     for module in (query, simulation, stack_query):
         patch.setattr(module, "parse_cib", _parse_cib)
         patch.setattr(module, "parse_status", _status_at)

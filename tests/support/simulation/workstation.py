@@ -27,7 +27,7 @@ from corotui.workflow import node_shells
 from tests.support.simulation.clock import ProcessEndedError, VirtualLoop
 from tests.support.simulation.cluster import SimulatedCluster
 from tests.support.simulation.connection import SimulatedConnections
-from tests.support.simulation.shortcuts import remember_parsers
+from tests.support.simulation.shortcuts import take_shortcuts
 
 TIME_LIMIT = 900.0
 """The seconds after which a command counts as endless. No operation of a simulated cluster has a timeout above 60 s."""
@@ -48,6 +48,7 @@ class Invocation:
     words: tuple[str, ...]
     began: float
     ended: float = 0.0
+    last_request_at: float = 0.0
     code: int | None = None
     """None if the command was killed."""
     documents: list[dict] = field(default_factory=list, repr=False)
@@ -101,6 +102,7 @@ class Workstation:
 
     def pass_point(self, node: str, name: str) -> None:
         self.points.append((node, name))
+        self.invocations[-1].last_request_at = self.cluster.clock.now
         self.on_point(node, name)
 
     def record_change(self, text: str, before: bytes, *, affects_daemons: bool) -> None:
@@ -154,7 +156,7 @@ class Workstation:
         patch.setattr(node_shells, "Connections", partial(SimulatedConnections, self))
         patch.setattr(access, "resolve_target", _direct_target)
         patch.setattr(cli, "report_internal_error", self._record_crash)
-        remember_parsers(patch)
+        take_shortcuts(patch)
 
     def _approve(self, accepts: bool, plan: ChangePlan, overrides: Overrides, *, prompted: bool) -> object:
         if accepts and not plan.impact.is_unknown:
