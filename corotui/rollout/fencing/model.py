@@ -47,11 +47,11 @@ class FencingStep:
     """The devices of the edit that are running after the step."""
 
 
-def fencing_basis(cib: CibCopy, edit: FenceEdit) -> object:
+def fencing_basis(cib: CibCopy) -> object:
     """Return the parts of a CIB that must not change between planning an edit and making it."""
     config = cib.config
-    written = [read_device(cib, device.name) for device in edit.writes]
-    return {device.name: device for device in config.devices}, config.levels, config.is_fencing_enabled, written
+    devices = {device.name: (device, read_device(cib, device.name)) for device in config.devices}
+    return devices, config.levels, config.is_fencing_enabled
 
 
 @dataclass(frozen=True, slots=True)

@@ -200,7 +200,7 @@ class FencingRun:
 
     async def _check_step(self, step: FencingStep, shell: Shell, cib: CibCopy) -> None:
         again = "Run the command again to see a new plan."
-        if fencing_basis(cib, step.edit) != step.basis:
+        if fencing_basis(cib) != step.basis:
             raise RefusedError("Someone else has changed the fencing configuration.", next_step=again)
         if step.expectation is None:
             return

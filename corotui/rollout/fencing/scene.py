@@ -81,7 +81,7 @@ async def with_simulation(plan: FencingPlan, scene: FencingScene) -> FencingPlan
     steps = []
     cib = scene.cib
     for step in plan.steps:
-        steps.append(replace(step, basis=fencing_basis(cib, step.edit)))
+        steps.append(replace(step, basis=fencing_basis(cib)))
         cib = with_fence_edit(cib, step.edit)
     try:
         simulations = await _simulate(steps, scene)
