@@ -8,12 +8,15 @@ from collections.abc import Collection
 from corotui.cluster.events import EventSink, Note
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError
+from corotui.pacemaker.cib_timeouts import operation_timeout
+from corotui.pacemaker.graph import Action
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import simulate
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.deviations import Deviation, DeviationKind, Sample
 from corotui.rollout.execute.deadline import ProgressDeadline
 from corotui.rollout.execute.waits import Waits
+from corotui.rollout.impact_text import describe_actions
 from corotui.ssh.fanout import Shells
 
 _STALLED_AFTER = 2.0
@@ -41,6 +44,7 @@ class ActionWatch:
         self._report = report
         self._pending: set[tuple[str, str, str]] = set()
         self._stalled_since: float | None = None
+        self._scheduled_at: dict[tuple[Action, ...], float] = {}
 
     def report_pending(self, sample: Sample) -> None:
         """Report the actions that Pacemaker has begun since the last sample."""
@@ -62,7 +66,7 @@ class ActionWatch:
 
     def _overdue_shutdowns(self, sample: Sample, away: Collection[str]) -> list[Deviation]:
         """Return the shutdowns that wait for an operation which hangs, or which Pacemaker keeps repeating."""
-        stopping = [self._assumed.own_name(node.name) for node in sample.state.members if node.shutting_down]
+        stopping = self._stopping(sample)
         if set(stopping).isdisjoint(away):
             self._deadline = None
             return []
@@ -76,11 +80,11 @@ class ActionWatch:
         return [Deviation(DeviationKind.SHUTDOWN_BLOCKED, subject, (name,)) for name in stopping]
 
     async def _idle_shutdowns(self, sample: Sample) -> list[Deviation]:
-        """Return the shutdowns that make no progress, and for which a simulation finds no further action."""
-        is_stopping = any(node.shutting_down for node in sample.state.members)
+        """Return the shutdowns that make no progress, and whose remaining actions are overdue or do not exist."""
         is_busy = sample.cib.history.has_pending_operations or bool(sample.state.pending_fencing)
-        if not is_stopping or is_busy:
+        if not self._stopping(sample) or is_busy:
             self._stalled_since = None
+            self._scheduled_at.clear()
             return []
         if self._stalled_since is None:
             self._stalled_since = time.monotonic()
@@ -92,8 +96,23 @@ class ActionWatch:
         except CorotuiError:
             return []  # the wait for the shutdown has its own timeout
         if simulation.actions:
-            return []
+            return self._unstarted_shutdowns(sample, simulation.actions)
         return [
             Deviation(DeviationKind.SHUTDOWN_BLOCKED, resources[0], (self._assumed.own_name(node),))
             for node, resources in simulation.blocked_shutdowns.items()
         ]
+
+    def _unstarted_shutdowns(self, sample: Sample, actions: tuple[Action, ...]) -> list[Deviation]:
+        """With record-pending=false, a running operation looks scheduled. So all their timeouts must have passed."""
+        limit = _SHUTDOWN_SLACK
+        for resource in {action.resource for action in actions}:
+            limit += sum(operation_timeout(sample.cib, resource, task) for task in _VERBS)
+        now = time.monotonic()
+        if now - self._scheduled_at.setdefault(actions, now) < limit:
+            return []
+        self._waits.timed_out = f"The wait timed out, because Pacemaker did not {describe_actions(actions)}."
+        subject = actions[0].resource or actions[0].node
+        return [Deviation(DeviationKind.SHUTDOWN_BLOCKED, subject, (name,)) for name in self._stopping(sample)]
+
+    def _stopping(self, sample: Sample) -> list[str]:
+        return [self._assumed.own_name(node.name) for node in sample.state.members if node.shutting_down]
