@@ -11,6 +11,7 @@ from corotui.cluster.events import ProgressState, Purpose
 from corotui.cluster.limits import joined
 from corotui.errors import NodeUnreachableError, RefusedError
 from corotui.pacemaker.scenario import Scenario
+from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute import settling
 from corotui.rollout.execute.run import RolloutRun
@@ -106,7 +107,7 @@ async def _require_membership(run: RolloutRun, name: str) -> None:
         raise RefusedError("corosync is running, but has not joined a quorate cluster", node=name)
     # A Pacemaker that starts alone fences the nodes that it has not seen.
     is_first = supervisor.away.issuperset(supervisor.assumed.pacemaker_names)
-    absent = [other for other in supervisor.assumed.pacemaker_names if other not in members]
+    absent = [other for other in _protected_nodes(supervisor.assumed) if other not in members]
     if is_first and not run.is_detached and absent:
         async for _ in attempts(QUIET_LIMIT, _PAUSE):
             members = (await supervisor.query_ring()).members
@@ -118,6 +119,17 @@ async def _require_membership(run: RolloutRun, name: str) -> None:
             "`systemctl start pacemaker`",
             node=name,
         )
+
+
+def _protected_nodes(assumed: Assumptions) -> list[str]:
+    """Return the nodes that a starting Pacemaker must not fence. That includes those that were already stopped."""
+    names = list(assumed.pacemaker_names)
+    if assumed.pacemaker is not None and assumed.pacemaker.fences:
+        for node in assumed.pacemaker.members:
+            if node.online or node.name in assumed.resets:
+                continue
+            names.append(node.name)
+    return names
 
 
 async def _reconnect(run: RolloutRun, node: NodePlan) -> None:
