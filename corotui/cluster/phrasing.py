@@ -49,11 +49,11 @@ def format_wait(since: float | None, limit: float | None, now: float) -> str:
 
     `since` and `now` are Unix times, and `limit` is in seconds.
     """
-    parts = [] if since is None else [_format_span(now - since)]
-    return ", ".join(parts if limit is None else [*parts, f"timeout {_format_span(limit)}"])
+    parts = [] if since is None else [format_span(now - since)]
+    return ", ".join(parts if limit is None else [*parts, f"timeout {format_span(limit)}"])
 
 
-def _format_span(seconds: float) -> str:
+def format_span(seconds: float) -> str:
     """Like `format_age`, but 90 s are not rounded to 1 min."""
     return f"{max(0, int(seconds))} s" if seconds < 120 else format_age(seconds)
 

@@ -136,7 +136,7 @@ REASONS = {
     "The nodes do not have different authkeys.": (console_states.planned(), "c"),
     "not listed in corosync.conf": (console_states.fresh(), "X"),
     "! 'bad!' ": (console_states.fresh(), "a", *"bad!", "enter"),
-    "No rollout was interrupted.": (console_states.planned(), "colon", *"forget", "enter"),
+    "No change was interrupted.": (console_states.planned(), "colon", *"forget", "enter"),
     "That is not known.": (LOST_JOURNAL, "colon", *"recover", "enter"),
     FIRST: (replace(console_states.planned(), no_earlier_conf=FIRST), "b"),
 }

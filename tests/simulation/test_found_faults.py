@@ -1,9 +1,11 @@
-"""Scenarios in which a reboot, a failover test or a change to fencing can easily violate an invariant."""
+"""Scenarios in which a change can easily violate an invariant."""
 
 from __future__ import annotations
 
 import pytest
 
+from tests.support.simulation.changes import changes_of
+from tests.support.simulation.driver import Start
 from tests.support.simulation.scenarios import run_safely
 
 pytestmark = pytest.mark.nodes
@@ -20,3 +22,38 @@ def test_end_of_a_reboot_does_not_repeat_an_outage_that_is_over(later: str) -> N
     stopped, *_, ended = run.workstation.invocations
     assert [service["name"] for service in stopped.outcome["down_services"]] == ["db"]
     assert (ended.outcome["result"], ended.outcome["down_services"]) == ("undone", [])
+
+
+def test_outage_is_not_reported_as_current_while_queries_fail() -> None:
+    run = run_safely("pair/restart-moving/queries-fail@after-!#2")
+    assert run.workstation.invocations[0].code == 1
+
+
+def test_fencing_is_not_enabled_with_a_device_that_was_edited_after_its_test(start: Start) -> None:
+    driver = start("unfenced")
+    driver.at("colleague-edits-device", step="enable", state="running")
+    driver.accept(changes_of(driver.layout, driver.cluster)["fencing-add"].line, code=1)
+    assert driver.cluster.cib.option("stonith-enabled") == "false"
+
+
+def test_wait_for_a_shutdown_ends_if_its_operations_never_begin(start: Start) -> None:
+    driver = start("promotable")
+    driver.stall_operations()
+    outcome = driver.accept("stop node3", code=1)
+    assert [deviation["kind"] for deviation in outcome["deviations"]] == ["shutdown-blocked"]
+
+
+def test_action_fails_if_a_colleague_reverts_it_before_the_last_query(start: Start) -> None:
+    driver = start("promotable")
+    driver.at("colleague-ends-maintenance", event="step-changed", state="done")
+    outcome = driver.accept("maintenance on", code=1)
+    assert [difference["kind"] for difference in outcome["differences"]] == ["no-effect"]
+
+
+def test_last_node_is_not_brought_back_with_a_pacemaker_that_would_fence_a_stopped_node(start: Start) -> None:
+    driver = start("pair")
+    driver.accept("stop node2")
+    driver.disturb("stop-fails")
+    driver.accept("stop node1", code=1)
+    driver.settle()
+    assert driver.boots == [1, 0]

@@ -124,9 +124,9 @@ def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:
         next_step = "Run the command again to see a new plan."
     elif result.is_aborted and not result.needs_recovery:
         status = RolloutStatus.INTERRUPTED
-        sentences += ["The move was aborted.", _describe_setting(plan, result)]
+        sentences += ["The move was aborted, so Pacemaker chooses the node.", _describe_setting(plan, result)]
         if result.abandoned:
-            sentences.append("Pacemaker has not finished its actions, so the service may still be down or moving.")
+            sentences.append("corotui did not wait until Pacemaker was idle, so the service may still move.")
         else:
             sentences += _describe_places(plan, result)
         next_step = _RUN_STATUS

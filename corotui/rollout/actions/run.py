@@ -375,7 +375,8 @@ class ActionRun:
         """Query the final state, and add the failures, interruptions and fencings that the polls have missed."""
         supervisor = self._supervisor
         final = await supervisor.check_services()
-        expectation = self._plan.steps[-1].expectation
+        last = self._plan.steps[-1]
+        expectation = last.expectation
         if not self._result.has_changed or supervisor.waits.abandoned or not self._before.node_time:
             return
         after = await read_first_history(supervisor.shells, self._nodes)
@@ -392,6 +393,8 @@ class ActionRun:
             known = self._result.differences
             if not known and final is not None:
                 known = tuple(placement_differences(expectation, final.state))
+                if self._result.is_as_planned and not is_in_effect(last.scenario, final.state, final.cib):
+                    known += (Difference(DifferenceKind.NO_EFFECT),)
             found = history_differences(expectation, self._plan.impact, self._before, after, known)
             self._result.differences = tuple(dict.fromkeys(found))
 

@@ -150,7 +150,10 @@ async def start_pacemakers(
     errors: dict[str, CorotuiError] = {}
     for name in late:
         when = "before the SSH connection was lost" if name in unreachable else f"within {limit:.0f} s"
-        errors[name] = WorkError(f"corosync did not join the other nodes {when}", node=name, changed="")
+        what = f"corosync was not seen to join the other nodes {when}"
+        if any(node.name == name for node in wanted):
+            what += ", so Pacemaker is still stopped"
+        errors[name] = WorkError(what, node=name, changed="")
     wanted = [node for node in wanted if node.name not in late]
     # Maintenance mode prevents fencing, and a running Pacemaker remembers which nodes were stopped cleanly.
     if (late or failed) and not run.is_detached and not await _running_pacemaker(run, run.plan.nodes):

@@ -173,7 +173,7 @@ def _findings(run: RolloutRun) -> list[str]:
     outages = supervisor.downtime.outages if supervisor.deviations else supervisor.downtime.ongoing
     state = supervisor.last.state if supervisor.last else None
     sentences = describe_downtime(outages, state)
-    if supervisor.deviations and supervisor.is_blind:
+    if supervisor.is_blind and (supervisor.deviations or supervisor.downtime.unplanned):
         sentences.append("The current state of the services is unknown.")
     sentences += describe_deviations(supervisor.deviations)
     if supervisor.waits.timed_out:

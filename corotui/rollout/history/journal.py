@@ -394,4 +394,4 @@ def describe_lost_journal(directory: Directory) -> str:
 
 def nothing_interrupted(directory: Directory) -> Outcome:
     """Return the outcome of a recovery when the journal has no interrupted rollout."""
-    return Outcome(RolloutStatus.NOTHING, describe_lost_journal(directory) or "No rollout was interrupted.")
+    return Outcome(RolloutStatus.NOTHING, describe_lost_journal(directory) or "No change was interrupted.")

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from corotui.cluster.events import ProgressState, Purpose, ignore_event
-from corotui.cluster.phrasing import format_age
+from corotui.cluster.phrasing import format_span
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
 from corotui.ring.model import Ring
 from corotui.ring.query import query_ring
@@ -152,7 +152,7 @@ class CycleRun:
         """
         obstacle = await self.wait(what, limit, self._poll(what, limit, find_obstacle))
         if obstacle:
-            raise WorkError(f"Gave up waiting for {what} after {format_age(limit)}: {obstacle}", changed="")
+            raise WorkError(f"Gave up waiting for {what} after {format_span(limit)}: {obstacle}", changed="")
 
     async def follow_pacemaker(self, what: str, slack: float, find_obstacle: Callable[[], Awaitable[str]]) -> str:
         """Wait until `find_obstacle` returns "", or until a `ProgressDeadline`. Return the last obstacle."""
