@@ -53,7 +53,7 @@ class Connection(StrEnum):
 class _BaseEvent:
     """The fields common to all events."""
 
-    at: float = field(default_factory=lambda: time.time())
+    at: float = field(default_factory=lambda: time.time())  # the lambda lets tests replace the clock
     """The time of the event as a Unix timestamp, from the local clock."""
 
 

@@ -80,7 +80,7 @@ class _MatrixRun:
     names: Mapping[str, str]
     cib: Cib
     outlets: Outlets = field(default_factory=dict)
-    _started: float = field(default_factory=lambda: time.monotonic())
+    _started: float = field(default_factory=lambda: time.monotonic())  # the lambda lets tests replace the clock
     _metadata: dict[tuple[str, str], AgentMetadata | CorotuiError | None] = field(default_factory=dict)
     _lists: dict[tuple[str, str], AgentReply | None] = field(default_factory=dict)
     _locks: dict[tuple[str, ...], asyncio.Lock] = field(default_factory=dict)

@@ -76,7 +76,7 @@ class WatchedInstance:
     """The meta attributes that the agent needs, as NAME=VALUE."""
     probed_results: set[int] = field(default_factory=set)
     """The other exit codes for which Pacemaker has already probed the instance."""
-    probed_at: float = field(default_factory=lambda: time.monotonic())
+    probed_at: float = field(default_factory=lambda: time.monotonic())  # the lambda lets tests replace the clock
     """The time.monotonic() value when Pacemaker was last told to probe the instance, or when the checks began."""
     needs_probes: bool = False
     """True if the last check did not return the exit code of a healthy instance."""

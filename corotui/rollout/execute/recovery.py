@@ -87,16 +87,15 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         plan = plan_from_json(record.plan, read_rolled_out(record, generations))
         previous = _previous_conf(plan, generations)
     observed: dict[str, object] = {**directory_digests(directory)}
-    inherited = inherited_overrides(plan, record.plan.get("overrides"), action)
+    inherit = partial(inherited_overrides, plan, record.plan.get("overrides"), action)
     ends_maintenance = is_in_maintenance(entries)
     if action is RecoveryAction.CLEAN_UP and not ends_maintenance:
-        return RecoveryPlan(action, record.id, record.title, undo, inherited=inherited, observed=observed)
+        return RecoveryPlan(action, record.id, record.title, undo, inherited=inherit(), observed=observed)
 
     nodes = shells.for_nodes((*plan.names, *plan.members.leaving_names))
     snapshots = (await on_nodes(nodes, partial(take_snapshot, key_path=plan.key_path))).ok
     ring = await ring_query.query_ring(shells.for_nodes(plan.names), plan.expected_ring)
-    if any(node.was_in_ring and node.name not in ring.members for node in plan.nodes):
-        inherited = inherited_overrides(plan, record.plan.get("overrides"), action, lacks_member=True)
+    inherited = inherit(lacks_member=any(node.was_in_ring and node.name not in ring.members for node in plan.nodes))
     for name, snapshot in snapshots.items():
         observed[f"the state of {name}"] = (snapshot.sums, snapshot.running)
     status = stack_of(snapshots).status
