@@ -52,3 +52,10 @@ def test_drain_ends_as_soon_as_the_only_other_node_is_gone(start: Start, kind: s
     assert "node-lost" in [deviation["kind"] for deviation in outcome["deviations"]]
     assert driver.cluster.hosts("db") == ["node1"]
     assert driver.cluster.up_since["db"] - driver.cluster.disturbed_at[0] < 45
+
+
+def test_drain_does_not_wait_for_the_connection_to_a_dead_node(start: Start) -> None:
+    driver = start("pair")
+    driver.at(lambda: driver.at("node-dies:node2", request="pacemaker"), request="after-crm_attribute")
+    driver.accept("reboot node1", code=1)
+    assert driver.last.interventions[-1].at - driver.cluster.disturbed_at[0] < 20

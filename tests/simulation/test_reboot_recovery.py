@@ -103,3 +103,40 @@ def test_rollback_announces_nothing_for_a_node_that_is_back_in_service(driver: D
     driver.calls.clear()
     assert driver.accept("recover --undo")["result"] == "undone"
     assert (driver.calls, driver.is_interrupted) == ([], False)
+
+
+@pytest.mark.parametrize(("score", "code", "down"), [("1000", 0, []), ("-1000", 1, ["db"])])
+def test_rollback_on_the_last_node_is_prompt_and_reports_an_outage(
+    start: Start, score: str, code: int, down: list[str]
+) -> None:
+    driver = start("pair")
+    driver.at("killed", step="drain", state="done")
+    driver.accept("reboot node1", code=KILLED)
+    driver.disturb("colleague-stops:node2")
+    driver.settle()
+    driver.cluster.cib.nodes["node1"].permanent["master-db"] = score
+    outcome = driver.accept("recover --undo", code=code)
+    assert [service["name"] for service in outcome["down_services"]] == down
+    assert driver.last.interventions[0].at - driver.last.began < 10
+
+
+def test_recovery_of_a_stopped_cluster_announces_no_switchover_and_offers_a_safe_way(start: Start) -> None:
+    driver = start("pair")
+    driver.at("killed", step="stop", state="done")
+    driver.accept("reboot node1", code=KILLED)
+    driver.disturb("colleague-stops:node2")
+    driver.settle()
+    plan = driver.plan("recover", "--undo", code=4)
+    assert plan["impact"]["services"] == []
+    assert "corotui recover --forget" in " ".join(plan["words"])
+
+
+def test_recovery_announces_a_move_to_a_returning_node_whose_standby_has_ended(start: Start) -> None:
+    driver = start("group")
+    driver.at("killed", step="stop", state="done")
+    driver.accept("reboot node2", code=KILLED)
+    for name in ("colleague-moves:node2", "colleague-ends-standby"):
+        driver.disturb(name)
+        driver.settle()
+    driver.accept("recover --undo")
+    assert [item.service for item in driver.last.plans[0].impact.services] == ["web"]

@@ -459,7 +459,8 @@ def raise_if_interrupted(journal: Journal, *, is_repair: bool = False, starts: S
             return
         raise RefusedError(
             f"The interrupted reboot keeps {format_list(held)} stopped, because the node may be patched in part.",
-            next_step="Run `corotui recover` to continue, or `corotui recover --undo` to bring the node back as it is.",
+            next_step="Run `corotui recover` to continue, or `corotui recover --undo` to bring the node back as it is. "
+            "If both are refused, run `corotui recover --forget` first.",
         )
     raise RefusedError(
         f"An earlier rollout ({interrupted.title}) was interrupted.",

@@ -23,6 +23,7 @@ from corotui.pacemaker.graph import ActionKind
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.actions.run import AGENT_LIMIT
+from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.settling import ATTRIBUTE_LIMIT, IDLE_LIMIT, Observation, observe_first
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import NodePlan
@@ -112,13 +113,17 @@ class StandbyDrain:
 
     @property
     def _nodes(self) -> list[str]:
-        """The nodes that can run a query or a command, this node last."""
-        return sorted(self._run.supervisor.assumed.pacemaker_names, key=lambda name: name == self._cycle.node)
+        """The nodes that can run a query or a command, this node last. Only a node that may be dead comes later."""
+        supervisor = self._run.supervisor
+        avoided = supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.FENCING)
+        return sorted(supervisor.assumed.pacemaker_names, key=lambda name: (name in avoided, name == self._cycle.node))
 
     async def _observe(self, scenario: Scenario) -> Observation | None:
         self._last = await observe_first(self._run.access.shells, self._nodes, scenario)
         if self._last is not None:
             self._run.seen = self._last.sample
+            if self._nodes == [self._cycle.node]:  # the supervisor has no other node to query
+                self._run.measure(self._last.sample)
         return self._last
 
     async def has_ended(self) -> bool:
@@ -263,7 +268,9 @@ class StandbyDrain:
             self._active_at = time.monotonic()
             return BUSY
         is_awaited = time.monotonic() - self._active_at < AGENT_LIMIT and not run.supervisor.is_disturbed
-        if is_awaited and (down := self._find_down(present.simulation.before, present.cib.config)):
+        state = present.simulation.before
+        has_peer = any(node.online and node.name != self._name for node in state.nodes)
+        if is_awaited and has_peer and (down := self._find_down(state, present.cib.config)):
             return down  # some agents choose the next primary only in a later monitor
         return self._find_harm(now)
 

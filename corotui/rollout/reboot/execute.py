@@ -127,8 +127,8 @@ async def _supervised(run: RebootRun, is_undo: bool) -> RebootEnd:
         except CorotuiError as error:
             surprise = error.__cause__
             errors = (surprise, error) if isinstance(surprise, SurpriseError) else (error,)
-        # The outages in the record may have ended since an earlier process saw them.
-        if errors or any(outage.until is None for outage in run.record.availability.outages):
+        # An outage may have begun or ended since an earlier process saw the services.
+        if errors or is_undo or any(outage.until is None for outage in run.record.availability.outages):
             await _query_final_state(run)
     deviations = tuple(item for item in supervisor.deviations if item.kind is not DeviationKind.NODE_UNREACHABLE)
     state = None if supervisor.is_blind or supervisor.last is None else supervisor.last.state

@@ -20,7 +20,15 @@ from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.settling import observe_first
 from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, Rollback, ServiceEffect, ServiceImpact
+from corotui.rollout.impact import (
+    Impact,
+    QuorumEffect,
+    QuorumImpact,
+    Rollback,
+    ServiceEffect,
+    ServiceImpact,
+    worst_impacts,
+)
 from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Override, Overrides, Refusal
 from corotui.rollout.plan.assumed import assumptions_of
@@ -42,8 +50,13 @@ from corotui.rollout.reboot.refusals import NO_SUCCESSOR, refuse_impact, refuse_
 from corotui.rollout.reboot.run import RebootRun
 from corotui.rollout.reboot.system import read_boot_state
 from corotui.ssh.fanout import Shells
+from corotui.stack.consequences import ResetReason
 
 _END_INSTEAD = "To end the reboot instead, run `corotui recover --undo`."
+_AVOID_FENCING = (
+    "To start all nodes together instead, run `corotui recover --forget`. Follow its steps, but run `corotui start` "
+    "without a node."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,6 +199,7 @@ async def _plan_rest(
         record.request,
         tuple(cycles),
         tuple(_describe_rest(record, shown, stays=stays, undo=undo)),
+        warnings=(_AVOID_FENCING,) if any(item.reason is ResetReason.STARTUP_FENCING for item in impact.resets) else (),
         failed_checks=tuple(checks),
         impact=impact,
         tolerated=(*record.tolerated, *outages),
@@ -215,10 +229,14 @@ def _new_outages(record: RebootRecord, situation: Situation) -> list[HealthProbl
 async def _with_rejoin(
     impact: Impact, cycle: NodeCycle, progress: NodeProgress, situation: Situation, shells: Shells
 ) -> Impact:
-    """Return the impact with the resets and risks of the current node's return."""
+    """Return the impact with the interruptions, resets and risks of the current node's return."""
     is_only_released = impact.rollback is Rollback.NONE and not progress.is_stopped
     names = () if is_only_released else (cycle.node,)
     start = await predict_rejoin(situation, shells, names, names if cycle.runs_pacemaker else ())
+    # Services move to the node as soon as it joins, if someone has ended its standby.
+    moved = [item for item in start.services if item.effect in (ServiceEffect.SWITCHES_OVER, ServiceEffect.INTERRUPTED)]
+    if moved:
+        impact = replace(impact, services=worst_impacts([*impact.services, *moved]), actions=start.actions)
     return replace(
         impact,
         quorum=start.quorum,
@@ -236,7 +254,8 @@ async def _with_return(cycle: NodeCycle, progress: NodeProgress, situation: Situ
     """
     status = stack_of(situation.inputs.snapshots).status
     members = status.members if status else ()
-    if any(node.name == cycle.pacemaker_name and node.standby for node in members):
+    has_left = progress.is_stopped and cycle.node not in situation.inputs.in_ring
+    if has_left or any(node.name == cycle.pacemaker_name and node.standby for node in members):
         # The services without a successor are still down, which the waits must know.
         cycle = replace(cycle, leaving=tuple(move for move in cycle.leaving if not move.targets))
     if progress.after is None or progress.is_stopped or not cycle.pacemaker_name or cycle.keeps_standby:

@@ -13,7 +13,7 @@ from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import Ring
 from corotui.rollout.actions.subjects import describe_place
 from corotui.rollout.deviation_text import describe_deviations
-from corotui.rollout.deviations import Deviation
+from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.downtime import ServiceDowntime
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.model import Outcome
@@ -62,6 +62,10 @@ def describe_end(end: RebootEnd) -> Outcome:
             sentences.append(f"It is unknown whether the outage of {format_list(unknown, most=_MAX_NAMES)} has ended.")
         if any(cycle.guests for cycle in record.cycles):
             sentences.append("Outages of guests are not measured.")
+        if end.is_undo and down:
+            outages_left = (Deviation(DeviationKind.SERVICE_DOWN, outage.name) for outage in down)
+            deviations = tuple(dict.fromkeys((*end.deviations, *outages_left)))
+            outcome = replace(outcome, deviations=deviations, next_step="Run `corotui doctor` to find the cause.")
         if end.is_undo:
             return replace(outcome, status=RolloutStatus.UNDONE, what=" ".join(("The reboot was ended.", *sentences)))
         # A problem that the operator has accepted must not turn the result into a failure.

@@ -18,7 +18,7 @@ class RebootRun(CycleRun):
 
     def __init__(self, plan: RebootPlan, record: RebootRecord, context: CycleContext) -> None:
         assert plan.expected_ring is not None
-        watched = Supervised(plan.assumed, plan.expected_ring, (), reaction="", on_sample=self._measure)
+        watched = Supervised(plan.assumed, plan.expected_ring, (), reaction="", on_sample=self.measure)
         request = record.request
         super().__init__(context, watched, boot_timeout=request.boot_timeout, check_timeout=request.check_timeout)
         self.record = record
@@ -40,7 +40,8 @@ class RebootRun(CycleRun):
         self.save()
         return progress
 
-    def _measure(self, sample: Sample) -> None:
+    def measure(self, sample: Sample) -> None:
+        """Add a state of the services to the measured outages."""
         record = self.record
         self.record = replace(record, availability=record.availability.after(sample.state, record.moving))
 
