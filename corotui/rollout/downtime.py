@@ -61,15 +61,23 @@ class DowntimeTracker:
         ongoing = {outage.name for outage in self.ongoing}
         self._last |= {name: ServiceDowntime(name, since) for name in self._planned if name not in ongoing}
 
-    def update(self, sample: Sample, lost: Mapping[str, float], suspected_at: Callable[[str], Iterable[float]]) -> None:
+    def update(
+        self,
+        sample: Sample,
+        lost: Mapping[str, float],
+        suspected_at: Callable[[str], Iterable[float]],
+        detached: Collection[str] = (),
+    ) -> None:
         """Evaluate the next sample.
 
         `lost` has the time at which each lost node was first missed, and `suspected_at` returns the times at which
-        checks of a resource failed. They can show that an outage began before Pacemaker knew of it.
+        checks of a resource failed. They can show that an outage began before Pacemaker knew of it. The `detached`
+        nodes still run their services, which a restarted Pacemaker does not know.
         """
         now = sample.state.taken_at
-        down = down_services(self._assumed, sample, lost)
         ongoing = {outage.name for outage in self.ongoing}
+        down = down_services(self._assumed, sample, lost)
+        down = [name for name in down if name in ongoing or self._earlier_hosts(name).isdisjoint(detached)]
         unknown = {service.name for service in sample.state.services if service.state is ServiceState.UNKNOWN}
         for name in sorted(ongoing.difference(down, unknown)):
             self._last[name] = replace(self._last[name], until=now)
@@ -78,6 +86,14 @@ class DowntimeTracker:
             if name in self._seen_down and name not in ongoing:
                 self._last[name] = ServiceDowntime(name, self._down_since(name, sample, lost, suspected_at))
         self._seen_down = {name: self._seen_down.get(name, now) for name in down}
+
+    def _earlier_hosts(self, name: str) -> set[str]:
+        """Return corotui's names of the nodes that ran a service, or its primary, when the plan was made."""
+        before = self._assumed.pacemaker
+        for service in before.services if before else ():
+            if service.name == name:
+                return set(map(self._assumed.own_name, service.main.promoted or service.main.working))
+        return set()
 
     def _down_since(
         self, name: str, sample: Sample, lost: Mapping[str, float], suspected_at: Callable[[str], Iterable[float]]
@@ -91,8 +107,7 @@ class DowntimeTracker:
         times = [float(failure.at) for failure in sample.cib.history.failures if failure.resource in resources]
         for resource in resources:
             times += suspected_at(resource)
-        hosts = {node for service in earlier for node in service.main.promoted or service.main.working}
-        times += [lost[node] for node in map(self._assumed.own_name, hosts) if node in lost]
+        times += [lost[node] for node in self._earlier_hosts(name) if node in lost]
         seen = self._seen_down[name]
         # An older failure belongs to another outage, or has the time of a node whose clock is wrong.
         earliest = max(self._began, seen - _MAX_DELAY, self._last.get(name, ServiceDowntime(name)).until or 0.0)

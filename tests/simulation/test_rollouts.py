@@ -152,3 +152,19 @@ def test_removal_is_not_rolled_back_while_the_votes_are_unknown() -> None:
 
 def test_maintenance_mode_stays_on_for_a_stopped_node_that_pacemaker_has_not_seen() -> None:
     assert run_safely("pair/reconfigure/colleague-stops:node2@check-resource#7").cluster.nodes["node2"].boots == 0
+
+
+def test_cleanly_stopped_primary_is_not_fenced_after_the_other_pacemaker_has_restarted() -> None:
+    run = run_safely("pair/restart/colleague-stops:node1@after-stop-pacemaker#2")
+    assert not run.cluster.harms
+    assert run.workstation.invocations[0].outcome["down_services"] == []
+
+
+def test_lost_connection_to_the_survivor_does_not_keep_maintenance_mode_on() -> None:
+    run = run_safely("pair/reconfigure/node-dies:node1@runs-pacemaker#1,ssh-drops:node2@ring#11")
+    assert run.cluster.up_since["db"] < run.workstation.invocations[0].ended
+
+
+def test_recovery_that_was_planned_without_a_dc_starts_a_crashed_service() -> None:
+    run = run_safely("sbd/restart-together/resource-crashes:node1@!#2,ctrl-c@pacemaker#16/recover+2")
+    assert run.cluster.up_since["db"] < run.workstation.invocations[1].ended

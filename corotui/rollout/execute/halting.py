@@ -152,9 +152,11 @@ async def _reconnect(run: RolloutRun, node: NodePlan) -> None:
                     raise
             if run.callbacks.reconnect is None or time.monotonic() >= deadline:
                 raise
-            with suppress(TimeoutError):
-                async with asyncio.timeout(_CONNECT_LIMIT):
-                    supervisor.resume(await run.callbacks.reconnect([node.name]))
+            # Without any other node, the membership cannot show that this node is lost.
+            for name in [node.name] if ring.any_reachable else run.plan.names:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(_CONNECT_LIMIT):
+                        supervisor.resume(await run.callbacks.reconnect([name]))
             await asyncio.sleep(_PAUSE)
         else:
             return

@@ -238,7 +238,8 @@ def _only_starts_unknown_services(run: RolloutRun, actions: Sequence[Action]) ->
     supervisor = run.supervisor
     if supervisor.nodes_with(DeviationKind.NODE_LOST):
         return False  # the resources may still run there
-    was_unknown = any(service.effect is ServiceEffect.UNKNOWN for service in run.plan.impact.services)
+    services = run.plan.impact.services
+    was_unknown = not services or any(service.effect is ServiceEffect.UNKNOWN for service in services)
     down = {outage.name for outage in supervisor.downtime.ongoing}
     harmless = (ActionKind.START, ActionKind.PROMOTE)
     return was_unknown and all(action.kind in harmless or action.resource in down for action in actions)

@@ -371,9 +371,10 @@ class Supervisor:
         self.is_blind = False
         if self._on_sample is not None:
             self._on_sample(sample)
-        failed = self.nodes_with(DeviationKind.NODE_LOST) - self.detached_nodes(sample)
+        detached = self.detached_nodes(sample)
+        failed = self.nodes_with(DeviationKind.NODE_LOST) - detached
         lost = {name: self._first_trouble[name] for name in failed}
-        self.downtime.update(sample, lost, self._checks.suspected_at)
+        self.downtime.update(sample, lost, self._checks.suspected_at, detached)
         found = pacemaker_deviations(self.assumed, sample, self.away, self._maintenance)
         self.record(found & self._suspects)
         self._suspects = found.difference(self.deviations)
