@@ -46,3 +46,13 @@ def test_removed_node_stays_out_while_a_member_may_not_know_it(start: Start) -> 
     driver.at("ssh-lost:node3", request="put-back")
     driver.accept("recover --undo", code=3)
     assert (driver.cluster.nodes["node1"].units, driver.is_interrupted) == ({}, True)
+
+
+@pytest.mark.parametrize("layout", ["corosync", "promotable"])
+def test_key_is_not_rolled_back_after_a_node_has_deleted_its_backup(start: Start, layout: str) -> None:
+    driver = start(layout)
+    driver.at("killed", request="after-forget")
+    driver.accept("key rotate", code=KILLED)
+    driver.settle()
+    assert "no-rollback" in driver.refusal_codes("recover", "--undo")
+    assert driver.accept("recover")["result"] == "done"

@@ -168,3 +168,8 @@ def test_lost_connection_to_the_survivor_does_not_keep_maintenance_mode_on() -> 
 def test_recovery_that_was_planned_without_a_dc_starts_a_crashed_service() -> None:
     run = run_safely("sbd/restart-together/resource-crashes:node1@!#2,ctrl-c@pacemaker#16/recover+2")
     assert run.cluster.up_since["db"] < run.workstation.invocations[1].ended
+
+
+def test_interrupted_wait_for_a_new_member_lists_its_backups() -> None:
+    run = run_safely("pair/member-add/queries-fail@ring#8,ctrl-c@ring#19")
+    assert [item.node for item in run.leftovers()] == ["node3"]

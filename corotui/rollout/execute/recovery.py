@@ -60,6 +60,7 @@ from corotui.rollout.plan.recovery import (
     RemainingWork,
     finishing_impact,
     inherited_overrides,
+    refuse_key_rollback,
     refuse_package_rollback,
     refuse_stopped_reloads,
     rollback_impact,
@@ -129,6 +130,8 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
     refusals: tuple[Refusal, ...] = ()
     if action is RecoveryAction.ROLL_BACK:
         refusals = refuse_package_rollback(plan, nodes_to_restore(entries))
+        if not any(entry.step == UNDO for entry in entries):  # otherwise the change can no longer be finished
+            refusals += refuse_key_rollback(plan, snapshots)
     elif action is RecoveryAction.FINISH:
         refusals = refuse_stopped_reloads(plan, snapshots)
     return RecoveryPlan(

@@ -157,9 +157,12 @@ async def end_with_ring(run: RolloutRun, lost: NodeResults[str]) -> Outcome:
     problems = problems_by_node(ring, names)
     if run.stop.requested:
         run.end(RunState.FAILED)
+        what = "Stopped waiting for the cluster to form. The change has been applied on all nodes."
+        if kept := [node.name for node in run.plan.nodes if node.gets_key]:
+            what += f" Backups with the suffix .corotui-… may be left on {format_list(kept, most=8)}."
         return Outcome(
             RolloutStatus.INTERRUPTED,
-            "Stopped waiting for the cluster to form. The change has been applied on all nodes.",
+            what,
             ring=ring,
             generation=run.generation,
             next_step=RUN_STATUS,

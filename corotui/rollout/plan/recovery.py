@@ -17,7 +17,7 @@ from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.expectation import Expectation
 from corotui.rollout.fencing.model import FencingPlan
 from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact, Rollback
-from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction
+from corotui.rollout.model import ABSENT, STARTS, STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
 from corotui.rollout.plan.forecast import quorum_during_stops, stop_groups
@@ -26,6 +26,7 @@ from corotui.rollout.plan.resource_impacts import resource_impacts
 from corotui.rollout.qdevice.changes import has_device
 from corotui.rollout.reboot.model import RebootPlan
 from corotui.rollout.requests import StartOrder
+from corotui.ssh.file_scripts import PREVIOUS_SUFFIX
 from corotui.stack.consequences import IMPACT_UNKNOWN
 
 
@@ -254,6 +255,20 @@ def refuse_package_rollback(plan: Plan, touched: Collection[str]) -> tuple[Refus
         for node in plan.nodes
         if node.name in touched and node.packages is not None and not node.packages.has_rollback
     )
+
+
+def refuse_key_rollback(plan: Plan, snapshots: Mapping[str, NodeSnapshot]) -> tuple[Refusal, ...]:
+    """Refuse a rollback once a node has deleted its previous authkey. The others would restart without that node."""
+    for node in plan.nodes:
+        for file in plan.changed_files(node):
+            if file.path != plan.key_path or file.before == ABSENT or node.name not in snapshots:
+                continue
+            snapshot = snapshots[node.name]
+            is_replaced = snapshot.sha256_of(file.path) == file.after
+            if is_replaced and snapshot.sha256_of(file.path + PREVIOUS_SUFFIX) == ABSENT:
+                what = "The change cannot be rolled back, because the previous authkey has already been deleted."
+                return (Refusal("no-rollback", what, node.name, "Run `corotui recover` to finish the change."),)
+    return ()
 
 
 def refuse_stopped_reloads(plan: Plan, snapshots: Mapping[str, NodeSnapshot]) -> tuple[Refusal, ...]:
