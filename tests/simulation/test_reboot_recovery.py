@@ -83,15 +83,16 @@ def test_recovery_of_a_stopped_node_is_refused_only_if_its_start_cannot_be_simul
         driver.plan("recover", "--allow-finding", "fencing-unknown")
 
 
-@pytest.mark.parametrize("layout", ["pair", "promotable"])
-def test_drained_node_is_not_rebooted_after_another_node_has_stopped(start: Start, layout: str) -> None:
+@pytest.mark.parametrize(("layout", "code"), [("pair", 1), ("promotable", 0)])
+def test_drained_node_is_not_rebooted_after_another_node_has_stopped(start: Start, layout: str, code: int) -> None:
+    """In a pair, the database stays down, because PAF does not promote a replica that has missed writes."""
     driver = start(layout)
     driver.at("killed", step="drain", state="done")
     driver.accept("reboot node1", code=KILLED)
     driver.disturb("colleague-stops:node2")
     driver.settle()
     assert driver.refusal_codes("recover") == ["degraded"]
-    assert driver.accept("recover --undo")["result"] == "undone"
+    assert driver.accept("recover --undo", code=code)["result"] == "undone"
     assert (driver.standbys, any(driver.boots)) == ([], False)
 
 

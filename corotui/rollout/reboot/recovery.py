@@ -111,14 +111,14 @@ async def plan_reboot_recovery(
 
 
 def _absent_peers(record: RebootRecord, situation: Situation, expected: ExpectedRing) -> list[HealthProblem]:
-    """Return the problems of the membership if the current node has yet to leave it."""
+    """Return a problem for each node that is missing from the membership, if the current node has yet to leave it."""
     current = record.current
     if current is None or current.node not in situation.inputs.in_ring:
         return []
     if current.rebooted_from or current.after is not None:
         return []
     problems = ring_problems(situation.current, expected)
-    return [problem for problem in problems if problem.kind is HealthKind.MEMBERSHIP]
+    return [problem for problem in problems if problem.kind is HealthKind.MEMBERSHIP and problem.node]
 
 
 async def _find_returned(record: RebootRecord, situation: Situation, shells: Shells, *, undo: bool) -> str:
