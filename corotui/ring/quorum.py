@@ -197,3 +197,11 @@ def forecast_stop(current: Ring, nodes: Sequence[str], joining: Sequence[str] = 
     if not keeps_quorum and any("AutoTieBreaker" in view.flags for view in responding):
         reason = "not counting the tie breaker"
     return StopForecast(keeps_quorum, quorum.votes, min(totals) + len(joining), rules.needed, reason)
+
+
+def loses_majority(ring: Ring, expected_votes: int) -> bool:
+    """True if the quorate partition has no majority once the expected votes have risen to this number."""
+    for view in ring.nodes:
+        if view.quorate and view.total_votes and view.expected_votes:
+            return expected_votes > view.expected_votes and 2 * view.total_votes <= expected_votes
+    return False

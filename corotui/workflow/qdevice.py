@@ -165,9 +165,14 @@ class Qdevice(Operations):
                             await execute.stop_device(run)
                 try:
                     await self._roll_out_approved(approved)
-                except BaseException:
+                except BaseException as error:
                     if plan.stops_first and device_host(self.directory.read_conf() or b""):
                         await self._start_again(run)
+                    if plan.stops_first and isinstance(error, RefusedError):
+                        changed = "The removal is not finished. `corotui recover` continues it."
+                        raise WorkError(
+                            error.what, node=error.node, changed=changed, next_step=error.next_step
+                        ) from error
                     raise
                 if not plan.stops_first:
                     await self._stop(run)

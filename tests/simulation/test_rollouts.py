@@ -8,6 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from corotui.rollout.plan.prediction import Predictor
+from tests.support.simulation.cluster import QUORUM_LOSS
 from tests.support.simulation.layouts import LAYOUTS, start_cluster
 from tests.support.simulation.node import COROSYNC, PACEMAKER
 from tests.support.simulation.programs import Job
@@ -173,3 +174,27 @@ def test_recovery_that_was_planned_without_a_dc_starts_a_crashed_service() -> No
 def test_interrupted_wait_for_a_new_member_lists_its_backups() -> None:
     run = run_safely("pair/member-add/queries-fail@ring#8,ctrl-c@ring#19")
     assert [item.node for item in run.leftovers()] == ["node3"]
+
+
+@pytest.mark.parametrize("change", ["pair/member-add", "sbd/member-add"])
+def test_votes_are_not_added_after_a_member_has_died(change: str) -> None:
+    run = run_safely(f"{change}/node-dies:node1@while-running#1")
+    ended = run.workstation.invocations[0].ended
+    assert QUORUM_LOSS not in [harm.kind for at, harm in run.cluster.harms if at <= ended]
+
+
+def test_rollback_ends_maintenance_mode_for_a_service_that_was_already_down() -> None:
+    run = run_safely("unfenced/key/killed@pacemaker#30,resource-crashes:node1@between/undo+2")
+    assert len(run.workstation.invocations) == 2
+    assert not run.cluster.down_since
+
+
+def test_removal_that_has_stopped_the_quorum_device_fails_instead_of_being_refused() -> None:
+    assert run_safely("pair/qdevice/queries-fail@!#1").workstation.invocations[0].code == 1
+
+
+@pytest.mark.parametrize("layout", ["pair", "promotable"])
+def test_node_that_has_missed_the_common_restart_is_restarted_before_it_returns(layout: str) -> None:
+    run = run_safely(f"{layout}/key/ssh-drops:node1@!#1")
+    assert {harm.kind for _, harm in run.cluster.harms} <= {QUORUM_LOSS}
+    assert "maintenance-mode -D" in run.workstation.invocations[0].interventions[-1].text

@@ -22,7 +22,7 @@ from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import describe_membership_problem
 from corotui.ring.model import NodeView, Ring
-from corotui.ring.quorum import forecast_stop
+from corotui.ring.quorum import forecast_stop, loses_majority
 from corotui.ring.running_conf import has_outdated_pings
 from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.phases import (
@@ -544,6 +544,8 @@ async def _reload_on_one(run: RolloutRun, names: Sequence[str]) -> CorotuiError 
     """Reload corosync.conf cluster-wide from the first reachable node. Return the error, or None on success."""
     failure: CorotuiError | None = None
     for name in names:
+        if await _reload_would_cost_quorum(run):
+            return HaltedError("corosync was not reloaded, because the cluster would lose quorum", changed="")
         try:
             await service.reload(await run.shell(name))
         except NodeUnreachableError as error:
@@ -553,6 +555,15 @@ async def _reload_on_one(run: RolloutRun, names: Sequence[str]) -> CorotuiError 
         else:
             return None
     return failure
+
+
+async def _reload_would_cost_quorum(run: RolloutRun) -> bool:
+    """True if a member was lost, and the others are too few for the votes that the change adds."""
+    is_depleted = run.supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
+    if run.is_rolling_back or not is_depleted:
+        return False
+    expected = run.plan.expected_ring.total_votes or 0
+    return loses_majority(await query_cluster(run), expected)
 
 
 async def _confirm_reload(run: RolloutRun, node: NodePlan, shell: Shell) -> str:

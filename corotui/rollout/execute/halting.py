@@ -11,6 +11,7 @@ from corotui.cluster.events import ProgressState, Purpose
 from corotui.cluster.limits import joined
 from corotui.errors import NodeUnreachableError, RefusedError
 from corotui.pacemaker.scenario import Scenario
+from corotui.ring.model import Ring
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute import settling
@@ -87,13 +88,22 @@ async def _bring_back_node(run: RolloutRun, node: NodePlan) -> None:
         node = replace(node, service_action=ServiceAction.START, enable=False)
     elif run.is_rolling_back:
         node = run.plan.rollback_plan(node)
-    if not is_running:
+    if not is_running or (_has_missed_restart(run, ring, node) and not await service.runs_pacemaker(node, shell)):
         await service.change_corosync(node, shell)
     await _require_membership(run, node.name)
     if node.pacemaker:
         await service.start_pacemaker(node, shell)
     run.supervisor.expect_back([node.name])
     run.note("The node is back in the cluster.", node.name)
+
+
+def _has_missed_restart(run: RolloutRun, ring: Ring, node: NodePlan) -> bool:
+    """True if the others have restarted together without the node, and it cannot reach them with its old settings."""
+    restarted = run.finished_nodes(START)
+    if run.plan.rolling_nodes or run.is_rolling_back or not node.rejoins or node.name in restarted:
+        return False
+    others = [view for view in ring.nodes if view.name in restarted and view.is_responding]
+    return any(node.name not in view.members for view in others)
 
 
 async def _require_membership(run: RolloutRun, name: str) -> None:

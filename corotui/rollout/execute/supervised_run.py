@@ -44,7 +44,10 @@ async def run_supervised(run: RolloutRun, work: Callable[[], Awaitable[Outcome]]
         except (CorotuiError, ExceptionGroup) as failure:
             await _finish_after_error(run, failure)
             raise
+        missing = supervisor.away.intersection(outcome.problems)
         problems = await _react(run, outcome)
+        if returned := sorted(missing - supervisor.away):
+            outcome = replace(outcome, what=f"{outcome.what} After that, corotui brought back {format_list(returned)}.")
         hold = await end_maintenance(run)
         if hold is None and outcome.status is RolloutStatus.DONE and not supervisor.is_disturbed:
             outcome = await _verified(run, outcome, history)

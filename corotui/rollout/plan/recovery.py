@@ -10,7 +10,7 @@ from typing import NamedTuple
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.ring.model import Ring
-from corotui.ring.quorum import forecast_stop
+from corotui.ring.quorum import forecast_stop, loses_majority
 from corotui.rollout.actions.model import ActionPlan
 from corotui.rollout.approval import Fingerprint, gate_json
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
@@ -227,12 +227,8 @@ def reload_back_costs_quorum(plan: Plan, ring: Ring) -> bool:
         return True
     if has_device(plan.current_conf) and not has_device(plan.conf):
         return True  # its votes are expected again before it runs
-    if not removed:
-        return False
-    for view in ring.nodes:
-        if view.quorate and view.total_votes and view.expected_votes:
-            return 2 * view.total_votes <= view.expected_votes + removed
-    return False
+    expected = max((view.expected_votes or 0 for view in ring.nodes if view.quorate), default=0)
+    return loses_majority(ring, expected + removed)
 
 
 def plan_rollback(plan: Plan) -> Rollback:

@@ -48,7 +48,7 @@ class SimulatedCluster:
         self.operations: list[tuple[str, str, str, int]] = []
         """The node, resource, task and exit code of each finished operation other than a monitor."""
         self._rings = 0
-        self._has_two_primaries = False
+        self.has_two_primaries = False
         self._is_quorate = False
 
     def frozen(self) -> bytes:
@@ -83,10 +83,10 @@ class SimulatedCluster:
                 self.harms.append((self.clock.now, Harm(INTERRUPTION, service)))
                 self.log(f"{service} is DOWN")
         has_two = sum(PROMOTED in node.roles.values() for node in self.nodes.values()) > 1
-        if has_two and not self._has_two_primaries:
+        if has_two and not self.has_two_primaries:
             self.harms.append((self.clock.now, Harm(SECOND_PRIMARY, "")))
             self.log("there are TWO PRIMARIES")
-        self._has_two_primaries = has_two
+        self.has_two_primaries = has_two
 
     def reset(self, node: SimulatedNode, cause: str) -> None:
         if node.is_on:

@@ -106,6 +106,8 @@ def _has_caused(cluster: SimulatedCluster, request: Intervention, harm: Harm, ti
         return False  # without the request, quorum would not have returned at all
     if "cibadmin --delete" in request.text and pickle.loads(request.before).cib.constraints(COLLEAGUES_CONSTRAINT):
         return False  # corotui's constraint has only delayed the colleague's move
+    if harm.kind == INTERRUPTION and pickle.loads(request.before).has_two_primaries:
+        return False  # Pacemaker has to demote one of them
     immediate = times.count(request.at)
     return immediate + _future_harms(request.after)[harm] > _future_harms(request.before)[harm]
 
@@ -166,7 +168,9 @@ def untrue_results(cluster: SimulatedCluster, invocation: Invocation, change: Ch
         result = "undone"  # the rollback of `qdevice add` is a `qdevice remove`
     if result == "done" and not is_overruled and not change.is_done(cluster):
         yield Violation("untrue success", "the change is not in effect")
-    if result == "undone" and not is_overruled and not outcome["missing"] and not change.is_undone(cluster):
+    has_begun = invocation.words[0] == "recover" or invocation.interventions
+    claims_rollback = result == "undone" and has_begun and not outcome["missing"]
+    if claims_rollback and not is_overruled and not change.is_undone(cluster):
         yield Violation("untrue rollback", "the change is in effect")
     yield from _untrue_services(cluster, invocation)
 

@@ -30,7 +30,7 @@ class Leftover:
             return "disabled" in message
         if self.kind in PACEMAKER_SETTINGS:
             return self.kind in message.lower().replace("no constraint", "") and self.node in message
-        return self.node in message
+        return self.node in message or f"{self.kind}s may be left on any node" in message
 
 
 def find_leftovers(cluster: SimulatedCluster, layout: Layout) -> Iterator[Leftover]:
