@@ -198,3 +198,8 @@ def test_node_that_has_missed_the_common_restart_is_restarted_before_it_returns(
     run = run_safely(f"{layout}/key/ssh-drops:node1@!#1")
     assert {harm.kind for _, harm in run.cluster.harms} <= {QUORUM_LOSS}
     assert "maintenance-mode -D" in run.workstation.invocations[0].interventions[-1].text
+
+
+def test_quorum_device_is_not_restored_while_the_votes_are_unknown() -> None:
+    run = run_safely("pair/qdevice/queries-fail@map#1,node-dies:node1@map#10")
+    assert "put-back" not in [item.text for item in run.workstation.invocations[0].interventions]

@@ -76,8 +76,10 @@ _MAINTENANCE_LEFT = f"maintenance mode may still be on, so no resource is recove
 
 _DEVICE_LEFT = (
     "Quorum device",
-    "its certificates, its service and its section in corosync.conf may exist on only some nodes, and it may not vote; "
-    "staged files may be left on any node",
+    (
+        "its certificates, its service and its section in corosync.conf may exist on only some nodes, and it may not "
+        "vote; staged files may be left on any node"
+    ),
 )
 
 

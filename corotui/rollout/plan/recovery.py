@@ -218,14 +218,15 @@ def reload_back_costs_quorum(plan: Plan, ring: Ring) -> bool:
     """True if a reloaded member is missing, and the others may lose quorum while the previous votes are restored."""
     reloaded = [node.name for node in plan.nodes if node.service_action is ServiceAction.RELOAD]
     removed = len(plan.members.leaving) + len(plan.members.dead)
+    restores_device = has_device(plan.current_conf) and not has_device(plan.conf)
     if set(reloaded) <= set(ring.members):
         return False
     if not ring.quorate:
         is_unknown = any(view.running and ring.may_be_member(view.name) for view in ring.nodes)
-        return is_unknown and bool(removed)
+        return is_unknown and (bool(removed) or restores_device)
     if not forecast_stop(ring, [node.name for node in plan.nodes if not node.was_in_ring]).keeps_quorum:
         return True
-    if has_device(plan.current_conf) and not has_device(plan.conf):
+    if restores_device:
         return True  # its votes are expected again before it runs
     expected = max((view.expected_votes or 0 for view in ring.nodes if view.quorate), default=0)
     return loses_majority(ring, expected + removed)
