@@ -100,7 +100,7 @@ def pacemaker_deviations(
         found.add(Deviation(DeviationKind.MAINTENANCE_ENDED))
     if maintenance is False and state.maintenance:
         found.add(Deviation(DeviationKind.MAINTENANCE_SET))
-    down = down_services(assumed, sample)
+    down = down_services(assumed, sample, away=away)
     for service in before.services:
         if service.name in down and service.is_working and service.main.managed:
             is_planned = any(resource.name in assumed.interrupted for resource in service.resources)
@@ -202,16 +202,22 @@ def new_failures(assumed: Assumptions, sample: Sample) -> set[Instance]:
     return found
 
 
-def down_services(assumed: Assumptions, sample: Sample, lost: Collection[str] = ()) -> list[str]:
+def down_services(
+    assumed: Assumptions, sample: Sample, lost: Collection[str] = (), away: Collection[str] = ()
+) -> list[str]:
     """Return the services that are down. `lost` are further nodes, by corotui's name, that are known to have failed.
 
     Pacemaker lists the resources of a lost node until the node is fenced, which maintenance mode prevents. It lacks the
-    unmanaged resources of a restarted node until it has probed them.
+    unmanaged resources of a restarted node until it has probed them. After a restart on all nodes, it reports a node
+    that is still `away` as unclean, only because it has not seen that node.
     """
     before = {} if assumed.pacemaker is None else {item.name: item for item in assumed.pacemaker.needed_resources}
     gone = set()
     for node in sample.state.nodes:
-        if not node.online and (node.unclean or assumed.own_name(node.name) in lost):
+        name = assumed.own_name(node.name)
+        is_unseen = name in away and sample.state.maintenance and not sample.cib.history.probed.get(node.name)
+        has_failed = name in lost or (node.unclean and not is_unseen)
+        if has_failed and not node.online:
             gone.add(node.name)
     down = []
     for service in sample.state.services:

@@ -67,16 +67,17 @@ class DowntimeTracker:
         lost: Mapping[str, float],
         suspected_at: Callable[[str], Iterable[float]],
         detached: Collection[str] = (),
+        away: Collection[str] = (),
     ) -> None:
         """Evaluate the next sample.
 
         `lost` has the time at which each lost node was first missed, and `suspected_at` returns the times at which
         checks of a resource failed. They can show that an outage began before Pacemaker knew of it. The `detached`
-        nodes still run their services, which a restarted Pacemaker does not know.
+        nodes still run their services, which a restarted Pacemaker does not know. So may the nodes that are `away`.
         """
         now = sample.state.taken_at
         ongoing = {outage.name for outage in self.ongoing}
-        down = down_services(self._assumed, sample, lost)
+        down = down_services(self._assumed, sample, lost, away)
         down = [name for name in down if name in ongoing or self._earlier_hosts(name).isdisjoint(detached)]
         unknown = {service.name for service in sample.state.services if service.state is ServiceState.UNKNOWN}
         for name in sorted(ongoing.difference(down, unknown)):

@@ -198,8 +198,20 @@ def test_node_that_has_missed_the_common_restart_is_restarted_before_it_returns(
     run = run_safely(f"{layout}/key/ssh-drops:node1@!#1")
     assert {harm.kind for _, harm in run.cluster.harms} <= {QUORUM_LOSS}
     assert "maintenance-mode -D" in run.workstation.invocations[0].interventions[-1].text
+    assert [item["kind"] for item in run.workstation.invocations[0].outcome["deviations"]] == ["node-unreachable"]
 
 
 def test_quorum_device_is_not_restored_while_the_votes_are_unknown() -> None:
     run = run_safely("pair/qdevice/queries-fail@map#1,node-dies:node1@map#10")
     assert "put-back" not in [item.text for item in run.workstation.invocations[0].interventions]
+
+
+def test_votes_are_not_added_if_they_would_depend_on_an_unreachable_member() -> None:
+    run = run_safely("sbd/member-add/ssh-lost:node1@while-running#1")
+    assert "corosync-cfgtool -R" not in [item.text for item in run.workstation.invocations[0].interventions]
+
+
+def test_primary_that_has_booted_with_the_new_key_does_not_keep_maintenance_mode_on() -> None:
+    run = run_safely("promotable/key/node-crashes:node1@stop-pacemaker#2")
+    assert "maintenance-mode -D" in run.workstation.invocations[0].interventions[-1].text
+    assert run.workstation.invocations[0].outcome["down_services"] == []

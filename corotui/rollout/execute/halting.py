@@ -90,11 +90,28 @@ async def _bring_back_node(run: RolloutRun, node: NodePlan) -> None:
         node = run.plan.rollback_plan(node)
     if not is_running or (_has_missed_restart(run, ring, node) and not await service.runs_pacemaker(node, shell)):
         await service.change_corosync(node, shell)
-    await _require_membership(run, node.name)
+    try:
+        await _require_membership(run, node.name)
+    except RefusedError:
+        await _record_if_booted(run, node)
+        raise
     if node.pacemaker:
         await service.start_pacemaker(node, shell)
     run.supervisor.expect_back([node.name])
     run.note("The node is back in the cluster.", node.name)
+
+
+async def _record_if_booted(run: RolloutRun, node: NodePlan) -> None:
+    """Record a node as lost if it has crashed, and has booted with new files that cut it off from the members."""
+    supervisor = run.supervisor
+    if node.name not in supervisor.nodes_with(DeviationKind.NODE_UNREACHABLE):
+        return
+    ring = await supervisor.query_ring()
+    if not ring.quorate or ring.may_be_member(node.name):
+        return
+    # The change has stopped Pacemaker on the node, and has not started it.
+    if await service.runs_pacemaker(node, run.shells.shell(node.name)):
+        supervisor.record([Deviation(DeviationKind.NODE_LOST, nodes=(node.name,))])
 
 
 def _has_missed_restart(run: RolloutRun, ring: Ring, node: NodePlan) -> bool:

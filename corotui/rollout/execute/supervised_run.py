@@ -178,6 +178,8 @@ def _findings(run: RolloutRun) -> list[str]:
     sentences = describe_downtime(outages, state)
     if supervisor.is_blind and (supervisor.deviations or supervisor.downtime.unplanned):
         sentences.append("The current state of the services is unknown.")
+    elif run.is_detached and supervisor.away and supervisor.deviations:
+        sentences.append(f"The state of the resources on {format_list(sorted(supervisor.away))} is unknown.")
     sentences += describe_deviations(supervisor.deviations)
     if supervisor.waits.timed_out:
         sentences.append(supervisor.waits.timed_out)

@@ -374,7 +374,7 @@ class Supervisor:
         detached = self.detached_nodes(sample)
         failed = self.nodes_with(DeviationKind.NODE_LOST) - detached
         lost = {name: self._first_trouble[name] for name in failed}
-        self.downtime.update(sample, lost, self._checks.suspected_at, detached)
+        self.downtime.update(sample, lost, self._checks.suspected_at, detached, self.away)
         found = pacemaker_deviations(self.assumed, sample, self.away, self._maintenance)
         self.record(found & self._suspects)
         self._suspects = found.difference(self.deviations)
