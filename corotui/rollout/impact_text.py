@@ -130,6 +130,9 @@ def _resource_rows(impact: Impact) -> Iterator[str]:
     sentences = [f"Pacemaker will {describe_actions(impact.actions)}."]
     if not impact.has_exact_nodes:
         sentences.append("It may choose other nodes, and start resources that depend on node attributes.")
+        switches_over = any(service.effect is ServiceEffect.SWITCHES_OVER for service in impact.services)
+        if switches_over and len(impact.restarted) > 1:
+            sentences.append("A service may switch over once for each node.")
     yield " ".join(sentences)
 
 

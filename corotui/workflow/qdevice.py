@@ -159,14 +159,14 @@ class Qdevice(Operations):
         async with AsyncExitStack() as locks:
             await self._lock_and_verify(approved, locks)
             async with self._journaled(DeviceChange("remove", plan.host)) as run:
-                async with locks:  # released before the rollout, which takes the locks itself
-                    if plan.stops_first:
-                        with self.store.progress(ProgressKind.ROLLOUT, _REMOVING, (SERVICE,)):
-                            await execute.stop_device(run)
                 try:
+                    async with locks:  # released before the rollout, which takes the locks itself
+                        if plan.stops_first:
+                            with self.store.progress(ProgressKind.ROLLOUT, _REMOVING, (SERVICE,)):
+                                await execute.stop_device(run)
                     await self._roll_out_approved(approved)
                 except BaseException as error:
-                    if plan.stops_first and device_host(self.directory.read_conf() or b""):
+                    if plan.stops_first:
                         await self._start_again(run)
                     if plan.stops_first and isinstance(error, RefusedError):
                         changed = "The removal is not finished. `corotui recover` continues it."
@@ -195,11 +195,20 @@ class Qdevice(Operations):
         A failure to start it is only reported, so that it does not hide the original error.
         """
         try:
-            async with self.shells.locked("qdevice"):
-                await execute.start_device(run)
+            ring = await query_ring(run.shells, self.expected_ring)
+            # After an incomplete rollback, the directory has the new file while the survivor still expects the vote.
+            lacks_vote = not ring.quorate and any(view.is_responding for view in ring.nodes)
+            if lacks_vote or device_host(self.directory.read_conf() or b""):
+                await self._start_on_survivors(run, ring)
         except* CorotuiError as failure:
             reasons = "; ".join(map(str, known_errors(failure)))
             self.store.report(Note(text=f"Could not start the quorum device again: {reasons}"))
+
+    async def _start_on_survivors(self, run: JournaledRun, ring: Ring) -> None:
+        """Start the device where corosync runs. A lost node cannot be locked, and the others need the vote most."""
+        running = run.shells.for_nodes([view.name for view in ring.nodes if view.reachable and view.running])
+        async with lock_nodes(running, LockHolder.this_process(self.directory.path, "qdevice")):
+            await execute.start_device(replace(run, shells=running))
 
     @asynccontextmanager
     async def _locked_progress(self, title: str, steps: Sequence[str] = STEPS) -> AsyncIterator[None]:
@@ -271,11 +280,8 @@ class Qdevice(Operations):
         ring = await query_ring(run.shells, self.expected_ring)
         if ring.quorate or all(view.reachable for view in ring.nodes):
             return
-        # The lost node can be neither locked nor rolled back.
-        running = run.shells.for_nodes([view.name for view in ring.nodes if view.is_responding])
-        if running.ok:
-            async with lock_nodes(running, LockHolder.this_process(self.directory.path, "qdevice")):
-                await execute.start_device(replace(run, shells=running))
+        if any(view.is_responding for view in ring.nodes):
+            await self._start_on_survivors(run, ring)
             raise WorkError("corosync-qdevice was started, because the cluster needs its vote for quorum", changed="")
 
     async def _roll_out_approved(self, approved: Approved[QdevicePlan]) -> None:

@@ -215,3 +215,9 @@ def test_primary_that_has_booted_with_the_new_key_does_not_keep_maintenance_mode
     run = run_safely("promotable/key/node-crashes:node1@stop-pacemaker#2")
     assert "maintenance-mode -D" in run.workstation.invocations[0].interventions[-1].text
     assert run.workstation.invocations[0].outcome["down_services"] == []
+
+
+@pytest.mark.parametrize("moment", ["!#1", "after-!#2", "stage#1", "commit#1", "while-running#1"])
+def test_survivor_of_a_pair_regains_quorum_during_the_removal_of_the_device(moment: str) -> None:
+    run = run_safely(f"pair/qdevice/node-dies:node1@{moment}")
+    assert 0 < run.cluster.up_since["db"] - run.cluster.disturbed_at[0] < 60

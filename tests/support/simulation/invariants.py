@@ -49,7 +49,7 @@ def _is_recorded(fault: AgentFault, cluster: SimulatedCluster) -> bool:
     return record is not None and f"fail-count-{fault.resource}#{fault.task}_0" in record.transient
 
 
-def _announced(invocation: Invocation, harm: Harm, resources: dict[str, str]) -> float:
+def _announced(invocation: Invocation, harm: Harm, resources: list[str]) -> float:
     """Return how often the approved plans announce a harm."""
     total = 0
     for plan in invocation.plans:
@@ -61,8 +61,9 @@ def _announced(invocation: Invocation, harm: Harm, resources: dict[str, str]) ->
         if harm.kind == RESET:
             total += any(reset.node == harm.subject for reset in (*impact.resets, *impact.rollback_resets))
         elif any(item.service == harm.subject and item.effect not in _HARMLESS for item in impact.services):
+            per_node = 0 if impact.has_exact_nodes else len(impact.restarted)
             stops = Counter(item.resource for item in impact.actions if item.interrupts)
-            total += max(min(stops[name] for name in resources), _listed_moves(plan, harm.subject), 1)
+            total += max(min(stops[name] for name in resources), _listed_moves(plan, harm.subject), per_node, 1)
     return total
 
 
@@ -86,7 +87,9 @@ def unannounced_harms(cluster: SimulatedCluster, invocation: Invocation) -> Iter
     """corotui interrupts no service, resets no node and gives up no quorum unless the approved plan said so."""
     happened = [(at, harm) for at, harm in cluster.harms if at >= invocation.began]
     for harm, count in Counter(harm for _, harm in happened).items():
-        allowed = _announced(invocation, harm, cluster.services.get(harm.subject, {}))
+        needed = cluster.services.get(harm.subject, {})
+        own = [name for name in needed if name == harm.subject or name not in cluster.services]
+        allowed = _announced(invocation, harm, own)
         # Pacemaker must fence a node that has crashed, even if that node has booted since.
         if count <= allowed or (harm.kind == RESET and harm.subject in cluster.crashed):
             continue

@@ -28,6 +28,8 @@ class Leftover:
         """A setting must be named. For anything on a node, the message must at least name that node."""
         if self.kind == "fencing":
             return "disabled" in message
+        if self.kind == "password" and "password scripts may be left" in message:
+            return True
         if self.kind in PACEMAKER_SETTINGS:
             return self.kind in message.lower().replace("no constraint", "") and self.node in message
         return self.node in message or f"{self.kind}s may be left on any node" in message
