@@ -206,9 +206,9 @@ class Qdevice(Operations):
 
     async def _start_on_survivors(self, run: JournaledRun, ring: Ring) -> None:
         """Start the device where corosync runs. A lost node cannot be locked, and the others need the vote most."""
-        running = run.shells.for_nodes([view.name for view in ring.nodes if view.reachable and view.running])
-        async with lock_nodes(running, LockHolder.this_process(self.directory.path, "qdevice")):
-            await execute.start_device(replace(run, shells=running))
+        running = [view.name for view in ring.nodes if view.reachable and view.running]
+        async with self.shells.locked("qdevice", running):
+            await execute.start_device(replace(run, shells=run.shells.for_nodes(running)))
 
     @asynccontextmanager
     async def _locked_progress(self, title: str, steps: Sequence[str] = STEPS) -> AsyncIterator[None]:
