@@ -183,8 +183,15 @@ def test_votes_are_not_added_after_a_member_has_died(change: str) -> None:
     assert QUORUM_LOSS not in [harm.kind for at, harm in run.cluster.harms if at <= ended]
 
 
-def test_rollback_ends_maintenance_mode_for_a_service_that_was_already_down() -> None:
-    run = run_safely("unfenced/key/killed@pacemaker#30,resource-crashes:node1@between/undo+2")
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        "unfenced/key/killed@pacemaker#30,resource-crashes:node1@between/undo+2",
+        "promotable/restart-together/resource-crashes:node1@check-resource#4,killed@check-resource#5/recover+2",
+    ],
+)
+def test_recovery_ends_maintenance_mode_for_a_service_that_has_crashed_before(scenario: str) -> None:
+    run = run_safely(scenario)
     assert len(run.workstation.invocations) == 2
     assert not run.cluster.down_since
 

@@ -241,8 +241,7 @@ def _only_starts_unknown_services(run: RolloutRun, actions: Sequence[Action]) ->
     services = run.plan.impact.services
     was_unknown = not services or any(service.effect is ServiceEffect.UNKNOWN for service in services)
     down = {outage.name for outage in supervisor.downtime.ongoing}
-    known_down = {service.service for service in services if service.effect is ServiceEffect.ALREADY_DOWN}
-    if not run.plan.impact.is_simulated and down and down <= known_down:
+    if down and not run.plan.impact.is_simulated:
         was_unknown = True  # the plan could not tell how Pacemaker would recover them
     harmless = (ActionKind.START, ActionKind.PROMOTE)
     return was_unknown and all(action.kind in harmless or action.resource in down for action in actions)
