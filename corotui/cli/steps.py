@@ -18,13 +18,12 @@ from corotui.cluster.events import (
     StepChanged,
     Waiting,
 )
-from corotui.cluster.phrasing import format_count, format_duration, format_list, format_wait
+from corotui.cluster.phrasing import FEW_NAMES, format_count, format_duration, format_list, format_wait
 from corotui.cluster.text import lines_of
 from corotui.rollout.history.journal import LEAVE, START, UNDO
 from corotui.workflow.state import ProgressCell
 
 _COLUMN = 10  # width of the column with the name of a step or a node
-_MAX_NAMES = 4  # further nodes are only counted
 _ENDED = {
     ProgressState.DONE: ("ok", ""),
     ProgressState.SKIPPED: ("info", "skipped"),
@@ -120,7 +119,7 @@ class StepReporter:
         cells = self._steps.get(step, {})
         running = {name: cell for name, cell in cells.items() if cell.state not in _ENDED and cell.since}
         names = [name for name in running if name]
-        nodes = format_list(names, most=_MAX_NAMES)
+        nodes = format_list(names, most=FEW_NAMES)
         if step in _DAEMON_STEPS and names:
             what = f"corosync on {nodes}"
             since = max(running[name].since or 0.0 for name in names)
@@ -191,5 +190,5 @@ class StepReporter:
         if state is ProgressState.SKIPPED and not detail:
             return
         severity, meaning = _ENDED.get(state, ("warning", "did not finish"))
-        text = ": ".join(filter(None, (format_list(names, most=_MAX_NAMES), meaning, detail))) or state.value
+        text = ": ".join(filter(None, (format_list(names, most=FEW_NAMES), meaning, detail))) or state.value
         self._out.info(f"{self._out.mark(severity)} {title:{_COLUMN}}  {text}  {format_duration(seconds)}")

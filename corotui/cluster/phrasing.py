@@ -8,6 +8,11 @@ from typing import Final
 
 from corotui.cluster.redaction import SECRET_CONTEXT, redact
 
+MAX_NAMES = 8
+"""The names that a sentence lists. Further names are only counted."""
+FEW_NAMES = 4
+"""The same limit for a title, a progress line or one clause among several."""
+
 
 def format_count(number: int, noun: str) -> str:
     """Format a number with its noun: "1 node", "3 nodes". The plural is always formed with "s"."""

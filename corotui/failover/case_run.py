@@ -28,13 +28,13 @@ from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_fault_done, describe_outcome
 from corotui.failover.watch import CaseWatch
-from corotui.rollout.deviations import Sample
+from corotui.rollout.cycle import gates
+from corotui.rollout.cycle.returning import ReturningNode
+from corotui.rollout.cycle.run import CycleRun
+from corotui.rollout.cycle.system import read_boot_state
 from corotui.rollout.execute.supervision import Supervised
 from corotui.rollout.execute.waits import HaltedError
-from corotui.rollout.reboot import gates
-from corotui.rollout.reboot.cycle_run import CycleRun
-from corotui.rollout.reboot.returning import ReturningNode
-from corotui.rollout.reboot.system import read_boot_state
+from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import attempts, on_each
 
 _BASELINE_LIMIT = 10.0

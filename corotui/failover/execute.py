@@ -22,14 +22,13 @@ from corotui.failover.result import describe_end
 from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_fault, describe_result
 from corotui.rollout.approval import Approved, verify
+from corotui.rollout.cycle.run import CycleContext, NodeAccess
+from corotui.rollout.cycle.system import STACK_PACKAGES, read_boot_state, read_packages
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.transaction import raise_if_interrupted
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.model import Outcome
-from corotui.rollout.reboot.cycle import STACK_PACKAGES
-from corotui.rollout.reboot.cycle_run import CycleContext, NodeAccess
-from corotui.rollout.reboot.system import read_boot_state, read_packages
 from corotui.ssh.fanout import StopRequest, on_nodes, run_to_safe_point
 from corotui.ssh.lock import lock_nodes
 from corotui.ssh.shell import Shell

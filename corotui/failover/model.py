@@ -11,10 +11,10 @@ from corotui.review.model import PredictedFencing
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.overrides import Refusal
-from corotui.rollout.reboot.model import NodeCycle, ServiceMove
 
 TITLE = "Failover test"
 

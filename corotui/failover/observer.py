@@ -14,10 +14,10 @@ from dataclasses import replace
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
 from corotui.failover.power import PowerWatch
 from corotui.failover.watch import CaseWatch
+from corotui.rollout.cycle.returning import LOGIN_PAUSE
+from corotui.rollout.cycle.run import CycleRun
+from corotui.rollout.cycle.system import read_boot_state
 from corotui.rollout.execute.waits import cancel
-from corotui.rollout.reboot.cycle_run import CycleRun
-from corotui.rollout.reboot.returning import LOGIN_PAUSE
-from corotui.rollout.reboot.system import read_boot_state
 
 _PAUSE = 0.3
 _BOOT_PAUSE = 0.7

@@ -9,56 +9,55 @@ from functools import partial
 from corotui.errors import WorkError
 from corotui.failover import refusals
 from corotui.failover.cases import choose_cases, failure_key, next_choice, predict_case, target_of
+from corotui.failover.inputs import FailoverInputs
 from corotui.failover.model import CaseChoice, CasePlan, FailoverPlan, FailoverRequest
 from corotui.failover.power import refuse_power_problems
-from corotui.failover.survey import FailoverSurvey
 from corotui.failover.text import plan_sentences
 from corotui.pacemaker.graph import Action
 from corotui.pacemaker.simulation import simulate
 from corotui.rollout.assumptions import Assumptions
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.moves import SimulatedCycles, move_warnings, refuse_unmanaged, simulate_cycles
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, Rollback, ServiceEffect, ServiceImpact
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import known_failures
 from corotui.rollout.plan.prediction import failed_simulation
-from corotui.rollout.reboot.model import NodeCycle
-from corotui.rollout.reboot.moves import SimulatedCycles, simulate_cycles
-from corotui.rollout.reboot.refusals import move_warnings, refuse_unmanaged
 from corotui.ssh.fanout import Shells
 from corotui.stack.consequences import Reset, ResetReason
 
 
 async def plan_failover(
-    request: FailoverRequest, survey: FailoverSurvey, shells: Shells, remaining: Sequence[CaseChoice] = ()
+    request: FailoverRequest, inputs: FailoverInputs, shells: Shells, remaining: Sequence[CaseChoice] = ()
 ) -> FailoverPlan:
     """Return the plan for a request or for the next of its `remaining` cases. Raises the errors of `Shell.run`."""
-    if final := tuple(refusals.refuse_cluster(survey)):
+    if final := tuple(refusals.refuse_cluster(inputs)):
         return FailoverPlan(request, failed_checks=final)
-    choices, skipped = ([next_choice(remaining, survey)], []) if remaining else choose_cases(request, survey)
+    choices, skipped = ([next_choice(remaining, inputs)], []) if remaining else choose_cases(request, inputs)
     if skipped and (request.cases or not choices):
         return FailoverPlan(request, failed_checks=tuple(refusals.refuse_skipped(skipped)))
-    cycles = {name: _cycle(name, survey) for name in survey.expected.nodes}
-    targets = [target_of(choice, survey) for choice in choices]
+    cycles = {name: _cycle(name, inputs) for name in inputs.expected.nodes}
+    targets = [target_of(choice, inputs) for choice in choices]
     try:
         standbys = {}
         for name in dict.fromkeys(filter(None, targets)):
-            standbys[name] = await _simulate_standby(cycles[name], survey, shells)
+            standbys[name] = await _simulate_standby(cycles[name], inputs, shells)
     except WorkError as error:
-        risk = failed_simulation(survey.pacemaker_nodes[0], error)
+        risk = failed_simulation(inputs.pacemaker_nodes[0], error)
         return FailoverPlan(request, failed_checks=(Refusal(risk.code, risk.message, next_step=risk.advice),))
     cases = []
     for choice, target in zip(choices, targets, strict=True):
-        cases.append(predict_case(choice, survey, standbys[target].cycles[0] if target else None))
+        cases.append(predict_case(choice, inputs, standbys[target].cycles[0] if target else None))
     emptied = [simulated.cycles[0] for simulated in standbys.values()]
-    checks = list(refusals.refuse_cases(cases, survey))
-    warnings = list(refusals.return_warnings(cases, survey))
-    if survey.sample is not None:
-        checks += refuse_unmanaged(emptied, survey.sample.state)
-        warnings += move_warnings([replace(cycle, leaving=()) for cycle in emptied], survey.sample.state)
+    checks = list(refusals.refuse_cases(cases, inputs))
+    warnings = list(refusals.return_warnings(cases, inputs))
+    if inputs.sample is not None:
+        checks += refuse_unmanaged(emptied, inputs.sample.state)
+        warnings += move_warnings([replace(cycle, leaving=()) for cycle in emptied], inputs.sample.state)
     # A device that has failed no longer covers its node, and only a query shows why it has failed.
     may_run = all(check.override is not None for check in checks)
-    if survey.sample is not None and (may_run or refusals.has_failed_device(survey)):
-        names = {name: survey.evidence.pacemaker_name(name) for name in survey.pacemaker_nodes}
-        checks = [*await refuse_power_problems(cases, names, survey.sample, shells), *checks]
+    if inputs.sample is not None and (may_run or refusals.has_failed_device(inputs)):
+        names = {name: inputs.evidence.pacemaker_name(name) for name in inputs.pacemaker_nodes}
+        checks = [*await refuse_power_problems(cases, names, inputs.sample, shells), *checks]
     return FailoverPlan(
         request,
         tuple(cases),
@@ -66,95 +65,95 @@ async def plan_failover(
         tuple(plan_sentences(request, cases, skipped)),
         tuple(warnings),
         tuple(checks),
-        _impact(cases, survey, standbys),
+        _impact(cases, inputs, standbys),
         tuple(cycles.values()),
-        survey.evidence.configuration,
-        _assumptions(cases[0], survey),
-        survey.expected,
+        inputs.evidence.configuration,
+        _assumptions(cases[0], inputs),
+        inputs.expected,
     )
 
 
-def _cycle(name: str, survey: FailoverSurvey) -> NodeCycle:
-    stack = survey.evidence.stack
+def _cycle(name: str, inputs: FailoverInputs) -> NodeCycle:
+    stack = inputs.evidence.stack
     node = stack.of(name)
     return NodeCycle(
         name,
         runs_pacemaker=node.runs_pacemaker,
-        pacemaker_name=node.pacemaker_name if node.runs_pacemaker and survey.sample is not None else "",
+        pacemaker_name=node.pacemaker_name if node.runs_pacemaker and inputs.sample is not None else "",
         start_delay=max((sbd.start_delay for sbd in stack.sbd.values()), default=0),
         uses_dlm=stack.uses_dlm,
         starts_dlm=node.dlm is not None and node.dlm.is_service and node.dlm.is_running,
     )
 
 
-async def _simulate_standby(cycle: NodeCycle, survey: FailoverSurvey, shells: Shells) -> SimulatedCycles:
+async def _simulate_standby(cycle: NodeCycle, inputs: FailoverInputs, shells: Shells) -> SimulatedCycles:
     """Simulate a node's standby and its end. The end also shows what moves back when a fenced node returns."""
-    sample = survey.sample
+    sample = inputs.sample
     assert sample is not None
     run_scheduler = partial(simulate, shells.shell(sample.state.asked))
     return await simulate_cycles([cycle], sample.state, sample.cib, run_scheduler)
 
 
-def _impact(cases: Sequence[CasePlan], survey: FailoverSurvey, standbys: dict[str, SimulatedCycles]) -> Impact:
+def _impact(cases: Sequence[CasePlan], inputs: FailoverInputs, standbys: dict[str, SimulatedCycles]) -> Impact:
     actions: list[Action] = []
     for case in cases:
-        key = failure_key(case, survey)
+        key = failure_key(case, inputs)
         simulations = list(standbys[case.target].simulations) if case.target else []
-        if key is not None and (failed := survey.simulations.get(key)) is not None:
+        if key is not None and (failed := inputs.simulations.get(key)) is not None:
             simulations[:1] = [failed]
         actions += [action for simulation in simulations for action in simulation.actions if action.resource]
-    devices = {device.name for device in survey.sample.state.fence_devices} if survey.sample else set()
+    devices = {device.name for device in inputs.sample.state.fence_devices} if inputs.sample else set()
     return Impact(
         QuorumImpact(QuorumEffect.KEPT),
-        layers=survey.evidence.stack.layers,
-        resets=tuple(_resets(cases, survey)),
+        layers=inputs.evidence.stack.layers,
+        resets=tuple(_resets(cases, inputs)),
         actions=tuple(dict.fromkeys(item for item in actions if item.interrupts and item.resource not in devices)),
-        services=tuple(_service_impacts(cases, survey)),
+        services=tuple(_service_impacts(cases, inputs)),
         is_simulated=True,
         has_exact_nodes=sum(bool(case.moves) for case in cases) < 2,
         rollback=Rollback.FAULT,
     )
 
 
-def _resets(cases: Sequence[CasePlan], survey: FailoverSurvey) -> Iterator[Reset]:
+def _resets(cases: Sequence[CasePlan], inputs: FailoverInputs) -> Iterator[Reset]:
     """Yield each node that may be fenced. Once services have moved, a case that follows them can hit any node."""
     nodes: list[str] = []
     have_moved = False
     for case in cases:
         if case.case.resets_node and have_moved and not case.choice.node:
-            nodes += survey.pacemaker_nodes
+            nodes += inputs.pacemaker_nodes
         elif case.case.resets_node:
             nodes.append(case.target)
         if case.moves:
             have_moved = True
     devices = {case.target: case.fencing.devices for case in cases if case.fencing is not None}
-    for node in survey.expected.nodes:
+    for node in inputs.expected.nodes:
         if node in nodes:
             yield Reset(node, ResetReason.FAILOVER_TEST, devices=devices.get(node, ()))
 
 
-def _service_impacts(cases: Sequence[CasePlan], survey: FailoverSurvey) -> Iterator[ServiceImpact]:
+def _service_impacts(cases: Sequence[CasePlan], inputs: FailoverInputs) -> Iterator[ServiceImpact]:
     moving = {move.service for case in cases for move in (*case.moves, *case.returning)}
-    for service in survey.sample.state.services if survey.sample else ():
+    for service in inputs.sample.state.services if inputs.sample else ():
         if service.is_working:
             effect = ServiceEffect.SWITCHES_OVER if service.name in moving else ServiceEffect.KEEPS_RUNNING
             yield ServiceImpact(service.name, effect)
 
 
-def _assumptions(case: CasePlan, survey: FailoverSurvey) -> Assumptions:
+def _assumptions(case: CasePlan, inputs: FailoverInputs) -> Assumptions:
     """Return what must stay true during one case."""
-    evidence = survey.evidence
+    evidence = inputs.evidence
     # With a quorum device, the remaining nodes have no quorum until the device has voted for them.
     assumed = Assumptions(evidence.ring.members, keeps_quorum=not case.case.resets_node)
     if case.case.resets_node:
         assumed = replace(assumed, resets=frozenset(case.nodes))
-    if survey.sample is None:
+    if inputs.sample is None:
         return assumed
-    state = survey.sample.state
+    state = inputs.sample.state
     return replace(
         assumed,
         pacemaker=state,
-        pacemaker_names={name: evidence.pacemaker_name(name) for name in survey.pacemaker_nodes},
+        pacemaker_names={name: evidence.pacemaker_name(name) for name in inputs.pacemaker_nodes},
         fail_counts=known_failures(evidence.stack, state),
         interrupted=frozenset(resource.name for resource in state.service_resources if case.target),
     )

@@ -8,20 +8,19 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from corotui.cluster.events import Note
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import FEW_NAMES, format_list
 from corotui.failover.model import CasePlan, CaseProblem, CaseProblemKind
 from corotui.fencing.devices import configured_devices
 from corotui.fencing.matrix import PowerMatrix, PowerState
 from corotui.fencing.query import query_power
-from corotui.rollout.deviations import Sample
-from corotui.rollout.fencing.addition import refuse_failed_queries
+from corotui.rollout.cycle.run import CycleRun
 from corotui.rollout.overrides import Refusal
-from corotui.rollout.reboot.cycle_run import CycleRun
+from corotui.rollout.plan.power import refuse_failed_queries
+from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import Shells
 
 _QUERY_PAUSE = 15.0
 _CONFIRMING_QUERIES = 2
-_MAX_NAMES = 4
 
 
 async def _query(shells: Shells, names: Mapping[str, str], sample: Sample) -> PowerMatrix:
@@ -72,7 +71,7 @@ class PowerWatch:
         """Record the problem unless the cluster is meant to leave the node off, and return the warning."""
         if sample.cib.config.fencing_action == "off":
             return f"The power of {node} is off, because the fence action is off. Switch the node on."
-        what = f"The power of {node} stayed off, according to {format_list(devices, most=_MAX_NAMES)}."
+        what = f"The power of {node} stayed off, according to {format_list(devices, most=FEW_NAMES)}."
         if any(member.name == self._names[node] and member.unclean for member in sample.state.members):
             # Under Pacemaker, agents have no timeouts of their own (fence-agents, disable_timeout).
             what += " The fence agent waits for the power, so Pacemaker recovers none of the node's services."

@@ -11,8 +11,8 @@ from corotui.cluster.dataclass_json import decode, encode
 from corotui.directory.directory import Directory
 from corotui.failover.model import CasePlan, CaseResult, FailoverCase, SkippedCase
 from corotui.ring.expected import ExpectedRing
+from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, LEFTOVERS, Journal
-from corotui.rollout.reboot.model import NodeCycle
 
 _KEY = "failover_test"
 

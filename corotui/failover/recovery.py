@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.failover.execute import FailoverContext, run_to_end
 from corotui.failover.logged import add_log_evidence
 from corotui.failover.model import CasePlan, CaseStep
@@ -14,6 +14,7 @@ from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_places
 from corotui.rollout.approval import Approved
+from corotui.rollout.cycle.run import CycleContext
 from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact, worst_impacts
@@ -22,12 +23,10 @@ from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.rejoin import predict_rejoin
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.reboot.cycle_run import CycleContext
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.stack.unknowns import unknown_impact
 
-_MAX_NAMES = 8
 _INTERRUPTING = (ServiceEffect.INTERRUPTED, ServiceEffect.SWITCHES_OVER, ServiceEffect.RESTARTS)
 
 
@@ -45,7 +44,7 @@ async def plan_test_recovery(
     impact = replace(impact, services=worst_impacts([*impact.services, *returning]))
     sentences = [f"Remove the fault of the case {case.title}, if it has not ended yet."]
     if impact.started:
-        sentences.append(f"Wait for {format_list(impact.started, most=_MAX_NAMES)}, and start the stack there.")
+        sentences.append(f"Wait for {format_list(impact.started, most=MAX_NAMES)}, and start the stack there.")
     sentences += [f"After that, {clause}." for clause in describe_places(case.returning, "will be")]
     sentences.append("No further case is run.")
     inherited = _inherited(case, impact)

@@ -5,25 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.commands import ServiceManager
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.failover.cases import failure_key, race_loser, stays_active_alone
+from corotui.failover.inputs import FailoverInputs
 from corotui.failover.model import CasePlan, FailoverCase, FailoverPlan, SkippedCase
-from corotui.failover.survey import FailoverSurvey
 from corotui.pacemaker.agents import traits_of
+from corotui.pacemaker.placement import leading_resource
 from corotui.review.model import Caveat, Component, FailureOutcome, Fate, FencingMethod
 from corotui.review.text import describe_fate
-from corotui.rollout.actions.subjects import leading_resource
 from corotui.rollout.approval import refusals_of
+from corotui.rollout.cycle.access import refuse_access_paths
+from corotui.rollout.cycle.health import DEGRADED, UNKNOWN_STATE, describe_problems, pacemaker_problems, ring_problems
 from corotui.rollout.impact import ServiceEffect
 from corotui.rollout.overrides import Override, Overrides, Refusal
-from corotui.rollout.reboot.access import refuse_access_paths
-from corotui.rollout.reboot.health import UNKNOWN_STATE, describe_problems, pacemaker_problems, ring_problems
-from corotui.rollout.reboot.refusals import DEGRADED
 
 DATA_LOSS = "data-loss"
 PREDICTED_TO_FAIL = "predicted-to-fail"
 NOT_APPLICABLE = "not-applicable"
-_MAX_NAMES = 6
 _SELECT = "Select other cases or nodes (--case, --node)."
 _FENCING_PROBLEMS = {
     FencingMethod.NO_DEVICE: "no working fence device covers the node",
@@ -34,25 +32,25 @@ _FENCING_PROBLEMS = {
 }
 
 
-def refuse_cluster(survey: FailoverSurvey) -> Iterator[Refusal]:
+def refuse_cluster(inputs: FailoverInputs) -> Iterator[Refusal]:
     """Refuse a cluster that is not healthy. No flag overrides this, because a test needs all of its redundancy."""
-    problems = ring_problems(survey.evidence.ring, survey.expected)
-    if survey.sample is not None:
-        problems += pacemaker_problems(survey.sample.state, survey.sample.cib.config)
-    elif survey.pacemaker_nodes or survey.evidence.has_unread_resources:
+    problems = ring_problems(inputs.evidence.ring, inputs.expected)
+    if inputs.sample is not None:
+        problems += pacemaker_problems(inputs.sample.state, inputs.sample.cib.config)
+    elif inputs.pacemaker_nodes or inputs.evidence.has_unread_resources:
         problems.append(UNKNOWN_STATE)
     if problems:
         what = f"The cluster is not healthy: {describe_problems(problems)}."
         yield Refusal(DEGRADED, what, next_step="Run `corotui doctor` to find the reason.")
-    for name, facts in survey.evidence.facts.items():
+    for name, facts in inputs.evidence.facts.items():
         if facts.service_manager is not ServiceManager.SYSTEMD:
             yield Refusal("no-systemd", "A failover test needs systemd, whose timers end the faults.", name)
-    yield from _refuse_moving_addresses(survey)
+    yield from _refuse_moving_addresses(inputs)
 
 
-def _refuse_moving_addresses(survey: FailoverSurvey) -> Iterator[Refusal]:
-    resources = survey.sample.cib.config.resources if survey.sample else {}
-    for name, path in survey.paths.items():
+def _refuse_moving_addresses(inputs: FailoverInputs) -> Iterator[Refusal]:
+    resources = inputs.sample.cib.config.resources if inputs.sample else {}
+    for name, path in inputs.paths.items():
         for resource, config in resources.items():
             if config.parameters.get("ip", "") == path.destination[0] != "":
                 what = f"corotui reaches the node at the address of {resource}, which moves in a failover."
@@ -66,50 +64,50 @@ def refuse_skipped(skipped: Sequence[SkippedCase]) -> Iterator[Refusal]:
         yield Refusal(NOT_APPLICABLE, f"Cannot test {names}, because {reason}.")
 
 
-def refuse_cases(cases: Sequence[CasePlan], survey: FailoverSurvey) -> Iterator[Refusal]:
+def refuse_cases(cases: Sequence[CasePlan], inputs: FailoverInputs) -> Iterator[Refusal]:
     """Refuse the cases that are predicted to fail, that corotui could not watch, or that may lose data."""
     failing: dict[str, list[str]] = {}
     for case in cases:
-        if reason := _why_failing(case, survey):
+        if reason := _why_failing(case, inputs):
             failing.setdefault(reason, []).append(case.title)
     for reason, titles in failing.items():
-        what = f"{format_list(titles, most=_MAX_NAMES)} would fail, because {reason}."
-        yield Refusal(PREDICTED_TO_FAIL, f"The case {what}", None, f"{_advice(reason, survey)} {_SELECT}")
+        what = f"{format_list(titles, most=MAX_NAMES)} would fail, because {reason}."
+        yield Refusal(PREDICTED_TO_FAIL, f"The case {what}", None, f"{_advice(reason, inputs)} {_SELECT}")
     filtered = dict.fromkeys(node for case in cases if case.ports.cluster or case.ports.device for node in case.nodes)
-    if missing := [node for node in filtered if node in survey.without_nft]:
-        what = f"`nft` does not work on {format_list(missing, most=_MAX_NAMES)}, so corotui cannot block traffic there."
+    if missing := [node for node in filtered if node in inputs.without_nft]:
+        what = f"`nft` does not work on {format_list(missing, most=MAX_NAMES)}, so corotui cannot block traffic there."
         yield Refusal("no-nftables", what, next_step=f"Install the package nftables; do not enable it. {_SELECT}")
     targets = list(dict.fromkeys(case.target for case in cases if case.case.resets_node))
-    for refusal in refuse_access_paths(targets, survey.paths, survey.evidence.facts):
+    for refusal in refuse_access_paths(targets, inputs.paths, inputs.evidence.facts):
         what = "corotui runs on this node or connects through it, so it could not watch the fencing."
         yield Refusal(refusal.code, what, refusal.node, f"Run corotui from outside the cluster. {_SELECT}")
-    yield from _refuse_data_loss(cases, survey)
+    yield from _refuse_data_loss(cases, inputs)
 
 
-def has_failed_device(survey: FailoverSurvey) -> bool:
+def has_failed_device(inputs: FailoverInputs) -> bool:
     """True if Pacemaker has recorded a failure of a fence device."""
-    if survey.sample is None:
+    if inputs.sample is None:
         return False
-    devices = {device.name for device in survey.sample.state.fence_devices}
-    return any(failure.resource in devices for failure in survey.sample.state.failures)
+    devices = {device.name for device in inputs.sample.state.fence_devices}
+    return any(failure.resource in devices for failure in inputs.sample.state.failures)
 
 
-def _advice(reason: str, survey: FailoverSurvey) -> str:
-    if reason == _FENCING_PROBLEMS[FencingMethod.NO_DEVICE] and has_failed_device(survey):
+def _advice(reason: str, inputs: FailoverInputs) -> str:
+    if reason == _FENCING_PROBLEMS[FencingMethod.NO_DEVICE] and has_failed_device(inputs):
         return "A fence device has failed. Once `corotui fencing status` passes, run `corotui cleanup`."
     if reason in _FENCING_PROBLEMS.values():
         return "Set up fencing with `corotui fencing add`."
     return "Run `corotui review`."
 
 
-def _why_failing(case: CasePlan, survey: FailoverSurvey) -> str:
-    key = failure_key(case, survey)
+def _why_failing(case: CasePlan, inputs: FailoverInputs) -> str:
+    key = failure_key(case, inputs)
     if key is None:
         if not case.moves:
             return "the node has no service that would move"
         stopped = [move.service for move in case.moves if not move.targets]
-        return f"no other node can take over {format_list(stopped, most=_MAX_NAMES)}" if stopped else ""
-    outcome = survey.outcomes.get(key)
+        return f"no other node can take over {format_list(stopped, most=MAX_NAMES)}" if stopped else ""
+    outcome = inputs.outcomes.get(key)
     if outcome is None:
         return "its outcome cannot be predicted"
     if reason := _why_harmful(outcome):
@@ -118,8 +116,8 @@ def _why_failing(case: CasePlan, survey: FailoverSurvey) -> str:
         return "the cluster would split" if outcome.failure.lost else ""
     if case.fencing is not None and case.fencing.method in _FENCING_PROBLEMS:
         return _FENCING_PROBLEMS[case.fencing.method]
-    if case.case is FailoverCase.ISOLATE and stays_active_alone(case.target, survey):
-        loser = race_loser(survey)
+    if case.case is FailoverCase.ISOLATE and stays_active_alone(case.target, inputs):
+        loser = race_loser(inputs)
         if not loser:
             return "both sides would fence each other, and no fixed delay decides that race"
         if loser != case.target:
@@ -131,7 +129,7 @@ def _why_harmful(outcome: FailureOutcome) -> str:
     if not outcome.failure.keeps_quorum:
         return "the cluster would lose quorum"
     if outcome.resets:
-        return f"{format_list([reset.node for reset in outcome.resets], most=_MAX_NAMES)} would be reset too"
+        return f"{format_list([reset.node for reset in outcome.resets], most=MAX_NAMES)} would be reset too"
     if any(fencing.method in _FENCING_PROBLEMS for fencing in outcome.fencing):
         return ""  # that is the reason for the fate of the services
     for fate in Fate:
@@ -141,14 +139,14 @@ def _why_harmful(outcome: FailureOutcome) -> str:
     return ""
 
 
-def _refuse_data_loss(cases: Sequence[CasePlan], survey: FailoverSurvey) -> Iterator[Refusal]:
+def _refuse_data_loss(cases: Sequence[CasePlan], inputs: FailoverInputs) -> Iterator[Refusal]:
     """A promotion score does not show that a standby has every committed write."""
-    if survey.sample is None:
+    if inputs.sample is None:
         return
-    cib = survey.sample.cib.config
+    cib = inputs.sample.cib.config
     resetting = [case for case in cases if case.case.resets_node]
     names = []
-    for service in survey.sample.state.services:
+    for service in inputs.sample.state.services:
         resource = leading_resource(service)
         if not resource.promoted or traits_of(resource.agent).is_lossless(cib.config(resource.name).parameters):
             continue
@@ -160,7 +158,7 @@ def _refuse_data_loss(cases: Sequence[CasePlan], survey: FailoverSurvey) -> Iter
     if names:
         yield Refusal(
             DATA_LOSS,
-            f"The primary of {format_list(names, most=_MAX_NAMES)} would be reset. Unless the replication is "
+            f"The primary of {format_list(names, most=MAX_NAMES)} would be reset. Unless the replication is "
             "synchronous, which corotui cannot verify, the last writes are lost.",
             next_step=f"To accept that, use --allow-finding {DATA_LOSS}.",
             override=Override.FINDING,
@@ -185,23 +183,23 @@ def find_excess(plan: FailoverPlan, approved: FailoverPlan, overrides: Overrides
     return ""
 
 
-def return_warnings(cases: Sequence[CasePlan], survey: FailoverSurvey) -> Iterator[str]:
+def return_warnings(cases: Sequence[CasePlan], inputs: FailoverInputs) -> Iterator[str]:
     """Yield what may keep a fenced node from returning."""
-    evidence = survey.evidence
+    evidence = inputs.evidence
     targets = list(dict.fromkeys(case.target for case in cases if case.case.resets_node))
-    if not targets or survey.sample is None:
+    if not targets or inputs.sample is None:
         return
-    if survey.sample.cib.config.fencing_action == "off":
+    if inputs.sample.cib.config.fencing_action == "off":
         yield "The fence action is off. corotui will wait until you have powered each fenced node on again."
-    switches_power = any(device.switches_power for device in survey.sample.cib.config.devices)
-    if len(survey.pacemaker_nodes) == 2 and switches_power:
+    switches_power = any(device.switches_power for device in inputs.sample.cib.config.devices)
+    if len(inputs.pacemaker_nodes) == 2 and switches_power:
         yield "If the addresses of the fence devices are swapped, both nodes can stay off until you switch them on."
     if manual := [name for name in targets if name in evidence.fencing and evidence.fencing[name].disabled_units]:
-        names = format_list(manual, most=_MAX_NAMES)
+        names = format_list(manual, most=MAX_NAMES)
         yield f"The stack is not fully enabled at boot on {names}. corotui will start it after the fencing."
     if any(sbd.disks and sbd.settings.get("SBD_STARTMODE") == "clean" for sbd in evidence.stack.sbd.values()):
         yield "With SBD_STARTMODE=clean, a fenced node starts only after you have run `sbd message NODE clear`."
-    outcomes = [survey.outcomes.get((Component.NODE, name)) for name in targets]
+    outcomes = [inputs.outcomes.get((Component.NODE, name)) for name in targets]
     caveats = {item.caveat: item.part_of for outcome in outcomes if outcome for item in outcome.services}
     if Caveat.REGISTRATION in caveats:
         yield f"The test will wait until you have registered the former primary of {caveats[Caveat.REGISTRATION]}."

@@ -12,8 +12,8 @@ from corotui.failover.model import CasePlan, CaseResult, CaseVerdict, FailoverCa
 from corotui.failover.record import FailoverRecord
 from corotui.failover.text import VERDICTS, describe_fault, describe_places
 from corotui.review.model import FencingMethod
+from corotui.rollout.cycle.model import ServiceMove
 from corotui.rollout.model import Outcome
-from corotui.rollout.reboot.model import ServiceMove
 from corotui.rollout.status import RolloutStatus
 
 _NOT_SEEN = "not observed"

@@ -14,17 +14,17 @@ from corotui.failover.observer import in_background
 from corotui.failover.power import PowerWatch
 from corotui.failover.record import FailoverRecord
 from corotui.rollout.assumptions import Assumptions, Instance
-from corotui.rollout.deviations import Sample
+from corotui.rollout.cycle import gates
+from corotui.rollout.cycle.health import BUSY
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.returning import ReturningNode
+from corotui.rollout.cycle.run import CycleContext, CycleRun
+from corotui.rollout.cycle.scores import Probation
+from corotui.rollout.cycle.system import BootState
+from corotui.rollout.cycle.takeover import stuck_services
 from corotui.rollout.execute.supervision import Supervised
 from corotui.rollout.execute.waits import HaltedError
-from corotui.rollout.reboot import gates
-from corotui.rollout.reboot.cycle_run import CycleContext, CycleRun
-from corotui.rollout.reboot.health import BUSY
-from corotui.rollout.reboot.model import NodeCycle
-from corotui.rollout.reboot.returning import ReturningNode
-from corotui.rollout.reboot.scores import Probation
-from corotui.rollout.reboot.system import BootState
-from corotui.rollout.reboot.takeover import stuck_services
+from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import on_each
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
@@ -33,7 +33,6 @@ _ATTEMPTS = 3
 """How often a node is brought back. Pacemaker can still fence a node that has just returned."""
 _RETRY_PAUSE = 2.0
 _EXIT_PAUSE = 5.0
-_MAX_NAMES = 4
 _RUNS_DAEMONS = RemoteScript(
     'shift\nfor name; do [ -n "$(daemon_pids "$name")" ] || exit 1; done\n', name="runs-stack", reuse_shell=True
 )

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from corotui.cluster.phrasing import format_count, format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_count, format_list
 from corotui.errors import NOTHING_CHANGED
 from corotui.failover.model import CaseProblemKind, CaseResult, CaseVerdict, FailoverCase
 from corotui.failover.record import FailoverRecord
 from corotui.rollout.model import Outcome
 from corotui.rollout.status import RolloutStatus
 
-_MAX_NAMES = 8
 _DEVICE = "Correct the fence device with `corotui fencing add`, then repeat the test."
 _WHY = "Run `corotui why` for the cause, and `corotui doctor` for the present state."
 _ADVICE = {
@@ -71,7 +70,7 @@ def _describe_passed(passed: list[CaseResult], *, is_all: bool) -> str:
     start = f"All {count}" if is_all and len(passed) > 1 else count
     if not different:
         return f"{start} passed as predicted."
-    names = format_list(different, most=_MAX_NAMES)
+    names = format_list(different, most=MAX_NAMES)
     return f"{start} passed. In {names}, the services recovered differently than predicted."
 
 

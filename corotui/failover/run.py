@@ -8,7 +8,7 @@ from typing import Any
 
 from corotui.cluster.events import Note
 from corotui.failover.record import FailoverRecord
-from corotui.rollout.reboot.cycle_run import CycleContext
+from corotui.rollout.cycle.run import CycleContext
 
 
 @dataclass

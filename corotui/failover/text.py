@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.phrasing import format_count, format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_count, format_list
 from corotui.failover.model import CasePlan, CaseResult, CaseVerdict, FailoverCase, FailoverRequest, SkippedCase
 from corotui.failover.probe import describe_probe
 from corotui.review.model import FencingMethod, PredictedFencing
-from corotui.rollout.reboot.model import ServiceMove
+from corotui.rollout.cycle.model import ServiceMove
 
-_MAX_NAMES = 6
 VERDICTS = {
     CaseVerdict.AS_PREDICTED: "as predicted",
     CaseVerdict.RECOVERED_DIFFERENTLY: "recovered differently",
@@ -48,7 +47,7 @@ def describe_fault_done(case: CasePlan) -> str:
         case FailoverCase.KILL_COROSYNC:
             return f"killed corosync on {case.target}"
         case _:
-            return f"dropping traffic on {format_list(case.nodes, most=_MAX_NAMES)}, for at most {case.lifetime} s"
+            return f"dropping traffic on {format_list(case.nodes, most=MAX_NAMES)}, for at most {case.lifetime} s"
 
 
 def describe_outcome(case: CasePlan, moves: Sequence[ServiceMove]) -> str:
@@ -81,14 +80,14 @@ def describe_fencing(fencing: PredictedFencing) -> str:
     if fencing.method is not FencingMethod.DEVICE:
         return f"{fencing.node} is not fenced"
     executors = " or ".join(fencing.executors[:2])
-    return f"{executors} fences {fencing.node} with {format_list(fencing.devices, most=_MAX_NAMES)}{after}"
+    return f"{executors} fences {fencing.node} with {format_list(fencing.devices, most=MAX_NAMES)}{after}"
 
 
 def describe_places(moves: Sequence[ServiceMove], verb: str) -> list[str]:
     """Return clauses such as "db was promoted on node2". `verb` is "was" or "will be"."""
     groups: dict[str, list[str]] = {}
     for move in moves:
-        place = format_list(move.targets, most=_MAX_NAMES)
+        place = format_list(move.targets, most=MAX_NAMES)
         if not move.targets:
             outcome = "stopped"
         elif move.targets == move.sources:
@@ -99,7 +98,7 @@ def describe_places(moves: Sequence[ServiceMove], verb: str) -> list[str]:
     clauses = []
     for outcome, names in groups.items():
         form = "were" if verb == "was" and len(names) > 1 else verb
-        clauses.append(f"{format_list(names, most=_MAX_NAMES)} {form} {outcome}")
+        clauses.append(f"{format_list(names, most=MAX_NAMES)} {form} {outcome}")
     return clauses
 
 

@@ -7,20 +7,19 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.failover.model import CasePlan, CaseProblem, CaseProblemKind, CaseTimes, FailoverCase, NodeBoots
 from corotui.pacemaker.cib_history import RecordedOperation
+from corotui.pacemaker.placement import leading_resource
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import Ring
-from corotui.rollout.actions.subjects import leading_resource
+from corotui.rollout.cycle.health import BUSY, UNKNOWN_STATE
+from corotui.rollout.cycle.model import ServiceMove
+from corotui.rollout.cycle.system import BootState
 from corotui.rollout.deviation_text import describe_deviations
 from corotui.rollout.deviations import Deviation, DeviationKind
-from corotui.rollout.reboot.health import BUSY, UNKNOWN_STATE
-from corotui.rollout.reboot.model import ServiceMove
-from corotui.rollout.reboot.outages import Availability
-from corotui.rollout.reboot.system import BootState
+from corotui.rollout.outages import Availability
 
-_MAX_NAMES = 6
 _HOLD = 3.0
 """Seconds, besides the detection time, for which a harmless fault stays in effect once the cluster has noticed it."""
 _END_MARGIN = 15.0
@@ -156,7 +155,7 @@ class CaseWatch:
         self._note_lost_nodes(deviations)
         self._note_outlived_nodes(now)
         if self.lost:
-            what = f"{format_list(self.lost, most=_MAX_NAMES)} left the cluster or was reset, which was not predicted."
+            what = f"{format_list(self.lost, most=MAX_NAMES)} left the cluster or was reset, which was not predicted."
             return CaseProblem(CaseProblemKind.OTHER_NODE_LOST, what, self.lost[0])
         if plan.case.resets_node and (problem := self._find_fencing_problem(now)):
             return problem
@@ -169,7 +168,7 @@ class CaseWatch:
             return CaseProblem(CaseProblemKind.NO_EFFECT, "The cluster did not notice the fault.")
         is_due = plan.case is FailoverCase.SWITCHOVER or self.fenced_at is not None
         if is_due and now - self._active_at >= _IDLE_LIMIT and (waiting := self._unrecovered()):
-            what = f"Pacemaker is idle, but has not recovered {format_list(waiting, most=_MAX_NAMES)}."
+            what = f"Pacemaker is idle, but has not recovered {format_list(waiting, most=MAX_NAMES)}."
             return CaseProblem(CaseProblemKind.NOT_RECOVERED, what)
         return None
 
@@ -231,7 +230,7 @@ class CaseWatch:
         if not names:
             return None
         what = (
-            f"The case interrupted {format_list(list(dict.fromkeys(names)), most=_MAX_NAMES)}, against its prediction."
+            f"The case interrupted {format_list(list(dict.fromkeys(names)), most=MAX_NAMES)}, against its prediction."
         )
         return CaseProblem(CaseProblemKind.UNPLANNED_OUTAGE, what)
 
@@ -252,7 +251,7 @@ class CaseWatch:
             if self._boots[plan.target].after:
                 return f"{plan.target} has not stopped responding yet"
         if waiting := self._unrecovered():
-            return f"{format_list(waiting, most=_MAX_NAMES)} has not recovered yet"
+            return f"{format_list(waiting, most=MAX_NAMES)} has not recovered yet"
         state = self._state
         return BUSY if state is None or state.in_transition or state.pending_fencing else ""
 
@@ -314,7 +313,7 @@ class CaseWatch:
         if first is not None:
             yield first
         if self.lost and (first is None or first.kind is not CaseProblemKind.OTHER_NODE_LOST):
-            what = f"{format_list(self.lost, most=_MAX_NAMES)} was reset during the case."
+            what = f"{format_list(self.lost, most=MAX_NAMES)} was reset during the case."
             yield CaseProblem(CaseProblemKind.OTHER_NODE_LOST, what, self.lost[0])
         if first is not None:
             return

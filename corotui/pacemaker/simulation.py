@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from xml.etree import ElementTree as ET
 
@@ -188,3 +188,7 @@ def _parse(output: bytes, current: CibCopy | None) -> _Transition | None:
 def _parse_placement(data: bytes, cib: CibCopy) -> Pacemaker | None:
     status = parse_status(data, time.time(), cib)
     return status if status is not None and status.standing is PacemakerStatus.KNOWN else None
+
+
+Simulate = Callable[[CibCopy, Scenario], Awaitable[Simulation]]
+"""A function that runs Pacemaker's scheduler on a copy of the CIB."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from corotui.cluster.phrasing import format_date, format_list
+from corotui.cluster.phrasing import FEW_NAMES, format_date, format_list
 from corotui.review.model import (
     Caveat,
     Component,
@@ -22,7 +22,6 @@ from corotui.stack.consequences import ResetReason
 HEADINGS = ("if this fails", "quorum", "fencing", "services")
 TEST_HEADINGS = ("failure of", "last failover test")
 
-_MAX_NAMES = 4
 _RESET_BY = {ResetReason.QUORUM_POLICY: "no-quorum-policy", ResetReason.PROXMOX_HA: "Proxmox HA"}
 _FATES = {
     Fate.MOVES: ("moves to {node}", "move to {node}"),
@@ -161,4 +160,4 @@ def describe_fate(services: Sequence[str], fate: Fate, node: str = "") -> str:
 
 
 def _names(names: Sequence[str]) -> str:
-    return format_list(names, most=_MAX_NAMES)
+    return format_list(names, most=FEW_NAMES)

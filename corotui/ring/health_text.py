@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import FEW_NAMES, format_list
 from corotui.pacemaker.services import ServiceState
 from corotui.ring.model import Ring
-
-_MAX_NAMES = 3
 
 
 def describe_health(ring: Ring) -> str:
@@ -31,11 +29,11 @@ def describe_problems(ring: Ring) -> list[str]:
     if down := ring.services_in(ServiceState.DOWN):
         problems.append(_are(down, "down"))
     if nodes := ring.members_without_pacemaker:
-        problems.append(f"Pacemaker is offline on {format_list(nodes, most=_MAX_NAMES)}")
+        problems.append(f"Pacemaker is offline on {format_list(nodes, most=FEW_NAMES)}")
     if ring.change is not None:
         problems.append(ring.change.summary)
     return problems
 
 
 def _are(names: Sequence[str], condition: str) -> str:
-    return f"{format_list(names, most=_MAX_NAMES)} {'is' if len(names) == 1 else 'are'} {condition}"
+    return f"{format_list(names, most=FEW_NAMES)} {'is' if len(names) == 1 else 'are'} {condition}"

@@ -79,7 +79,7 @@ _DETAILS: Mapping[EventKind, str] = {
     EventKind.LINK_FLAPPING: "it is down again",
     EventKind.RESOURCE_STOPPED: "it runs nowhere",
 }
-_MAX_NAMES = 32
+_RELEASED_NAME_LIMIT = 32
 _MAX_CHANGES = 5
 
 
@@ -123,9 +123,9 @@ def _detail(kind: EventKind, fields: EventFields) -> str:
         case EventKind.QDEVICE_VOTE_LOST:
             return f"the nodes have {fields.votes} of the {fields.votes_needed} votes that the ring needs"
         case EventKind.LINK_DOWN if fields.peers:
-            surplus = len(fields.peers) - _MAX_NAMES
+            surplus = len(fields.peers) - _RELEASED_NAME_LIMIT
             more = f" and {surplus:,} more" if surplus > 0 else ""
-            return f"from {', '.join(fields.peers[:_MAX_NAMES])}{more}"
+            return f"from {', '.join(fields.peers[:_RELEASED_NAME_LIMIT])}{more}"
         case EventKind.LINK_UP:
             return f"after {duration}"
         case EventKind.RESOURCE_STARTED | EventKind.RESOURCE_MOVED if fields.seconds is not None:
@@ -165,7 +165,7 @@ def _ends(fields: EventFields) -> str:
 
 
 def _names(names: Sequence[str]) -> str:
-    return _list(sorted(names), _MAX_NAMES)
+    return _list(sorted(names), _RELEASED_NAME_LIMIT)
 
 
 def _list(items: Sequence[str], most: int) -> str:

@@ -4,18 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 
-from corotui.cluster.phrasing import format_clock, format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_clock, format_list
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.downtime import ServiceDowntime
 
 _MAX_SENTENCES = 6
-_MAX_NAMES = 6
 
 
 def describe_deviation(deviation: Deviation) -> str:
     """Return one sentence about what happened."""
-    nodes = format_list(deviation.nodes, most=_MAX_NAMES)
+    nodes = format_list(deviation.nodes, most=MAX_NAMES)
     sentences = {
         DeviationKind.SERVICE_DOWN: f"{deviation.subject} is down.",
         DeviationKind.RESOURCE_FAILED: f"{deviation.subject} has failed on {nodes}.",
@@ -89,9 +88,9 @@ def _describe_ended(name: str, periods: str, state: Pacemaker | None) -> str:
     where = "is up again"
     for service in () if state is None else state.services:
         if service.name == name and service.main.promoted:
-            where = f"is now promoted on {format_list(service.main.promoted, most=_MAX_NAMES)}"
+            where = f"is now promoted on {format_list(service.main.promoted, most=MAX_NAMES)}"
         elif service.name == name and service.main.working:
-            where = f"is now running on {format_list(service.main.working, most=_MAX_NAMES)}"
+            where = f"is now running on {format_list(service.main.working, most=MAX_NAMES)}"
     if not periods:
         return f"{name} {where}."
     return f"{name} was down {periods}, and {where}."

@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.graph import Action, ActionKind
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.services import ServiceState
@@ -14,6 +13,7 @@ from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.status_inference import dependents_of
 from corotui.ring.model import Ring
 from corotui.rollout.assumptions import Assumptions, Instance
+from corotui.rollout.sample import Sample
 
 
 class DeviationKind(StrEnum):
@@ -46,19 +46,6 @@ class Deviation:
     """The service or resource, or "" if the deviation concerns nodes or the whole cluster."""
     nodes: tuple[str, ...] = ()
     """The nodes, by corotui's name."""
-
-
-@dataclass(frozen=True, slots=True)
-class Sample:
-    """One node's view of Pacemaker, while Pacemaker has a DC."""
-
-    state: Pacemaker
-    cib: CibCopy
-
-    def has_result(self, instance: Instance) -> bool:
-        """True if Pacemaker has probed the resource on the node since it last started there."""
-        resource, node = instance
-        return resource in self.cib.history.probed.get(node, ())
 
 
 def ring_deviations(assumed: Assumptions, ring: Ring, away: Collection[str]) -> set[Deviation]:

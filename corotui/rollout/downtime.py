@@ -7,7 +7,8 @@ from dataclasses import dataclass, replace
 
 from corotui.pacemaker.services import ServiceState
 from corotui.rollout.assumptions import Assumptions
-from corotui.rollout.deviations import Sample, down_services
+from corotui.rollout.deviations import down_services
+from corotui.rollout.sample import Sample
 
 _MAX_DELAY = 240.0
 """How much earlier than the first report of an outage its cause may have occurred, in seconds."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_count, format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_count, format_list
 from corotui.pacemaker.graph import Action, ActionKind
 from corotui.rollout.impact import (
     BlockedShutdown,
@@ -20,7 +20,6 @@ from corotui.rollout.impact import (
 )
 from corotui.stack.reset_text import describe_layers, describe_resets, group_resets
 
-_MAX_NAMES = 8
 _MAX_PHRASES = 16
 _MAX_PLACES = 3
 
@@ -59,7 +58,7 @@ def describe_quorum(quorum: QuorumImpact) -> str:
 def describe_loss(quorum: QuorumImpact) -> str:
     """Return how long quorum is lost, such as "for about 3 to 7 s"."""
     if quorum.awaited:
-        return f"until corosync runs on {format_list(quorum.awaited, most=_MAX_NAMES)} again, because of wait_for_all"
+        return f"until corosync runs on {format_list(quorum.awaited, most=MAX_NAMES)} again, because of wait_for_all"
     if quorum.effect is QuorumEffect.LOST:
         return "until more nodes are started"
     length = "temporarily" if quorum.outage is None else f"for about {quorum.outage}"
@@ -70,7 +69,7 @@ def describe_loss(quorum: QuorumImpact) -> str:
 
 def describe_resources(impact: ResourceImpact) -> str:
     """Return a sentence that says what will happen to the resources of one node."""
-    names = format_list(impact.resources, most=_MAX_NAMES)
+    names = format_list(impact.resources, most=MAX_NAMES)
     if impact.effect is ResourceEffect.UNMANAGED:
         return f"Pacemaker will leave {names} running in maintenance mode."
     if impact.effect is ResourceEffect.LEFT_RUNNING:
@@ -85,7 +84,7 @@ def describe_resources(impact: ResourceImpact) -> str:
 
 def describe_blocked(shutdown: BlockedShutdown) -> str:
     """Return a sentence that says why Pacemaker will not shut down on a node."""
-    names = format_list(shutdown.resources, most=_MAX_NAMES)
+    names = format_list(shutdown.resources, most=MAX_NAMES)
     return f"Pacemaker will not finish its shutdown, because it cannot stop {names}."
 
 
@@ -97,7 +96,7 @@ def describe_actions(actions: Sequence[Action]) -> str:
         nodes.setdefault((action.kind, action.resource, source, action.target), []).append(action.node)
     resources: dict[tuple[ActionKind, str], list[str]] = {}
     for (kind, resource, source, target), names in nodes.items():
-        listed = format_list(sorted(set(names)), most=_MAX_NAMES)
+        listed = format_list(sorted(set(names)), most=MAX_NAMES)
         if target:
             place = f"from {source} to {target}"
         elif not resource:
@@ -106,7 +105,7 @@ def describe_actions(actions: Sequence[Action]) -> str:
             place = f"on {listed}"
         resources.setdefault((kind, place), []).append(resource)
     phrases = [
-        " ".join(filter(None, (kind.value, format_list(names, most=_MAX_NAMES), place)))
+        " ".join(filter(None, (kind.value, format_list(names, most=MAX_NAMES), place)))
         for (kind, place), names in resources.items()
     ]
     if len(phrases) > _MAX_PHRASES:
@@ -151,14 +150,14 @@ def _service_sentences(services: Sequence[ServiceImpact], impact: Impact) -> Ite
             outcome = _describe_outcome(service, impact, service.nodes if shows_nodes else ())
             groups.setdefault(outcome, []).append(service.service)
         for outcome, names in groups.items():
-            yield outcome.replace("{}", format_list(names, most=_MAX_NAMES), 1)
+            yield outcome.replace("{}", format_list(names, most=MAX_NAMES), 1)
 
 
 def _describe_outcome(service: ServiceImpact, impact: Impact, nodes: Sequence[str]) -> str:
     """Return a sentence in which the first {} stands for the services."""
-    place = format_list(nodes, most=_MAX_NAMES)
+    place = format_list(nodes, most=MAX_NAMES)
     on_place = f" on {place}" if place else ""
-    awaited = format_list(service.until, most=_MAX_NAMES)
+    awaited = format_list(service.until, most=MAX_NAMES)
     until = f"until {awaited} {'returns' if len(service.until) == 1 else 'return'}"
     match service.effect:
         case ServiceEffect.STAYS_DOWN:
@@ -230,4 +229,4 @@ def _node_phrases(impact: Impact) -> Iterator[str]:
         (impact.started, "will join the cluster"),
     ):
         if names:
-            yield f"{format_list(names, most=_MAX_NAMES)} {future}"
+            yield f"{format_list(names, most=MAX_NAMES)} {future}"

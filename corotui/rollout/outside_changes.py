@@ -14,7 +14,7 @@ from typing import TypeVar
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Node
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.conf.document import ConfNode, conf_nodes, config_version, parse
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
@@ -28,7 +28,6 @@ CHANGED_ON_NODES = "changed-on-nodes"
 """The code of the finding, and of the refusal of a plan that would revert the change."""
 _CONSEQUENCES = frozenset({SURPLUS_MEMBER, VOTES_DIFFER})
 """The codes of the findings that compare the membership and the votes with the cluster directory."""
-_MAX_NAMES = 8
 
 _T = TypeVar("_T")
 
@@ -95,7 +94,7 @@ class OutsideChanges:
         parts = []
         for entries, verb in ((self.removed, "removed"), (self.added, "added")):
             if entries:
-                names = format_list([entry.label for entry in entries], most=_MAX_NAMES)
+                names = format_list([entry.label for entry in entries], most=MAX_NAMES)
                 parts.append(f"{names} {'was' if len(entries) == 1 else 'were'} {verb}")
         return f"The nodelist was changed on the nodes: {' and '.join(parts)}."
 

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.stack.consequences import Layer, Reset, ResetReason
-
-_MAX_NAMES = 8
 
 _LAYERS = {
     Layer.FENCE_DEVICE: "fence device",
@@ -96,7 +94,7 @@ def describe_resets(group: Sequence[Reset]) -> str:
     """Return a sentence that names the nodes and the reason of resets that all have the same reason."""
     devices = list(dict.fromkeys(device for reset in group for device in reset.devices))
     return _SENTENCES[group[0].reason].format(
-        nodes=format_list([reset.node for reset in group], most=_MAX_NAMES),
+        nodes=format_list([reset.node for reset in group], most=MAX_NAMES),
         watchdog=min(reset.watchdog_timeout for reset in group),
         device=f" (fence device {format_list(devices, most=3)})" if devices else "",
     )

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.stack.consequences import IMPACT_UNKNOWN, StackRisk
 from corotui.stack.model import Stack, StackQuery
 from corotui.stack.transition import Transition
 
-_MAX_NAMES = 6
 _NEEDS_MEMBERSHIP = (StackQuery.STATUS, StackQuery.NODE_NAME)
 
 
@@ -59,7 +58,7 @@ def _is_new(name: str, transition: Transition) -> bool:
 
 
 def _failed_query(query: StackQuery, names: Sequence[str]) -> StackRisk:
-    nodes = format_list(names, most=_MAX_NAMES)
+    nodes = format_list(names, most=MAX_NAMES)
     if query is StackQuery.SCRIPT:
         reason = f"the query of {nodes} timed out or printed too much"
         return unknown_impact(reason, f"Run `corotui doctor` to find the command that hangs on {names[0]}.")

@@ -12,12 +12,12 @@ from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.failover.coverage import with_last_tests
 from corotui.failover.execute import FailoverContext, execute_failover
+from corotui.failover.inputs import read_inputs
 from corotui.failover.model import CaseChoice, CaseStep, FailoverPlan, FailoverRequest
 from corotui.failover.planner import plan_failover
 from corotui.failover.record import FailoverRecord, InterruptedTest, past_results
 from corotui.failover.recovery import plan_test_recovery, recover_test
 from corotui.failover.report_file import check_failover_report_path, replacement_warnings
-from corotui.failover.survey import survey_cluster
 from corotui.rollout.approval import Approved
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
@@ -61,8 +61,8 @@ class FailoverTests(Operations):
         self.store.require_reachable()
         state = self.state
         shells = await self.shells.open()
-        survey = await survey_cluster(shells, state.cluster.nodes, running_conf(state.facts), self.release, state.facts)
-        plan = await plan_failover(request, survey, shells, remaining)
+        inputs = await read_inputs(shells, state.cluster.nodes, running_conf(state.facts), self.release, state.facts)
+        plan = await plan_failover(request, inputs, shells, remaining)
         return replace(plan, warnings=(*plan.warnings, *replacement_warnings(request.report_path)))
 
     async def execute(self, approved: Approved[FailoverPlan]) -> Outcome:

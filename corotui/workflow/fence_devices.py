@@ -13,11 +13,11 @@ from corotui.rollout.fencing.addition import plan_addition, read_family
 from corotui.rollout.fencing.agents import AgentChoices, find_agents, plan_installation
 from corotui.rollout.fencing.execute import execute_fencing
 from corotui.rollout.fencing.form import FenceForm
+from corotui.rollout.fencing.inputs import FencingInputs, read_inputs
 from corotui.rollout.fencing.model import FencingPlan
 from corotui.rollout.fencing.recovery import InterruptedFencing, plan_fencing_recovery, recover_fencing
 from corotui.rollout.fencing.removal import plan_removal
 from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, InstallAgentRequest
-from corotui.rollout.fencing.scene import FencingScene, read_scene
 from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.recovery import RecoveryPlan
@@ -46,10 +46,10 @@ class FenceDevices(Operations):
     async def form(self, agent: str, name: str = "") -> FenceForm:
         """Return an agent's form. Raises RefusedError if the agent is not installed, or Pacemaker is not running."""
         async with self.store.busy(f"reading the parameters of {agent}"):
-            scene = await self._read_scene()
-            if isinstance(scene, Refusal):
-                raise RefusedError(scene.what, next_step=scene.next_step, codes=(scene.code,))
-            return (await read_family(agent, name, scene)).form
+            inputs = await self._read_inputs()
+            if isinstance(inputs, Refusal):
+                raise RefusedError(inputs.what, next_step=inputs.next_step, codes=(inputs.code,))
+            return (await read_family(agent, name, inputs)).form
 
     async def plan(self, request: FencingRequest) -> FencingPlan:
         """Return the plan for a request. Changes nothing, but queries the power state from the planned devices.
@@ -57,14 +57,14 @@ class FenceDevices(Operations):
         Raises UsageError for an invalid request, and the error of a member that is unreachable.
         """
         async with self.store.busy("planning the change to fencing"):
-            scene = refuse_unfinished(self.directory) or await self._read_scene()
-            if isinstance(scene, Refusal):
-                return FencingPlan(request, failed_checks=(scene,))
+            inputs = refuse_unfinished(self.directory) or await self._read_inputs()
+            if isinstance(inputs, Refusal):
+                return FencingPlan(request, failed_checks=(inputs,))
             if isinstance(request, InstallAgentRequest):
-                return await plan_installation(request, scene.shells, self.state.cluster, self.state.facts)
+                return await plan_installation(request, inputs.shells, self.state.cluster, self.state.facts)
             if isinstance(request, AddDevicesRequest):
-                return await plan_addition(request, scene)
-            return await plan_removal(request, scene)
+                return await plan_addition(request, inputs)
+            return await plan_removal(request, inputs)
 
     async def execute(self, approved: Approved[FencingPlan]) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date."""
@@ -82,7 +82,7 @@ class FenceDevices(Operations):
 
     async def plan_recovery(self, change: InterruptedFencing, *, undo: bool) -> RecoveryPlan:
         """Return the plan that finishes or rolls back an interrupted change."""
-        return await plan_fencing_recovery(change, await self._read_scene(), undo=undo)
+        return await plan_fencing_recovery(change, await self._read_inputs(), undo=undo)
 
     async def recover(
         self, approved: Approved[RecoveryPlan], plan_again: Callable[[], Awaitable[RecoveryPlan]]
@@ -98,8 +98,8 @@ class FenceDevices(Operations):
         )
         return await self.rollout.track("Recovery", work, steps=())
 
-    async def _read_scene(self) -> FencingScene | Refusal:
+    async def _read_inputs(self) -> FencingInputs | Refusal:
         shells = await self.rollout.open_with_facts()
         state = self.state
         situation = await take_situation(shells, state.cluster, state.conf, state.facts, list(shells.ok))
-        return await read_scene(situation, shells)
+        return await read_inputs(situation, shells)

@@ -20,11 +20,13 @@ from corotui.ring.qdevice import QdeviceReport
 from corotui.ring.query import query_ring
 from corotui.rollout.approval import Approved, all_overrides, approve, verify
 from corotui.rollout.directory_files import raise_if_directory_changed
+from corotui.rollout.execute.device_vote import query_device, raise_if_vote_is_needed
 from corotui.rollout.execute.files import delete_abandoned_files
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import UNDO, Journal, RunState, RunSubject
 from corotui.rollout.model import Outcome, Plan
 from corotui.rollout.overrides import Overrides
+from corotui.rollout.plan.device import device_host
 from corotui.rollout.qdevice import execute
 from corotui.rollout.qdevice.execute import DeviceChange, close_interrupted, query_host
 from corotui.rollout.qdevice.plan import (
@@ -37,7 +39,6 @@ from corotui.rollout.qdevice.plan import (
     choose_algorithm,
     count_votes,
     describe_quorum,
-    device_host,
     kept_algorithm,
     only_device_differs,
     quorum_of,
@@ -49,7 +50,6 @@ from corotui.rollout.qdevice.plan import (
     without_device,
 )
 from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
-from corotui.rollout.qdevice.vote import query_device, raise_if_vote_is_needed
 from corotui.rollout.requests import ConfRequest
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest, on_nodes

@@ -11,7 +11,7 @@ from corotui.rollout.history.journal import Journal, JournalEntry, RunRecord, Ru
 from corotui.workflow.state import NodeRebootStatus, ProgressCell, RebootStatus
 
 if TYPE_CHECKING:
-    from corotui.rollout.reboot.model import NodeCycle
+    from corotui.rollout.cycle.model import NodeCycle
     from corotui.rollout.reboot.record import RebootRecord
 
 _UNEXPLAINED = "corotui ended unexpectedly."

@@ -13,10 +13,10 @@ from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, UsageError
 from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.rollout.approval import Approved
+from corotui.rollout.cycle.run import NodeAccess
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation, take_situation
-from corotui.rollout.reboot.cycle_run import NodeAccess
 from corotui.rollout.reboot.execute import RebootContext, execute_reboot
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.planner import plan_reboot

@@ -25,10 +25,10 @@ if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.network.probe_report import ProbeReport
     from corotui.review.model import Review
     from corotui.ring.model import Ring, RingEvent
+    from corotui.rollout.cycle.model import ServiceMove
     from corotui.rollout.history.journal import RunState
     from corotui.rollout.members import MemberRecord, PendingChange
     from corotui.rollout.model import Outcome, Plan
-    from corotui.rollout.reboot.model import ServiceMove
     from corotui.workflow.earlier_files import Files
 
 

@@ -21,7 +21,8 @@ MODULES = {
     "rollout/fencing": "recovery removal run",
     "rollout/plan": "*refusals recovery unknowns",
     "rollout/proxmox": "refusals supervision",
-    "rollout/reboot": "cycle departure drain gates health patching recovery refusals returning",
+    "rollout/reboot": "checks cycle departure drain patching recovery refusals",
+    "rollout/cycle": "gates health returning",
     "workflow": "recovery unfinished",
 }
 
@@ -31,7 +32,7 @@ CHECKS = {
     "unannounced-move": ("rollout/reboot", "_find_unannounced", "unannounced_moves("),
     "service-down-after-drain": ("rollout/reboot", "_find_down", "describe_problems("),
     "changed-authkey": ("rollout/reboot", "finish", "_matches_peers("),
-    "another-machine": ("rollout/reboot", "read_state", "state.machine !="),
+    "another-machine": ("rollout/cycle", "read_state", "state.machine !="),
     "refusal-of-reset": ("rollout/reboot", "refuse_impact", "impact.resets"),
     "degraded-cluster": ("failover", "refuse_cluster", "problems"),
     "stop-after-failed-case": ("failover", "_run_cases", "has_passed"),

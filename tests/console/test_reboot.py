@@ -15,7 +15,8 @@ from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext, plain_text
 from corotui.console.render.reboot import render_reboot
 from corotui.console.session import READONLY_REASON
-from corotui.rollout.reboot.model import NodeCycle, RebootRequest, RebootStep
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.reboot.model import RebootRequest, RebootStep
 from corotui.rollout.reboot.record import NodeProgress
 from corotui.rollout.requests import ServiceRequest
 from corotui.workflow.state import WorkflowState

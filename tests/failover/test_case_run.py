@@ -13,8 +13,8 @@ from corotui.failover.record import FailoverRecord
 from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
 from corotui.failover.watch import CaseWatch
-from corotui.rollout.reboot.model import NodeCycle
-from corotui.rollout.reboot.system import BootState
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.system import BootState
 from tests.support.rollout.reboot_runs import EXPECTED, cycle_context
 
 

@@ -8,17 +8,17 @@ import pytest
 
 from corotui.failover import refusals
 from corotui.failover.cases import choose_cases, next_choice, predict_case, target_of
+from corotui.failover.inputs import FailoverInputs
 from corotui.failover.model import BlockedPorts, CaseChoice, CasePlan, FailoverCase, FailoverPlan, FailoverRequest
-from corotui.failover.survey import FailoverSurvey
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import Failure
 from corotui.ring.expected import ExpectedRing
-from corotui.rollout.deviations import Sample
+from corotui.rollout.cycle.access import AccessPath
+from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
-from corotui.rollout.reboot.access import AccessPath
-from corotui.rollout.reboot.model import NodeCycle, ServiceMove
+from corotui.rollout.sample import Sample
 from corotui.stack.consequences import Reset, ResetReason
 from tests.support import reviews
 from tests.support.changing_rings import healthy_ring, linked, ring
@@ -28,12 +28,12 @@ DB = primitive("db")
 MOVE = ServiceMove("db", ("node1",), ("node2",))
 
 
-def surveyed(text: str = cib(DB), count: int = 3, links: int = 2, place=None, **options) -> FailoverSurvey:
+def surveyed(text: str = cib(DB), count: int = 3, links: int = 2, place=None, **options) -> FailoverInputs:
     copy = CibCopy(text.encode())
     evidence = reviews.cluster(count, links, cib=copy.config, **options)
     names = evidence.ring.members
     outcomes = reviews.review(evidence, place).outcomes
-    return FailoverSurvey(
+    return FailoverInputs(
         evidence,
         ExpectedRing(names, device_votes=int("device" in options)),
         {(item.failure.component, item.failure.subject): item for item in outcomes},
@@ -43,7 +43,7 @@ def surveyed(text: str = cib(DB), count: int = 3, links: int = 2, place=None, **
     )
 
 
-def planned(survey: FailoverSurvey, *cases: FailoverCase, nodes: tuple[str, ...] = ()) -> list[CasePlan]:
+def planned(survey: FailoverInputs, *cases: FailoverCase, nodes: tuple[str, ...] = ()) -> list[CasePlan]:
     plans = []
     for choice in choose_cases(FailoverRequest(cases, nodes), survey)[0]:
         target = target_of(choice, survey)
@@ -52,7 +52,7 @@ def planned(survey: FailoverSurvey, *cases: FailoverCase, nodes: tuple[str, ...]
     return plans
 
 
-def refused(survey: FailoverSurvey, *cases: FailoverCase, nodes: tuple[str, ...] = ()) -> list[str]:
+def refused(survey: FailoverInputs, *cases: FailoverCase, nodes: tuple[str, ...] = ()) -> list[str]:
     return [refusal.code for refusal in refusals.refuse_cases(planned(survey, *cases, nodes=nodes), survey)]
 
 
@@ -81,7 +81,7 @@ def test_each_node_is_fenced_before_a_case_depends_on_fencing_and_the_busiest_la
     ],
     ids=["one-link", "device", "shared-port", "no-pacemaker"],
 )
-def test_case_that_does_not_apply_is_skipped(survey: FailoverSurvey, skipped: set[str]) -> None:
+def test_case_that_does_not_apply_is_skipped(survey: FailoverInputs, skipped: set[str]) -> None:
     assert {item.case for item in choose_cases(FailoverRequest(), survey)[1]} == skipped
 
 
@@ -104,7 +104,7 @@ def test_isolation_blocks_all_links_and_the_device_and_outlasts_the_fencing_time
     ],
     ids=["fencing-disabled", "no-device", "no-successor", "quorum-lost", "race"],
 )
-def test_case_that_is_predicted_to_fail_is_refused(survey: FailoverSurvey) -> None:
+def test_case_that_is_predicted_to_fail_is_refused(survey: FailoverInputs) -> None:
     assert refused(survey, FailoverCase.ISOLATE) == [refusals.PREDICTED_TO_FAIL]
 
 

@@ -23,11 +23,11 @@ from corotui.failover.record import FailoverRecord, interrupted_test, past_resul
 from corotui.failover.recovery import plan_test_recovery
 from corotui.failover.result import describe_end
 from corotui.ring.expected import ExpectedRing
+from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.execute.forget import plan_forget
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.plan.recovery import RecoveryAction
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.ssh.prompts import NonInteractive

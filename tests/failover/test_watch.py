@@ -11,9 +11,9 @@ from corotui.failover.watch import CaseWatch
 from corotui.pacemaker.cib_history import RecordedOperation
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import Failure, Pacemaker, PacemakerNode, PacemakerStatus
+from corotui.rollout.cycle.model import ServiceMove
+from corotui.rollout.cycle.system import BootState
 from corotui.rollout.deviations import Deviation, DeviationKind
-from corotui.rollout.reboot.model import ServiceMove
-from corotui.rollout.reboot.system import BootState
 from tests.support.changing_rings import healthy_ring, linked, ring
 
 NAMES = ("node1", "node2", "node3")

@@ -25,11 +25,11 @@ from corotui.rollout.actions.requests import (
     MoveRequest,
     StandbyRequest,
 )
-from corotui.rollout.actions.subjects import Subjects
 from corotui.rollout.approval import required_flags
 from corotui.rollout.impact import Impact
 from corotui.rollout.plan.prediction import Predictor
 from corotui.rollout.plan.resets import ChangeContext
+from corotui.rollout.sample import Sample
 from tests.support.cibs import (
     PAF,
     PAF_CONSTRAINTS,
@@ -58,11 +58,11 @@ STICKY = f"<rsc_defaults>{pairs('meta_attributes', {'resource-stickiness': 200})
 
 async def plan_of(tools: Tools, text: str, request: ActionRequest, transitions: int = 1) -> ActionPlan:
     cluster = await tools.load(tools.started(text, transitions))
-    subjects = Subjects(cluster.state, cluster.cib, {"first": "node1"})
-    forecast = await forecast_action(request, subjects, partial(simulate, local_shell()))
+    sample = Sample(cluster.state, cluster.cib, {"first": "node1"})
+    forecast = await forecast_action(request, sample, partial(simulate, local_shell()))
     if not forecast.plan.steps:
         return forecast.plan
-    return with_impact(forecast, subjects, Predictor(Impact(), ChangeContext({}, (), DEFAULT_RELEASE), {}))
+    return with_impact(forecast, sample, Predictor(Impact(), ChangeContext({}, (), DEFAULT_RELEASE), {}))
 
 
 def outcomes(plan: ActionPlan) -> dict[str, tuple[str, ...]]:

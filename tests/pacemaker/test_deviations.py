@@ -8,15 +8,9 @@ import pytest
 
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.rollout.assumptions import Assumptions
-from corotui.rollout.deviations import (
-    Deviation,
-    DeviationKind,
-    Sample,
-    down_services,
-    pacemaker_deviations,
-    unrelated_actions,
-)
+from corotui.rollout.deviations import Deviation, DeviationKind, down_services, pacemaker_deviations, unrelated_actions
 from corotui.rollout.downtime import DowntimeTracker, ServiceDowntime
+from corotui.rollout.sample import Sample
 from tests.support.cibs import (
     NODES,
     PAF_CONSTRAINTS,

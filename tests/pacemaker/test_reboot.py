@@ -9,12 +9,12 @@ import pytest
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulation
+from corotui.rollout.cycle.health import HealthKind, HealthProblem, pacemaker_problems
+from corotui.rollout.cycle.model import NodeCycle, ServiceMove
+from corotui.rollout.cycle.moves import move_warnings, refuse_unmanaged, simulate_cycles
+from corotui.rollout.cycle.scores import Probation, lasting_scores, unconfirmed_scores
+from corotui.rollout.outages import Availability, MeasuredOutage
 from corotui.rollout.reboot import refusals
-from corotui.rollout.reboot.health import HealthKind, HealthProblem, pacemaker_problems
-from corotui.rollout.reboot.model import NodeCycle, ServiceMove
-from corotui.rollout.reboot.moves import simulate_cycles
-from corotui.rollout.reboot.outages import Availability, MeasuredOutage
-from corotui.rollout.reboot.scores import Probation, lasting_scores, unconfirmed_scores
 from tests.support.cibs import (
     PAF,
     PAF_CONSTRAINTS,
@@ -98,7 +98,7 @@ async def test_service_without_a_successor_is_refused(tools: Tools) -> None:
 async def test_unmanaged_resource_is_refused_only_on_its_node(tools: Tools) -> None:
     text = tools.started(cib(primitive("web", is_managed="true"), prefer("web", "node2")))
     state = (await tools.simulate(text.replace('name="is-managed" value="true"', 'name="is-managed" value="0"'))).before
-    assert [refusal.node for refusal in refusals.refuse_unmanaged(CYCLES, state)] == ["node2"]
+    assert [refusal.node for refusal in refuse_unmanaged(CYCLES, state)] == ["node2"]
 
 
 async def test_standby_with_a_negative_score_makes_the_cluster_degraded(tools: Tools) -> None:
@@ -218,4 +218,4 @@ async def test_outage_lasts_from_the_last_working_state_until_the_next(tools: To
 @pytest.mark.parametrize(("values", "count"), [((1001, 1000), 1), ((1001, 1000, 990), 0)])
 async def test_plan_warns_if_a_primary_would_have_no_standby(tools: Tools, values: tuple[int, ...], count: int) -> None:
     text = tools.started(cib(PAF, PAF_CONSTRAINTS, nodes=len(values), attributes=scores(*values)), transitions=2)
-    assert len(list(refusals.move_warnings(CYCLES[1:2], (await tools.simulate(text)).before))) == count
+    assert len(list(move_warnings(CYCLES[1:2], (await tools.simulate(text)).before))) == count

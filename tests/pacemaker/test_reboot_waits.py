@@ -14,13 +14,14 @@ from corotui.failover.record import FailoverRecord
 from corotui.failover.restoration import Restoration
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.rollout.assumptions import Assumptions
-from corotui.rollout.deviations import Deviation, DeviationKind, Sample
+from corotui.rollout.cycle.model import NodeCycle, ServiceMove
+from corotui.rollout.cycle.run import SurpriseError
+from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute import deadline
-from corotui.rollout.execute.settling import Observation
+from corotui.rollout.execute.settling import Outlook
 from corotui.rollout.reboot import drain
-from corotui.rollout.reboot.cycle_run import SurpriseError
-from corotui.rollout.reboot.model import NodeCycle, ServiceMove
 from corotui.rollout.reboot.run import RebootRun
+from corotui.rollout.sample import Sample
 from tests.support.cibs import NODES, Tools, ban, cib, edited, prefer, primitive
 from tests.support.rollout.reboot_runs import EXPECTED, cycle_context, reboot_run
 
@@ -38,7 +39,7 @@ async def starting_forever(tools: Tools, monkeypatch: pytest.MonkeyPatch, failur
     copy = CibCopy(text.encode())
     simulation = await tools.simulate(copy)
     assert simulation.before.in_transition
-    monkeypatch.setattr(drain, "observe_first", AsyncMock(return_value=Observation(copy, simulation, ())))
+    monkeypatch.setattr(drain, "observe_first", AsyncMock(return_value=Outlook(copy, simulation, ())))
     run = reboot_run(CYCLE, assumed=Assumptions(pacemaker_names={name: name for name in NODES}))
     run.supervisor.check_services = AsyncMock(return_value=Sample(simulation.before, copy))
     run.run_on_any = AsyncMock()

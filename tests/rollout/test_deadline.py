@@ -13,11 +13,12 @@ from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.simulation import Simulation
 from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus
 from corotui.rollout.assumptions import NO_ASSUMPTIONS
-from corotui.rollout.deviations import Deviation, DeviationKind, Sample
+from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute import deadline
 from corotui.rollout.execute.actions import ActionWatch
-from corotui.rollout.execute.settling import IDLE_LIMIT, Observation, observations_until_idle
+from corotui.rollout.execute.settling import IDLE_LIMIT, Outlook, observations_until_idle
 from corotui.rollout.execute.waits import Waits
+from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import Shells, StopRequest
 from tests.support.cibs import cib, element, pairs, primitive
 
@@ -35,8 +36,8 @@ class Clock:
         self.events: list[Waiting] = []
         self.waits = Waits(self.events.append, StopRequest())
 
-    async def duration(self, answer: Callable[[int], Observation | None]) -> int:
-        async def query() -> Observation | None:
+    async def duration(self, answer: Callable[[int], Outlook | None]) -> int:
+        async def query() -> Outlook | None:
             assert self.now < 10_000
             return answer(self.now)
 
@@ -55,7 +56,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     return clock
 
 
-def busy(task: str, sections: str = "", state: Pacemaker = STATE) -> Observation:
+def busy(task: str, sections: str = "", state: Pacemaker = STATE) -> Outlook:
     """Return a cluster in which this operation of db is running on node1. A start may take an hour."""
     start = element("op", name="start", interval=0, timeout="1h")
     text = cib(primitive("db", inner=f"<operations>{start}</operations>"), sections=sections)
@@ -63,7 +64,7 @@ def busy(task: str, sections: str = "", state: Pacemaker = STATE) -> Observation
         entry = element("lrm_rsc_op", operation=task, op_status=-1, call_id=-1)
         text = text.replace("</node_state>", f'<lrm_resource id="db">{entry}</lrm_resource></node_state>', 1)
     copy = CibCopy(text.encode())
-    return Observation(copy, Simulation((), state, state, copy), ())
+    return Outlook(copy, Simulation((), state, state, copy), ())
 
 
 @pytest.mark.parametrize(

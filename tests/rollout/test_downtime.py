@@ -12,8 +12,8 @@ from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.rollout.assumptions import NO_ASSUMPTIONS
 from corotui.rollout.deviation_text import describe_downtime
-from corotui.rollout.deviations import Sample
 from corotui.rollout.downtime import DowntimeTracker
+from corotui.rollout.sample import Sample
 
 UP = Pacemaker(PacemakerStatus.KNOWN, resources=(Resource("db", nodes=("node1",)),))
 DOWN = replace(UP, resources=(Resource("db"),))

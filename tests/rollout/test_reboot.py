@@ -14,22 +14,23 @@ from corotui.errors import RefusedError, UsageError, WorkError
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import DeviceView
 from corotui.ring.unfinished import with_change
+from corotui.rollout.cycle.health import HealthKind, HealthProblem, ring_problems
+from corotui.rollout.cycle.model import NodeCycle, ServiceMove
+from corotui.rollout.cycle.moves import unannounced_moves
+from corotui.rollout.cycle.run import DeviatedError
+from corotui.rollout.cycle.system import BootState, PackageChange
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute.transaction import raise_if_interrupted
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
+from corotui.rollout.outages import Availability, LastWorking, MeasuredOutage
 from corotui.rollout.reboot import refusals
-from corotui.rollout.reboot.cycle_run import DeviatedError
-from corotui.rollout.reboot.health import HealthKind, HealthProblem, ring_problems
 from corotui.rollout.reboot.job import log_path, units_to_hold
-from corotui.rollout.reboot.model import NodeCycle, RebootRequest, ServiceMove
-from corotui.rollout.reboot.moves import unannounced_moves
-from corotui.rollout.reboot.outages import Availability, LastWorking, MeasuredOutage
+from corotui.rollout.reboot.model import RebootRequest
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, StepTime, read_reboot
 from corotui.rollout.reboot.report import check_reboot_report_path, write_reboot_report
 from corotui.rollout.reboot.result import RebootEnd, describe_causes, describe_end
-from corotui.rollout.reboot.system import BootState, PackageChange
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.unfinished import find_unfinished
 from tests.support.changing_rings import healthy_ring, linked, ring

@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.model import Node, Ssh
+from corotui.rollout.cycle.access import AccessPath, read_access_path, refuse_access_paths
 from corotui.rollout.overrides import Refusal
-from corotui.rollout.reboot.access import AccessPath, read_access_path, refuse_access_paths
 from tests.support.facts_builder import facts, interface
 from tests.support.fake_shell import FakeShell, Reply
 

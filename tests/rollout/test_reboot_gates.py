@@ -9,14 +9,14 @@ import pytest
 
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.errors import WorkError
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.returning import ReturningNode
+from corotui.rollout.cycle.run import SurpriseError
 from corotui.rollout.impact import Impact
 from corotui.rollout.node import service
 from corotui.rollout.reboot import patching, refusals
-from corotui.rollout.reboot.cycle_run import SurpriseError
 from corotui.rollout.reboot.departure import StackDeparture
-from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.record import NodeProgress
-from corotui.rollout.reboot.returning import ReturningNode
 from corotui.ssh.shell import Shell
 from corotui.stack.consequences import Reset, ResetReason
 from tests.support import stacks

@@ -11,23 +11,26 @@ import pytest
 
 from corotui.errors import WorkError
 from corotui.ring.expected import ExpectedRing
+from corotui.rollout.cycle import gates
+from corotui.rollout.cycle import run as cycle_run
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.returning import ReturningNode
+from corotui.rollout.cycle.run import CycleContext, NodeAccess, SurpriseError
+from corotui.rollout.cycle.system import BootState
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.node import service
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.reboot import cycle_run, gates, proxmox_drain
+from corotui.rollout.reboot import proxmox_drain
 from corotui.rollout.reboot.cycle import NodeReboot
-from corotui.rollout.reboot.cycle_run import CycleContext, NodeAccess, SurpriseError
-from corotui.rollout.reboot.model import NodeCycle, RebootPlan, RebootRequest
+from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.plan_text import plan_sentences
 from corotui.rollout.reboot.proxmox_plan import GUESTS, HA, GuestPlan, plan_guests
 from corotui.rollout.reboot.proxmox_state import parse_running_guests
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, read_reboot
 from corotui.rollout.reboot.recovery import InterruptedReboot, plan_reboot_recovery
 from corotui.rollout.reboot.result import describe_leftovers
-from corotui.rollout.reboot.returning import ReturningNode
 from corotui.rollout.reboot.run import RebootRun
-from corotui.rollout.reboot.system import BootState
 from corotui.ssh.fanout import StopRequest
 from corotui.ssh.remote_script import OutputSection
 from tests.support import stacks

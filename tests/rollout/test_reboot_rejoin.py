@@ -14,13 +14,13 @@ from corotui.failover.recovery import plan_test_recovery
 from corotui.pacemaker.resource import Resource
 from corotui.rollout.approval import required_flags
 from corotui.rollout.assumptions import Assumptions
+from corotui.rollout.cycle import returning
+from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.node import service
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.reboot import returning
-from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.record import NodeProgress
 from corotui.rollout.reboot.recovery import InterruptedReboot, plan_reboot_recovery
 from corotui.stack.model import NodeStack, Stack, StackQuery

@@ -8,8 +8,8 @@ import pytest
 
 from corotui.ring import query as ring_query
 from corotui.rollout.assumptions import Assumptions
+from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.deviations import Deviation, DeviationKind
-from corotui.rollout.reboot.model import NodeCycle
 from tests.support.changing_rings import EXPECTED, GONE, without_node3
 from tests.support.rollout.reboot_runs import reboot_run
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from corotui.errors import CommandError, CommandTimeoutError, NodeUnreachableError, OutputLimitError, WorkError
-from corotui.rollout.reboot.system import (
+from corotui.rollout.cycle.system import (
     PackageChange,
     needs_reboot,
     package_changes,

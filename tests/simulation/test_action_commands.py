@@ -221,7 +221,7 @@ def test_constraint_stays_while_pacemaker_cannot_be_queried(
 ) -> None:
     queries = []
 
-    async def observe(*arguments: Any) -> settling.Observation | None:
+    async def observe(*arguments: Any) -> settling.Outlook | None:
         queries.append(arguments)
         if len(queries) <= answers:
             return await settling.observe_first(*arguments)

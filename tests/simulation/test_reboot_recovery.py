@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.reboot.cycle import NodeReboot
-from corotui.rollout.reboot.model import NodeCycle, ServiceMove
 from corotui.rollout.reboot.record import NodeProgress
 from tests.support.rollout.reboot_runs import record_of
 from tests.support.simulation.driver import KILLED, Driver, Start

@@ -20,7 +20,7 @@ from corotui.failover.model import (
 from corotui.failover.record import FailoverRecord
 from corotui.review.model import TrialStatus
 from corotui.ring.expected import ExpectedRing
-from corotui.rollout.reboot.model import NodeCycle
+from corotui.rollout.cycle.model import NodeCycle
 from corotui.workflow.state import FAILOVER_VIEW, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import fencing_states
 from tests.support.states import NAMES, NOW

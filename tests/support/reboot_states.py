@@ -8,8 +8,9 @@ from dataclasses import replace
 from corotui.cluster.events import ProgressState, Waiting
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
 from corotui.ring.unfinished import UnfinishedChange, with_change
+from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.history.journal import JournalEntry, RunRecord, RunState
-from corotui.rollout.reboot.model import NodeCycle, RebootRequest, RebootStep, ServiceMove
+from corotui.rollout.reboot.model import RebootRequest, RebootStep
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord
 from corotui.workflow.reboot_status import reboot_status
 from corotui.workflow.state import Progress, ProgressKind, WorkflowState

@@ -7,7 +7,7 @@ from corotui.ring.model import Ring
 from corotui.ring.overview.model import Trouble, TroubleKind
 from corotui.ring.overview.nodes import NodeCondition
 
-_MAX_NAMES = 2
+_NAMES_IN_HEADLINE = 2
 _SENTENCES = {
     TroubleKind.SPLIT: "the cluster is split",
     TroubleKind.NO_QUORUM: "no quorum",
@@ -55,7 +55,7 @@ def describe_trouble(trouble: Trouble, ring: Ring, *, counts: bool = False) -> s
         sentence = _SENTENCES[trouble.kind]
     else:
         sentence = _NODE_SENTENCES.get(trouble.condition, f"{{names}} {{is}} {trouble.condition}")
-    names = format_list(trouble.names, most=_MAX_NAMES)
+    names = format_list(trouble.names, most=_NAMES_IN_HEADLINE)
     if counts and trouble.kind is not TroubleKind.LINK_DOWN:
         names = format_count(len(trouble.names), _NOUNS.get(trouble.kind, "service"))
     verbs = {"is": "is", "has": "has"} if len(trouble.names) == 1 else {"is": "are", "has": "have"}

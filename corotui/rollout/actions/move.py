@@ -12,25 +12,25 @@ from dataclasses import dataclass, replace
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.pacemaker.cib import Cib
-from corotui.pacemaker.cib_history import NodeAttribute
 from corotui.pacemaker.moves import MoveConstraint, move_constraints, watched_fail_counts
+from corotui.pacemaker.placement import constraint_subject, hosts_of, instance_node, leading_resource
 from corotui.pacemaker.redundancy import can_promote
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.services import PacemakerService
 from corotui.pacemaker.status import Pacemaker
-from corotui.pacemaker.values import INFINITY, PROMOTION_SCORE
+from corotui.pacemaker.values import INFINITY
 from corotui.rollout.actions.model import CHANGE, RELEASE, ActionPlan, ActionStep
+from corotui.rollout.actions.names import named_node, named_service
 from corotui.rollout.actions.requests import MoveRequest
-from corotui.rollout.actions.subjects import Subjects, constraint_subject, hosts_of, instance_node, leading_resource
 from corotui.rollout.overrides import Refusal
+from corotui.rollout.sample import Sample
 from corotui.stack.consequences import StackRisk
 
 MOVES_BACK = "moves-back"
 """The code of the risk that a service leaves its target again when the constraint is removed."""
-_MAX_NAMES = 8
 _DOCTOR = "Run `corotui doctor` to find the reason."
 
 
@@ -39,16 +39,16 @@ class Move:
     """A move whose names are resolved."""
 
     request: MoveRequest
-    subjects: Subjects
+    sample: Sample
     service: PacemakerService
     target: str = ""
     """Pacemaker's name for the target, or "" as long as Pacemaker has not chosen one."""
 
     @classmethod
-    def of(cls, request: MoveRequest, subjects: Subjects) -> Move:
+    def of(cls, request: MoveRequest, sample: Sample) -> Move:
         """Resolve a request. Raises UsageError for an unknown service or node."""
-        target = subjects.node(request.target).name if request.target else ""
-        return cls(request, subjects, subjects.service(request.service), target)
+        target = named_node(sample, request.target).name if request.target else ""
+        return cls(request, sample, named_service(sample, request.service), target)
 
     @property
     def resource(self) -> Resource:
@@ -58,12 +58,12 @@ class Move:
     @property
     def sources(self) -> tuple[str, ...]:
         """The nodes on which the service runs or is promoted now."""
-        return hosts_of(self.service, self.subjects.state)
+        return hosts_of(self.service, self.sample.state)
 
     @property
     def leftovers(self) -> tuple[str, ...]:
         """The constraints that an earlier move of the service has not removed."""
-        return move_constraints(self.subjects.cib.config, constraint_subject(self.service))
+        return move_constraints(self.sample.cib.config, constraint_subject(self.service))
 
     def hosts_in(self, state: Pacemaker) -> tuple[str, ...]:
         """Return the nodes on which the service runs or is promoted in a simulated state."""
@@ -84,9 +84,9 @@ class Move:
 
     def _constraint(self, node: str, *, is_ban: bool) -> MoveConstraint:
         if self.resource.needs_promotion:  # in a bundle, the role belongs to the container and not to its host
-            node = instance_node(self.resource, node, self.subjects.state) or node
+            node = instance_node(self.resource, node, self.sample.state) or node
         # A rule reads only the attributes of the node that it scores, so a ban cannot depend on the target.
-        fail_counts = () if is_ban else watched_fail_counts(self.subjects.cib, self.service.resources, node)
+        fail_counts = () if is_ban else watched_fail_counts(self.sample.cib, self.service.resources, node)
         return MoveConstraint(
             constraint_subject(self.service), node, is_ban, self.resource.needs_promotion, fail_counts
         )
@@ -137,36 +137,18 @@ def release_step(constraints: Sequence[str]) -> ActionStep:
     return ActionStep(RELEASE, what, Scenario(removes_constraints=tuple(constraints)))
 
 
-def settled_scores(moved_resource: str, state: Pacemaker, config: Cib) -> tuple[NodeAttribute, ...]:
-    """Return the promotion scores that change after a switchover. Agents give the primary the highest score."""
-    for service in state.services:
-        resource = leading_resource(service)
-        if constraint_subject(service) != moved_resource or len(resource.promoted) != 1:
-            continue
-        primary = resource.promoted[0]
-        if config.promotion_score(resource.name, primary) is None:  # in a bundle, the scores can be on the hosts
-            primary = hosts_of(service, state)[0]
-        found = {node: config.promotion_score(resource.name, node) for node in config.attributes}
-        scores = {node: score for node, score in found.items() if score is not None}
-        if primary in scores and scores[primary] < max(scores.values()):
-            former = max(scores, key=scores.__getitem__)
-            name = f"{PROMOTION_SCORE}{resource.name}"
-            return NodeAttribute(primary, name, str(scores[former])), NodeAttribute(former, name, str(scores[primary]))
-    return ()
-
-
 def refuse_service(move: Move) -> Refusal | None:
     """Return the reason why the service cannot be moved to any node, or None."""
     name = move.service.name
     resources = (*move.service.resources, *move.service.implicit)
     if busy := [resource.name for resource in resources if resource.transitions]:
-        what = f"Pacemaker is starting, stopping or promoting {format_list(busy, most=_MAX_NAMES)}."
+        what = f"Pacemaker is starting, stopping or promoting {format_list(busy, most=MAX_NAMES)}."
         return Refusal("service-busy", what, next_step="Run the command again when Pacemaker has finished.")
     if not move.sources:
         state = "has no primary" if move.resource.needs_promotion else "is not running"
         return Refusal("service-not-running", f"{name} {state}, so it cannot be moved.", next_step=_DOCTOR)
     if len(move.sources) > 1:
-        what = f"{name} is active on {format_list(move.sources, most=_MAX_NAMES)}, so it has no single place to leave."
+        what = f"{name} is active on {format_list(move.sources, most=MAX_NAMES)}, so it has no single place to leave."
         return Refusal("service-on-several-nodes", what, next_step="To empty a node, use `corotui standby`.")
     if not all(resource.managed for resource in move.service.resources):
         what = f"Pacemaker does not manage {name}, because of maintenance mode, is-managed=false or a failure."
@@ -178,8 +160,8 @@ def refuse_target(move: Move) -> Refusal | None:
     """Return the reason why the target cannot take over, as far as the status and the CIB show one."""
     name = move.service.name
     target = move.target
-    state = move.subjects.state
-    config = move.subjects.cib.config
+    state = move.sample.state
+    config = move.sample.cib.config
     node = next(node for node in state.nodes if node.name == target)
     if node.state != "online":
         next_steps = {
@@ -195,7 +177,7 @@ def refuse_target(move: Move) -> Refusal | None:
             what = f"{target} cannot run {name}, because {resource.name} has failed there."
             return Refusal("target-failed", what, next_step=f"Fix the cause, then run `{line}`.")
     if bans := _bans(move):
-        what = f"{target} cannot take over {name}, because of the constraint {format_list(bans, most=_MAX_NAMES)}."
+        what = f"{target} cannot take over {name}, because of the constraint {format_list(bans, most=MAX_NAMES)}."
         return Refusal("target-banned", what, next_step="Choose another node, or remove the constraint.")
     return _refuse_promotion(move) if move.resource.needs_promotion else None
 
@@ -203,7 +185,7 @@ def refuse_target(move: Move) -> Refusal | None:
 def _bans(move: Move) -> list[str]:
     names = {name for resource in move.service.resources for name in (resource.name, *resource.parents)}
     bans = []
-    for ban in move.subjects.state.ban_constraints:
+    for ban in move.sample.state.ban_constraints:
         is_own = ban.name.startswith(move.leftovers)
         if ban.resource in names and ban.node == move.target and ban.score <= -INFINITY and not is_own:
             bans.append(ban.name)
@@ -213,8 +195,8 @@ def _bans(move: Move) -> list[str]:
 def _refuse_promotion(move: Move) -> Refusal | None:
     """Refuse a standby that its agent would not promote. The constraint would outweigh the agent's score."""
     resource = move.resource
-    state = move.subjects.state
-    config = move.subjects.cib.config
+    state = move.sample.state
+    config = move.sample.cib.config
     node = instance_node(resource, move.target, state)
     if not node:
         what = f"{move.target} cannot take over, because no instance of {resource.name} is working there."
@@ -247,8 +229,8 @@ def return_risk(move: Move, final: Sequence[str]) -> StackRisk:
     if not final:
         goes = "stop"
     message = f"{name} will not stay on {move.target}. It will {goes} when the constraint is removed"
-    if preferences := _preferences(move.subjects.cib.config, move.resource, final):
-        message += f", because of the constraint {format_list(preferences, most=_MAX_NAMES)}"
+    if preferences := _preferences(move.sample.cib.config, move.resource, final):
+        message += f", because of the constraint {format_list(preferences, most=MAX_NAMES)}"
     advice = "To keep it there, raise its resource-stickiness or change its constraints, or use `corotui standby`."
     return StackRisk(MOVES_BACK, Severity.ERROR, f"{message}.", advice)
 

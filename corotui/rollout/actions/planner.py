@@ -10,20 +10,13 @@ from functools import partial
 from corotui.errors import WorkError
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.commands import scenario_commands
-from corotui.pacemaker.query import fetch_state_and_cib
+from corotui.pacemaker.placement import settled_scores
 from corotui.pacemaker.scenario import Scenario
-from corotui.pacemaker.simulation import Simulation, simulate
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.pacemaker.simulation import Simulate, Simulation, simulate
+from corotui.pacemaker.status import Pacemaker
 from corotui.ring.expected import expected_ring
 from corotui.rollout.actions.model import RELEASE, ActionPlan, ActionStep
-from corotui.rollout.actions.move import (
-    Move,
-    refuse_service,
-    refuse_target,
-    refuse_unreached,
-    return_risk,
-    settled_scores,
-)
+from corotui.rollout.actions.move import Move, refuse_service, refuse_target, refuse_unreached, return_risk
 from corotui.rollout.actions.requests import (
     ActionRequest,
     CleanupRequest,
@@ -32,26 +25,21 @@ from corotui.rollout.actions.requests import (
     StandbyRequest,
 )
 from corotui.rollout.actions.settings import plan_cleanup, plan_maintenance, plan_standby
-from corotui.rollout.actions.subjects import Subjects
 from corotui.rollout.actions.target import interrupted_setback
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import Impact, Rollback
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import assumptions_of
+from corotui.rollout.plan.pacemaker_state import read_sample
 from corotui.rollout.plan.prediction import Prediction, Predictor, failed_simulation
 from corotui.rollout.plan.service_impacts import simulated_impacts
 from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.stages import Stage
 from corotui.rollout.plan.takeovers import agent_warnings, has_election, registration_risks
-from corotui.rollout.proxmox.refusals import is_proxmox
-from corotui.ssh.fanout import Shells, attempts
+from corotui.rollout.sample import Sample
+from corotui.ssh.fanout import Shells
 from corotui.stack.consequences import StackRisk
-
-_PAUSE = 1.0
-
-Simulate = Callable[[CibCopy, Scenario], Awaitable[Simulation]]
-"""A function that runs Pacemaker's scheduler on a copy of the CIB."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +51,7 @@ class Forecast:
     risks: tuple[StackRisk, ...] = ()
 
 
-Forecaster = Callable[[Subjects, Simulate], Awaitable[Forecast]]
+Forecaster = Callable[[Sample, Simulate], Awaitable[Forecast]]
 
 
 async def plan_action(request: ActionRequest, situation: Situation, shells: Shells) -> ActionPlan:
@@ -81,95 +69,48 @@ async def plan_with(
 ) -> ActionPlan:
     """Return the plan whose steps `forecaster` chooses, or a refusal if Pacemaker's state cannot be read."""
     predictor = settings_predictor(situation)
-    subjects = await read_subjects(situation, predictor, shells, patience, moving)
-    if isinstance(subjects, Refusal):
-        return ActionPlan(request, failed_checks=(subjects,))
-    shell = shells.shell(subjects.state.asked)
-    forecast = await forecaster(subjects, partial(simulate, shell))
+
+    def has_target_failed(sample: Sample) -> bool:
+        return bool(interrupted_setback(moving, sample.state, sample.cib))
+
+    sample = await read_sample(situation, predictor, shells, patience, has_target_failed)
+    if isinstance(sample, Refusal):
+        return ActionPlan(request, failed_checks=(sample,))
+    shell = shells.shell(sample.state.asked)
+    forecast = await forecaster(sample, partial(simulate, shell))
     if not forecast.plan.steps:
         return forecast.plan
-    plan = with_impact(forecast, subjects, predictor)
+    plan = with_impact(forecast, sample, predictor)
     inputs = situation.inputs
     return replace(plan, expected_ring=expected_ring(inputs.cluster.nodes, inputs.conf, inputs.target_release))
 
 
-async def read_subjects(
-    situation: Situation, predictor: Predictor, shells: Shells, patience: float = 0.0, moving: str = ""
-) -> Subjects | Refusal:
-    """Return Pacemaker's state, or a refusal if it cannot be read.
-
-    A simulation does not complete the operations that are running, so this waits up to `patience` seconds for them,
-    and for the election of a DC. It does not wait if the target of the resource `moving` has failed.
-    """
-    source = _source(predictor)
-    if source is None:
-        return _refuse_absent(situation)
-    async for _ in attempts(patience, _PAUSE):
-        state, cib = await fetch_state_and_cib(shells.shell(source))
-        is_starting = state is not None and state.standing is PacemakerStatus.STARTING
-        if not is_starting and (cib is None or not cib.history.has_pending_operations):
-            break
-        if state is not None and cib is not None and interrupted_setback(moving, state, cib):
-            break
-    if state is None or state.standing is not PacemakerStatus.KNOWN or cib is None:
-        return _refuse_unread(source, state)
-    return Subjects(state, cib, predictor.pacemaker_names)
-
-
-def _source(predictor: Predictor) -> str | None:
-    """Return the member whose Pacemaker is queried, or None if none runs it. Pacemaker may have no resources yet."""
-    snapshots = predictor.context.snapshots
-    running = [name for name in predictor.context.members if snapshots[name].stack.runs_pacemaker]
-    return predictor.source or next(iter(running), None)
-
-
-def _refuse_absent(situation: Situation) -> Refusal:
-    inputs = situation.inputs
-    if any(is_proxmox(inputs.facts, name) for name in inputs.facts):
-        what = "Proxmox VE does not use Pacemaker, which this command needs."
-        next_step = "Use `ha-manager` to move guests or to put a node in maintenance."
-        return Refusal("no-pacemaker", what, next_step=next_step)
-    stacks = [snapshot.stack for snapshot in inputs.snapshots.values()]
-    if any(stack.cib is not None or stack.runs_pacemaker for stack in stacks):
-        return Refusal("pacemaker-stopped", "Pacemaker is not running on any member.", next_step="Run `corotui start`.")
-    what = "This cluster does not use Pacemaker, which this command needs."
-    return Refusal("no-pacemaker", what, next_step="To take a node out of the cluster, use `corotui stop`.")
-
-
-def _refuse_unread(node: str, state: Pacemaker | None) -> Refusal:
-    if state is not None and state.standing is PacemakerStatus.STARTING:
-        what = "Pacemaker has not elected a DC yet, so the effect of the change is unknown."
-        return Refusal("pacemaker-unknown", what, next_step="Run the command again in a minute.")
-    what = f"Pacemaker's state could not be read on {node}, so the effect of the change is unknown."
-    return Refusal("pacemaker-unknown", what, next_step="Run `corotui doctor` to find the reason.")
-
-
-async def forecast_action(request: ActionRequest, subjects: Subjects, run_scheduler: Simulate) -> Forecast:
+async def forecast_action(request: ActionRequest, sample: Sample, run_scheduler: Simulate) -> Forecast:
     """Choose the steps of an action, and simulate them."""
     match request:
         case StandbyRequest():
-            plan = plan_standby(request, subjects)
+            plan = plan_standby(request, sample)
         case MaintenanceRequest():
-            plan = plan_maintenance(request, subjects)
+            plan = plan_maintenance(request, sample)
         case CleanupRequest():
-            plan = plan_cleanup(request, subjects)
+            plan = plan_cleanup(request, sample)
         case MoveRequest():
-            return await _forecast_move(Move.of(request, subjects), run_scheduler)
-    return await forecast_steps(plan, subjects, run_scheduler)
+            return await _forecast_move(Move.of(request, sample), run_scheduler)
+    return await forecast_steps(plan, sample, run_scheduler)
 
 
-async def forecast_steps(plan: ActionPlan, subjects: Subjects, run_scheduler: Simulate) -> Forecast:
+async def forecast_steps(plan: ActionPlan, sample: Sample, run_scheduler: Simulate) -> Forecast:
     """Simulate each step on the result of the previous one. If that fails, the impact is unknown."""
     simulations: list[Simulation] = []
-    state = subjects.state
-    cib = subjects.cib
+    state = sample.state
+    cib = sample.cib
     try:
         for step in plan.steps:
             simulations.append(await run_scheduler(cib, _with_scores(plan, step, state, cib)))
             state = simulations[-1].after
             cib = simulations[-1].cib
     except WorkError as error:
-        return Forecast(plan, risks=(failed_simulation(subjects.state.asked, error),))
+        return Forecast(plan, risks=(failed_simulation(sample.state.asked, error),))
     return Forecast(plan, tuple(simulations))
 
 
@@ -182,7 +123,7 @@ def _with_scores(plan: ActionPlan, step: ActionStep, state: Pacemaker, cib: CibC
 
 async def _forecast_move(move: Move, run_scheduler: Simulate) -> Forecast:
     if move.target in move.sources:
-        return await forecast_steps(move.plan_without_move(), move.subjects, run_scheduler)
+        return await forecast_steps(move.plan_without_move(), move.sample, run_scheduler)
     refusal = refuse_service(move)
     if refusal is not None:
         return _refused(move, refusal)
@@ -190,12 +131,12 @@ async def _forecast_move(move: Move, run_scheduler: Simulate) -> Forecast:
         return await _simulate_move(move, run_scheduler)
     except WorkError as error:
         # No flag can override this, because only the simulation shows which constraints the move needs.
-        risk = failed_simulation(move.subjects.state.asked, error)
+        risk = failed_simulation(move.sample.state.asked, error)
         return _refused(move, Refusal(risk.code, risk.message, next_step=risk.advice))
 
 
 async def _simulate_move(move: Move, run_scheduler: Simulate) -> Forecast:
-    cib = move.subjects.cib
+    cib = move.sample.cib
     if not move.target:
         banned = await run_scheduler(cib, move.ban())
         chosen = [host for host in move.hosts_in(banned.after) if host not in move.sources]
@@ -223,11 +164,11 @@ def _refused(move: Move, refusal: Refusal) -> Forecast:
     return Forecast(ActionPlan(move.request, failed_checks=(refusal,)))
 
 
-def with_impact(forecast: Forecast, subjects: Subjects, predictor: Predictor) -> ActionPlan:
+def with_impact(forecast: Forecast, sample: Sample, predictor: Predictor) -> ActionPlan:
     """Return the plan with its impact, commands and assumptions. Pure, except for the lifetime of constraints."""
     plan = forecast.plan
     simulations = forecast.simulations
-    state = subjects.state
+    state = sample.state
     steps = plan.steps
     warnings = [*plan.warnings, *_cluster_warnings(state)]
     if simulations:
@@ -241,7 +182,7 @@ def with_impact(forecast: Forecast, subjects: Subjects, predictor: Predictor) ->
         prediction = Prediction(
             tuple(action for simulation in simulations for action in simulation.actions),
             expectations[-1],
-            risks=(*forecast.risks, *registration_risks(subjects.cib.config, simulations)),
+            risks=(*forecast.risks, *registration_risks(sample.cib.config, simulations)),
             services=simulated_impacts([Stage()] * len(simulations), simulations),
         )
         impact = predictor.impact_with(prediction)
@@ -249,7 +190,7 @@ def with_impact(forecast: Forecast, subjects: Subjects, predictor: Predictor) ->
         impact = predictor.impact_with(Prediction(risks=forecast.risks))
     if plan.moved_resource:
         impact = replace(impact, rollback=Rollback.CONSTRAINT)
-    commands = [line for step in steps for line in scenario_commands(step.scenario, subjects.cib, time.time())]
+    commands = [line for step in steps for line in scenario_commands(step.scenario, sample.cib, time.time())]
     assumed = assumptions_of(impact, predictor.context)
     return replace(
         plan,

@@ -14,13 +14,13 @@ from corotui.cluster.events import EventSink
 from corotui.directory.directory import Directory
 from corotui.pacemaker.moves import move_constraints
 from corotui.pacemaker.scenario import Scenario
+from corotui.pacemaker.simulation import Simulate
 from corotui.rollout.actions.execute import run_to_end
 from corotui.rollout.actions.model import APPLIED, CHANGE, ActionPlan, ActionStep
 from corotui.rollout.actions.move import release_step
-from corotui.rollout.actions.planner import Forecast, Simulate, forecast_action, forecast_steps, plan_with
+from corotui.rollout.actions.planner import Forecast, forecast_action, forecast_steps, plan_with
 from corotui.rollout.actions.record import ActionRecord, read_record
 from corotui.rollout.actions.requests import MoveRequest
-from corotui.rollout.actions.subjects import Subjects
 from corotui.rollout.actions.target import interrupted_setback
 from corotui.rollout.approval import Approved, verify
 from corotui.rollout.execute.recovery_lock import lock_for_recovery
@@ -30,6 +30,7 @@ from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.situation import Situation
+from corotui.rollout.sample import Sample
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest
 
@@ -83,24 +84,22 @@ async def plan_action_recovery(
     )
 
 
-async def forecast_recovery(
-    action: InterruptedAction, undo: bool, subjects: Subjects, run_scheduler: Simulate
-) -> Forecast:
+async def forecast_recovery(action: InterruptedAction, undo: bool, sample: Sample, run_scheduler: Simulate) -> Forecast:
     """Choose the steps that are left, and simulate them."""
     record = action.record
     if undo and record.inverse is None:
         refusal = Refusal("no-rollback", f"{action.title} cannot be rolled back.")
         return Forecast(ActionPlan(record.request, failed_checks=(refusal,)))
     if undo and record.inverse is not None:
-        return await forecast_action(record.inverse, subjects, run_scheduler)
+        return await forecast_action(record.inverse, sample, run_scheduler)
     if not record.moved_resource and not action.is_applied:
-        return await forecast_action(record.request, subjects, run_scheduler)
-    if setback := interrupted_setback(record.moved_resource, subjects.state, subjects.cib):
-        return await forecast_steps(_plan_to_give_up(record, subjects, setback), subjects, run_scheduler)
+        return await forecast_action(record.request, sample, run_scheduler)
+    if setback := interrupted_setback(record.moved_resource, sample.state, sample.cib):
+        return await forecast_steps(_plan_to_give_up(record, sample, setback), sample, run_scheduler)
     steps = [ActionStep(CHANGE, "Wait until Pacemaker has finished its actions.", Scenario())]
     result = "Pacemaker has finished its actions."
     if record.moved_resource:
-        if constraints := move_constraints(subjects.cib.config, record.moved_resource):
+        if constraints := move_constraints(sample.cib.config, record.moved_resource):
             steps.append(release_step(constraints))
         result = "No constraint is left."
     plan = ActionPlan(
@@ -108,28 +107,28 @@ async def forecast_recovery(
         tuple(steps),
         result,
         moved_resource=record.moved_resource,
-        resumed_route=_route(record, subjects),
+        resumed_route=_route(record, sample),
     )
-    return await forecast_steps(plan, subjects, run_scheduler)
+    return await forecast_steps(plan, sample, run_scheduler)
 
 
-def _route(record: ActionRecord, subjects: Subjects) -> tuple[str, str] | None:
+def _route(record: ActionRecord, sample: Sample) -> tuple[str, str] | None:
     """Return the source and the target of a move. None for other actions, and if the service was not meant to stay."""
     if not isinstance(record.request, MoveRequest) or not isinstance(record.inverse, MoveRequest):
         return None
     target = record.request.target
-    return record.inverse.target, subjects.pacemaker_names.get(target, target)
+    return record.inverse.target, sample.pacemaker_names.get(target, target)
 
 
-def _plan_to_give_up(record: ActionRecord, subjects: Subjects, setback: str) -> ActionPlan:
+def _plan_to_give_up(record: ActionRecord, sample: Sample, setback: str) -> ActionPlan:
     return ActionPlan(
         record.request,
-        (release_step(move_constraints(subjects.cib.config, record.moved_resource)),),
+        (release_step(move_constraints(sample.cib.config, record.moved_resource)),),
         f"The move was given up, because {setback}. No constraint is left.",
         (f"The move cannot be finished, because {setback}.",),
         moved_resource=record.moved_resource,
         gives_up=True,
-        resumed_route=_route(record, subjects),
+        resumed_route=_route(record, sample),
     )
 
 

@@ -10,6 +10,7 @@ from corotui.errors import NOTHING_CHANGED, CorotuiError
 from corotui.pacemaker.cib_history import RecordedOperation
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.moves import MOVE_LIFETIME
+from corotui.pacemaker.placement import constraint_subject, describe_place, hosts_of
 from corotui.pacemaker.resource_config import ExitCode
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
@@ -23,7 +24,6 @@ from corotui.rollout.actions.requests import (
     MoveRequest,
     StandbyRequest,
 )
-from corotui.rollout.actions.subjects import constraint_subject, describe_place, hosts_of
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import Deviation
 from corotui.rollout.downtime import ServiceDowntime

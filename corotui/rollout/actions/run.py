@@ -17,6 +17,7 @@ from corotui.errors import CommandError, CorotuiError, WorkError
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.commands import scenario_commands
 from corotui.pacemaker.moves import MoveConstraint
+from corotui.pacemaker.placement import constraint_subject, hosts_of
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.actions.model import APPLIED, RELEASE, ActionPlan, ActionStep
@@ -28,22 +29,26 @@ from corotui.rollout.actions.result import (
     missed_interruptions,
     repeated_failures,
 )
-from corotui.rollout.actions.subjects import constraint_subject, hosts_of
 from corotui.rollout.actions.target import MoveTarget
-from corotui.rollout.deviations import Deviation, DeviationKind, Sample
+from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.execute.settling import IDLE_LIMIT, Observation, observations_until_idle, observe_first
+from corotui.rollout.execute.settling import (
+    AGENT_LIMIT,
+    IDLE_LIMIT,
+    Outlook,
+    observations_until_idle,
+    observe_first,
+)
 from corotui.rollout.execute.supervision import Supervised, Supervisor
 from corotui.rollout.execute.verification import History, history_differences, newly_fenced, read_first_history
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import Difference, DifferenceKind, placement_differences
 from corotui.rollout.model import Outcome
+from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import StopRequest, attempts
 
 T = TypeVar("T")
 
-AGENT_LIMIT = 30.0
-"""How long an idle Pacemaker may differ from the plan, in seconds. Agents update their scores in their next monitor."""
 _RECOVERED_AFTER = 10.0
 """Seconds for which the service of a failed move must work, if Pacemaker is still busy with the failed instance."""
 _PAUSE = 1.0
@@ -70,7 +75,7 @@ class ActionRun:
             plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="", on_sample=self._watch_target
         )
         self._supervisor = Supervisor(watched, steps.shells, steps.report, stop)
-        self._is_blind = False  # True if the last observation has failed
+        self._is_blind = False  # True if the last outlook has failed
         self._result = ActionResult()
         self._before = History()
         self._target: MoveTarget | None = None
@@ -277,7 +282,7 @@ class ActionRun:
                 return
         raise failure
 
-    async def _observe(self, scenario: Scenario) -> Observation | None:
+    async def _observe(self, scenario: Scenario) -> Outlook | None:
         now = await observe_first(self._supervisor.shells, self._nodes, scenario)
         self._is_blind = now is None
         if now is not None:
@@ -315,7 +320,7 @@ class ActionRun:
                 break
         return differences
 
-    def _has_recovered(self, step: ActionStep, now: Observation) -> bool:
+    def _has_recovered(self, step: ActionStep, now: Outlook) -> bool:
         """True if a move was given up, its service works, and Pacemaker has only other instances left to handle."""
         if self._target is None or self._is_pinned or not self._has_given_up or self._supervisor.downtime.unplanned:
             return False
@@ -336,7 +341,7 @@ class ActionRun:
                 self._give_up(f"its constraint kept {format_list(blocked)} down")
         return self._has_given_up
 
-    def _misplaced(self, step: ActionStep, now: Observation) -> tuple[Difference, ...]:
+    def _misplaced(self, step: ActionStep, now: Outlook) -> tuple[Difference, ...]:
         if step.expectation is None:
             return ()
         return tuple(placement_differences(step.expectation, now.simulation.before))
@@ -356,7 +361,7 @@ class ActionRun:
             if not interrupts or not any(placement_differences(step.expectation, now.simulation.after)):
                 return
 
-    def _is_down(self, now: Observation) -> bool:
+    def _is_down(self, now: Outlook) -> bool:
         services = now.simulation.before.services
         return any(constraint_subject(item) == self._plan.moved_resource and not item.is_working for item in services)
 

@@ -6,13 +6,13 @@ from dataclasses import dataclass
 
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.moves import read_preference
+from corotui.pacemaker.placement import constraint_subject, hosts_of
 from corotui.pacemaker.resource import PendingAction, Resource
 from corotui.pacemaker.resource_config import AgentAction
 from corotui.pacemaker.services import PacemakerService
 from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.status_inference import dependents_of
 from corotui.rollout.actions.model import ActionPlan
-from corotui.rollout.actions.subjects import constraint_subject, hosts_of
 
 _REACTION_TIME = 3.0
 _DEMOTION_REACTION_TIME = 15.0  # notifications precede a demotion, and Pacemaker does not record them

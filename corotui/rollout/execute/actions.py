@@ -6,17 +6,18 @@ import time
 from collections.abc import Collection
 
 from corotui.cluster.events import EventSink, Note
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.errors import CorotuiError
 from corotui.pacemaker.cib_timeouts import operation_timeout
 from corotui.pacemaker.graph import Action
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import simulate
 from corotui.rollout.assumptions import Assumptions
-from corotui.rollout.deviations import Deviation, DeviationKind, Sample
+from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute.deadline import ProgressDeadline
 from corotui.rollout.execute.waits import Waits
 from corotui.rollout.impact_text import describe_actions
+from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import Shells
 
 _STALLED_AFTER = 2.0
@@ -30,7 +31,6 @@ _VERBS = {
     "demote": "demoting",
     "migrate_to": "migrating",
 }
-_MAX_NAMES = 6
 
 
 class ActionWatch:
@@ -56,7 +56,7 @@ class ActionWatch:
                 resources.setdefault((task, node), []).append(resource)
         self._pending = pending
         for (task, node), names in resources.items():
-            listed = format_list(names, most=_MAX_NAMES)
+            listed = format_list(names, most=MAX_NAMES)
             self._report(Note(text=f"Pacemaker is {_VERBS[task]} {listed} on {self._assumed.own_name(node)}."))
 
     async def blocked_shutdowns(self, sample: Sample, away: Collection[str]) -> list[Deviation]:

@@ -5,14 +5,13 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass
 
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import FEW_NAMES, format_list
 from corotui.pacemaker.cib_timeouts import operation_timeout, total_fencing_timeout
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.execute.waits import Waits
 
 _FENCING = "fencing"
-_MAX_NAMES = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +71,7 @@ class ProgressDeadline:
         if not self.awaited:
             return ""
         verb = "has not finished" if self._running else "has repeated"
-        return f"Pacemaker {verb} {format_list([item.text for item in self.awaited], most=_MAX_NAMES)}"
+        return f"Pacemaker {verb} {format_list([item.text for item in self.awaited], most=FEW_NAMES)}"
 
     def update(self, state: Pacemaker, cib: CibCopy) -> None:
         """Evaluate a successful query, and report the obstacle and the timeout as those of the current wait."""

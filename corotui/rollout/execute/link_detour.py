@@ -16,6 +16,7 @@ from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.ring.model import Ring
 from corotui.rollout.execute import files
 from corotui.rollout.execute.daemons import confirm_ring, problems_by_node, query_cluster, start_daemons
+from corotui.rollout.execute.device_vote import device_problems, with_device_problems
 from corotui.rollout.execute.phases import halt_unless
 from corotui.rollout.execute.rollback import describe_rollback, rollback_advice, verify_rollback
 from corotui.rollout.execute.run import RolloutRun, read_sum
@@ -33,7 +34,6 @@ from corotui.rollout.link_detour import (
 from corotui.rollout.model import ConfAction, Outcome, Plan, ServiceAction
 from corotui.rollout.proxmox.health import wait_for_pmxcfs
 from corotui.rollout.proxmox.publishing import publish_anywhere
-from corotui.rollout.qdevice.vote import device_problems, with_device_problems
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, StopRequest, attempts
 from corotui.ssh.file_scripts import sha256_of

@@ -27,7 +27,7 @@ from corotui.rollout.deviations import DeviationKind, unrelated_actions
 from corotui.rollout.execute import settling
 from corotui.rollout.execute.phases import halt_unless
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.execute.settling import AttributeWait, Observation, observations, pacemaker_nodes
+from corotui.rollout.execute.settling import AttributeWait, Outlook, observations, pacemaker_nodes
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import Expectation, unannounced_actions
 from corotui.rollout.history.journal import RESOURCES
@@ -203,25 +203,25 @@ async def _wait_until_safe(run: RolloutRun, accepted: Collection[Action]) -> Hol
     supervisor = run.supervisor
     expectation = run.plan.expectation or Expectation()
     attributes = AttributeWait()
-    observation = None
+    outlook = None
     unplanned: tuple[Action, ...] = ()
-    async for observation in observations(run, Scenario(ends_maintenance=True)):
+    async for outlook in observations(run, Scenario(ends_maintenance=True)):
         if supervisor.has(DeviationKind.MAINTENANCE_ENDED):
             return None
-        if observation is None or observation.is_busy:
+        if outlook is None or outlook.is_busy:
             continue
-        is_settled = attributes.is_over(observation)
+        is_settled = attributes.is_over(outlook)
         if not is_settled and not supervisor.downtime.unplanned:
             continue
-        unannounced = unannounced_actions(observation.simulation, run.plan.impact, expectation)
+        unannounced = unannounced_actions(outlook.simulation, run.plan.impact, expectation)
         unplanned = await _beyond_recovery(run, [action for action in unannounced if action not in accepted])
         if not unplanned or (is_settled and _only_starts_unknown_services(run, unplanned)):
             return None
-        if not observation.missing and not any(action.interrupts for action in unplanned):
+        if not outlook.missing and not any(action.interrupts for action in unplanned):
             break  # a resource is down, and waiting would only prolong its downtime
         if is_settled and supervisor.is_disturbed:
             break  # the operator has to decide
-    hold = describe_hold(observation, unplanned)
+    hold = describe_hold(outlook, unplanned)
     if supervisor.last is not None and (detached := sorted(supervisor.detached_nodes(supervisor.last))):
         next_step = f"Run `systemctl start pacemaker` on {format_list(detached)}, then run `corotui recover`."
         return replace(hold, next_step=f"{next_step} To accept the actions instead, run `{MAINTENANCE_OFF}`.")
@@ -259,17 +259,17 @@ async def _beyond_recovery(run: RolloutRun, actions: Sequence[Action]) -> tuple[
     return unrelated_actions(actions, supervisor.assumed, sample, supervisor.deviations)
 
 
-def describe_hold(observation: Observation | None, unplanned: tuple[Action, ...]) -> Hold:
-    """Return why maintenance mode cannot end, given the last observation. Pure."""
-    if observation is None:
+def describe_hold(outlook: Outlook | None, unplanned: tuple[Action, ...]) -> Hold:
+    """Return why maintenance mode cannot end, given the last outlook. Pure."""
+    if outlook is None:
         next_step = f"Check the resources with `crm_mon -1`. Then run `{MAINTENANCE_OFF}` and `corotui recover`."
         return Hold("`crm_simulate` could not predict what ending it would do", next_step)
-    if observation.is_busy or not unplanned:
-        nodes = format_list(observation.simulation.probed) or "all nodes"
+    if outlook.is_busy or not unplanned:
+        nodes = format_list(outlook.simulation.probed) or "all nodes"
         return Hold(f"the resources have not been probed on {nodes} yet", "Run `corotui recover` to wait again.")
     reason = f"ending it would {describe_actions(unplanned)}, which the plan did not announce"
     repair = "Find the cause with `crm_mon -1 -A -r` and fix it"
-    if missing := observation.missing:
+    if missing := outlook.missing:
         names = [f"{attribute.name} on {attribute.node}" for attribute in missing]
         reason += f". These node attributes have not returned since the restart: {format_list(names, most=8)}"
         commands = [

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 
 from corotui.cluster.events import ProgressState
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import FEW_NAMES, format_list
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
 from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.run import RolloutRun
@@ -23,7 +23,6 @@ from corotui.ssh.fanout import NodeResults, attempts
 from corotui.ssh.shell import Shell
 
 _PAUSE = 0.5
-_MAX_NAMES = 4
 
 
 async def change_in_phases(run: RolloutRun, step: str, nodes: Sequence[NodePlan]) -> NodeResults[str]:
@@ -105,7 +104,7 @@ _START_PACEMAKER = _Phase("starting Pacemaker", "Pacemaker to start", service.ST
 async def _run_phase(run: RolloutRun, step: str, phase: _Phase, nodes: Sequence[NodePlan]) -> NodeResults[str]:
     if not nodes:
         return NodeResults()
-    names = format_list([node.name for node in nodes], most=_MAX_NAMES)
+    names = format_list([node.name for node in nodes], most=FEW_NAMES)
     run.report_step(step, ProgressState.RUNNING, detail=f"{phase.activity} on {names}")
     work = run.run_on_nodes_quietly(nodes, phase.operation)
     blocked = run.supervisor.shutdown_blocked if phase is _STOP_PACEMAKER else None
@@ -141,7 +140,7 @@ async def start_pacemakers(
         return NodeResults()
     limit = run.plan.ring_limit
     joining = [node.name for node in nodes if node.name not in failed]
-    awaited = f"{format_list(joining, most=_MAX_NAMES)} to join the cluster"
+    awaited = f"{format_list(joining, most=FEW_NAMES)} to join the cluster"
     try:
         late = await run.supervisor.waits.wait(awaited, limit, _wait_for_membership(run, step, joining))
     except HaltedError as error:

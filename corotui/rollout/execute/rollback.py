@@ -16,6 +16,7 @@ from corotui.rollout.execute.daemons import (
     restore_daemons,
     restore_leaving_nodes,
 )
+from corotui.rollout.execute.device_vote import device_problems, restart_device, with_device_problems
 from corotui.rollout.execute.files import (
     restore_files,
     unstage,
@@ -37,7 +38,6 @@ from corotui.rollout.history.journal import (
 from corotui.rollout.model import Outcome
 from corotui.rollout.proxmox.completion import complete_rollback
 from corotui.rollout.proxmox.publishing import is_restoring, restored_conf, restored_sums
-from corotui.rollout.qdevice.vote import device_problems, restart_device, with_device_problems
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, all_errors
 

@@ -15,14 +15,20 @@ from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulation, simulate
-from corotui.rollout.deviations import Sample
 from corotui.rollout.execute.deadline import ProgressDeadline
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.waits import HaltedError, Waits
-from corotui.rollout.expectation import Expectation, unannounced_interruptions
+from corotui.rollout.expectation import (
+    Expectation,
+    unannounced_interruptions,
+)
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import NodePlan, ServiceAction
+from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import Shells
+
+AGENT_LIMIT = 30.0
+"""How long an idle Pacemaker may differ from the plan, in seconds. Agents update their scores in their next monitor."""
 
 IDLE_LIMIT = 90.0
 """How long to wait for Pacemaker while no resource agent is running, in seconds. An agent may need several monitor
@@ -33,7 +39,7 @@ PAUSE = 2.0
 
 
 @dataclass(frozen=True, slots=True)
-class Observation:
+class Outlook:
     """Pacemaker's current state, and what it would do next."""
 
     cib: CibCopy
@@ -60,39 +66,39 @@ def pacemaker_nodes(run: RolloutRun) -> list[str]:
     return [node.name for node in nodes if node.pacemaker and node.service_action is not ServiceAction.STOP]
 
 
-async def observe(run: RolloutRun, scenario: Scenario) -> Observation | None:
+async def observe(run: RolloutRun, scenario: Scenario) -> Outlook | None:
     """Simulate a scenario on the live state of a rollout's nodes. Return None if no node responds."""
-    observation = await observe_first(run.shells, pacemaker_nodes(run), scenario)
-    if observation is None or run.plan.expectation is None:
-        return observation
-    return replace(observation, missing=run.plan.expectation.missing_attributes(observation.cib))
+    outlook = await observe_first(run.shells, pacemaker_nodes(run), scenario)
+    if outlook is None or run.plan.expectation is None:
+        return outlook
+    return replace(outlook, missing=run.plan.expectation.missing_attributes(outlook.cib))
 
 
-async def observe_first(shells: Shells, names: Sequence[str], scenario: Scenario) -> Observation | None:
+async def observe_first(shells: Shells, names: Sequence[str], scenario: Scenario) -> Outlook | None:
     """Simulate a scenario on the live state of the first node that responds. Return None if no node does."""
     for name in names:
         with suppress(CorotuiError):
             shell = shells.shell(name)
             cib = await fetch_cib(shell, live_only=True)
-            return Observation(cib, await simulate(shell, cib, scenario), ())
+            return Outlook(cib, await simulate(shell, cib, scenario), ())
     return None
 
 
-def observations(run: RolloutRun, scenario: Scenario) -> AsyncIterator[Observation | None]:
+def observations(run: RolloutRun, scenario: Scenario) -> AsyncIterator[Outlook | None]:
     """Yield the observations of a rollout until their `ProgressDeadline`."""
     return observations_until_idle(partial(observe, run, scenario), run.supervisor.waits, PAUSE)
 
 
 async def observations_until_idle(
-    query: Callable[[], Awaitable[Observation | None]], waits: Waits, pause: float
-) -> AsyncIterator[Observation | None]:
+    query: Callable[[], Awaitable[Outlook | None]], waits: Waits, pause: float
+) -> AsyncIterator[Outlook | None]:
     """Yield the results of `query` until their `ProgressDeadline`."""
     deadline = ProgressDeadline(waits, IDLE_LIMIT)
     while True:
-        observation = await query()
-        if observation is not None:
-            deadline.update(observation.simulation.before, observation.cib)
-        yield observation
+        outlook = await query()
+        if outlook is not None:
+            deadline.update(outlook.simulation.before, outlook.cib)
+        yield outlook
         if deadline.has_expired():
             return
         await asyncio.sleep(pause)
@@ -104,13 +110,13 @@ class AttributeWait:
     def __init__(self) -> None:
         self._deadline: float | None = None
 
-    def is_over(self, observation: Observation) -> bool:
+    def is_over(self, outlook: Outlook) -> bool:
         """True if Pacemaker is idle, and the attributes have returned or were given ATTRIBUTE_LIMIT seconds."""
-        if observation.is_busy:
+        if outlook.is_busy:
             return False
         if self._deadline is None:
             self._deadline = time.monotonic() + ATTRIBUTE_LIMIT
-        return not observation.missing or time.monotonic() >= self._deadline
+        return not outlook.missing or time.monotonic() >= self._deadline
 
 
 async def refuse_unplanned_stop(run: RolloutRun, node: NodePlan) -> CorotuiError | None:

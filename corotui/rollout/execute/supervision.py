@@ -18,20 +18,14 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
-from corotui.rollout.deviations import (
-    Deviation,
-    DeviationKind,
-    Sample,
-    pacemaker_deviations,
-    ring_deviations,
-    with_fail_counts,
-)
+from corotui.rollout.deviations import Deviation, DeviationKind, pacemaker_deviations, ring_deviations, with_fail_counts
 from corotui.rollout.downtime import DowntimeTracker, ServiceDowntime
 from corotui.rollout.execute.actions import ActionWatch
 from corotui.rollout.execute.instance_checks import InstanceChecks, watched_instances
 from corotui.rollout.execute.waits import Waits, cancel
 from corotui.rollout.execute.witnesses import Witnesses
 from corotui.rollout.model import Plan
+from corotui.rollout.sample import Sample
 from corotui.ssh.abandonable import AbandonableShell
 from corotui.ssh.fanout import Shells, StopRequest, attempts, gather_or_raise
 

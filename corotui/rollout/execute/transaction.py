@@ -30,6 +30,12 @@ from corotui.rollout.execute.daemons import (
     unfinished_nodes,
     wait_for_ring,
 )
+from corotui.rollout.execute.device_vote import (
+    device_problems,
+    failed_device_change,
+    restart_device,
+    with_device_problems,
+)
 from corotui.rollout.execute.files import (
     check_unchanged,
     commit,
@@ -84,7 +90,6 @@ from corotui.rollout.plan.recovery import reload_back_costs_quorum
 from corotui.rollout.plan.report import revert_sentence
 from corotui.rollout.proxmox.completion import with_proxmox
 from corotui.rollout.proxmox.ha import pause_ha
-from corotui.rollout.qdevice.vote import device_problems, failed_device_change, restart_device, with_device_problems
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each, run_to_safe_point
 from corotui.ssh.file_scripts import sha256_of

@@ -10,8 +10,8 @@ from corotui.cluster.events import Purpose
 from corotui.errors import CorotuiError
 from corotui.pacemaker.query import fetch_state_and_cib
 from corotui.pacemaker.status import PacemakerStatus
-from corotui.rollout.deviations import Sample
 from corotui.rollout.execute.waits import cancel
+from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import Shells
 
 _MAX_WITNESSES = 3

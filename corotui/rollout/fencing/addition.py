@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.errors import UsageError
 from corotui.fencing.devices import PowerDevice
-from corotui.fencing.findings import power_findings
 from corotui.fencing.matrix import PowerMatrix, PowerState
 from corotui.fencing.query import query_power
 from corotui.pacemaker.fence_edit import DeviceDefinition, FenceEdit, with_fence_edit
@@ -18,38 +16,36 @@ from corotui.rollout.fencing.advice import coverage_warnings, level_advice, only
 from corotui.rollout.fencing.agents import read_agent
 from corotui.rollout.fencing.delay import default_survivor, with_delay
 from corotui.rollout.fencing.form import form_error
+from corotui.rollout.fencing.inputs import FencingInputs, with_simulation
 from corotui.rollout.fencing.layout import DeviceFamily, PasswordScripts, node_values, with_passwords
 from corotui.rollout.fencing.model import DEVICES, ENABLE, FencingPlan, FencingStep, ScriptFile
 from corotui.rollout.fencing.requests import AddDevicesRequest
-from corotui.rollout.fencing.scene import FencingScene, with_simulation
 from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY, is_secret_path, secret_script
 from corotui.rollout.overrides import Override, Refusal
-from corotui.rollout.qdevice.plan import device_host
+from corotui.rollout.plan.device import device_host
+from corotui.rollout.plan.power import refuse_failed_queries
 from corotui.ssh.fanout import Shells
 
-_MAX_NAMES = 8
-_LIMIT_OF_EVIDENCE = 2
 
-
-async def read_family(agent: str, name: str, scene: FencingScene) -> DeviceFamily:
+async def read_family(agent: str, name: str, inputs: FencingInputs) -> DeviceFamily:
     """Return the agent's devices and form. Raises RefusedError if the agent is not installed on all nodes."""
-    return DeviceFamily.of(await read_agent(scene.shells, agent), name, scene.nodes, scene.cib)
+    return DeviceFamily.of(await read_agent(inputs.shells, agent), name, inputs.nodes, inputs.cib)
 
 
-async def plan_addition(request: AddDevicesRequest, scene: FencingScene) -> FencingPlan:
+async def plan_addition(request: AddDevicesRequest, inputs: FencingInputs) -> FencingPlan:
     """Return the plan. Raises UsageError for an invalid request, and RefusedError if a device's name is taken."""
-    family = await read_family(request.agent, request.name, scene)
+    family = await read_family(request.agent, request.name, inputs)
     if unsupported := refuse_agent(family.metadata):
         return FencingPlan(request, advice=(unsupported[1],), failed_checks=(unsupported[0],))
-    if len(scene.shells.ok) < 2 and not scene.absent:
+    if len(inputs.shells.ok) < 2 and not inputs.absent:
         refusal = Refusal("fence-single-node", "A single node has no peer that could fence it.")
         return FencingPlan(request, failed_checks=(refusal,))
     if problems := family.form.problems(request):
         raise form_error(*problems)
-    scripts = PasswordScripts(scene.scripts, scene.cib)
-    devices, delay = _with_race_delay(family.devices(node_values(family.form, request, scripts)), request, scene)
+    scripts = PasswordScripts(inputs.scripts, inputs.cib)
+    devices, delay = _with_race_delay(family.devices(node_values(family.form, request, scripts)), request, inputs)
     drafts = [with_passwords(device, family.metadata, scripts) for device in devices]
-    matrix = await query_devices(scene.shells, scene.nodes, drafts, scene.state)
+    matrix = await query_devices(inputs.shells, inputs.nodes, drafts, inputs.state)
     if refusals := power_refusals(matrix):
         return FencingPlan(request, matrix=matrix, failed_checks=refusals)
 
@@ -60,33 +56,33 @@ async def plan_addition(request: AddDevicesRequest, scene: FencingScene) -> Fenc
     if changed:
         steps.append(FencingStep(DEVICES, FenceEdit(changed)))
         summary += delay
-    if not scene.cib.config.is_fencing_enabled:
+    if not inputs.cib.config.is_fencing_enabled:
         steps.append(FencingStep(ENABLE, FenceEdit(enables=True)))
         summary.append("Enable fencing.")
-    after = with_fence_edit(scene.cib, FenceEdit(changed)).config
+    after = with_fence_edit(inputs.cib, FenceEdit(changed)).config
     own = {
         target: devices[0].name if len(devices) == 1 else family.device_name(node)
-        for node, target in scene.nodes.items()
+        for node, target in inputs.nodes.items()
     }
-    inputs = scene.situation.inputs
+    current = inputs.situation.inputs
     plan = FencingPlan(
         request,
         tuple(summary),
-        f"Fencing is enabled with {format_list([device.name for device in devices], most=_MAX_NAMES)}.",
+        f"Fencing is enabled with {format_list([device.name for device in devices], most=MAX_NAMES)}.",
         scripts=files,
         steps=tuple(steps),
         inverse=_inverse(changed, family),
         matrix=matrix,
         warnings=(
-            *only_link_warnings(matrix, inputs.running_nodes, inputs.facts.values()),
+            *only_link_warnings(matrix, current.running_nodes, current.facts.values()),
             *coverage_warnings(after, devices),
         ),
         advice=tuple(level_advice(after, own, is_bmc=not family.form.has_plugs and len(devices) > 1)),
-        failed_checks=tuple(_refuse_absent(scene)),
+        failed_checks=tuple(_refuse_absent(inputs)),
     )
-    plan = await with_simulation(plan, scene)
+    plan = await with_simulation(plan, inputs)
     summary += describe_unused(plan.unused_scripts)
-    return replace(plan, summary=tuple(summary), warnings=(*plan.warnings, *_start_warnings(plan, devices, scene)))
+    return replace(plan, summary=tuple(summary), warnings=(*plan.warnings, *_start_warnings(plan, devices, inputs)))
 
 
 async def query_devices(
@@ -99,24 +95,13 @@ async def query_devices(
     return await query_power(shells.for_nodes(shells.ok), nodes, devices, status=status)
 
 
-def refuse_failed_queries(matrix: PowerMatrix) -> tuple[Refusal, ...]:
-    """Return a refusal for each problem of the matrix. No flag overrides them."""
-    refusals = []
-    for finding in power_findings(matrix):
-        if finding.severity is Severity.ERROR or not matrix.passed:
-            evidence = [f"{item.text.rstrip('.')}." for item in finding.evidence[:_LIMIT_OF_EVIDENCE]]
-            what = " ".join((f"{finding.what.rstrip('.')}.", *evidence))
-            refusals.append(Refusal(finding.code, what, next_step=" ".join(item.manual for item in finding.remedies)))
-    return tuple(refusals)
-
-
 def power_refusals(matrix: PowerMatrix) -> tuple[Refusal, ...]:
     """Return the refusals for new devices, each of which must report a power state to each node."""
     refusals = list(refuse_failed_queries(matrix))
     unread = [cell for cell in matrix.cells if cell.state not in (PowerState.ON, PowerState.OFF)]
     if unread and not refusals:
-        devices = format_list(list(dict.fromkeys(cell.device for cell in unread)), most=_MAX_NAMES)
-        targets = format_list(list(dict.fromkeys(cell.target for cell in unread)), most=_MAX_NAMES)
+        devices = format_list(list(dict.fromkeys(cell.device for cell in unread)), most=MAX_NAMES)
+        targets = format_list(list(dict.fromkeys(cell.target for cell in unread)), most=MAX_NAMES)
         what = f"The nodes cannot read the power state of {targets} from {devices}."
         next_step = "Check the plugs, and remove pcmk_host_check and pcmk_status_action from the device."
         refusals.append(Refusal("fence-not-testable", what, next_step=next_step))
@@ -125,7 +110,7 @@ def power_refusals(matrix: PowerMatrix) -> tuple[Refusal, ...]:
 
 def describe_unused(paths: Sequence[str]) -> list[str]:
     """Return the sentence about the scripts that a plan deletes, if there are any."""
-    return [f"Delete {format_list(paths, most=_MAX_NAMES)}, which no device uses any more."] if paths else []
+    return [f"Delete {format_list(paths, most=MAX_NAMES)}, which no device uses any more."] if paths else []
 
 
 def _parameters_of(family: DeviceFamily, name: str) -> Mapping[str, str] | None:
@@ -133,19 +118,19 @@ def _parameters_of(family: DeviceFamily, name: str) -> Mapping[str, str] | None:
 
 
 def _with_race_delay(
-    devices: list[DeviceDefinition], request: AddDevicesRequest, scene: FencingScene
+    devices: list[DeviceDefinition], request: AddDevicesRequest, inputs: FencingInputs
 ) -> tuple[list[DeviceDefinition], list[str]]:
     """Return the devices, and the sentence about a new delay."""
-    names = list(scene.nodes.values())
-    if request.survivor and (len(names) != 2 or request.survivor not in scene.nodes):
+    names = list(inputs.nodes.values())
+    if request.survivor and (len(names) != 2 or request.survivor not in inputs.nodes):
         raise UsageError("--survivor takes one of the nodes of a two-node cluster.")
-    has_quorum_device = bool(device_host(scene.situation.inputs.conf))
-    default = default_survivor(devices, names, scene.state, has_quorum_device=has_quorum_device)
-    survivor = scene.nodes.get(request.survivor) or default
+    has_quorum_device = bool(device_host(inputs.situation.inputs.conf))
+    default = default_survivor(devices, names, inputs.state, has_quorum_device=has_quorum_device)
+    survivor = inputs.nodes.get(request.survivor) or default
     if not survivor:
         return devices, []
     names.remove(survivor)
-    delayed, sentence = with_delay(devices, survivor, names[0], scene.cib)
+    delayed, sentence = with_delay(devices, survivor, names[0], inputs.cib)
     return delayed, [sentence]
 
 
@@ -162,7 +147,7 @@ def _script_files(devices: Sequence[DeviceDefinition], scripts: PasswordScripts)
 def _describe_scripts(files: Sequence[ScriptFile]) -> list[str]:
     if not files:
         return []
-    nodes = format_list(list(dict.fromkeys(node for file in files for node in file.nodes)), most=_MAX_NAMES)
+    nodes = format_list(list(dict.fromkeys(node for file in files for node in file.nodes)), most=MAX_NAMES)
     place = files[0].path if len(files) == 1 else f"{len(files)} files in {SECRET_DIRECTORY}"
     return [f"Write the password to {place} on {nodes}, readable only by root."]
 
@@ -188,9 +173,9 @@ def _inverse(changed: Sequence[DeviceDefinition], family: DeviceFamily) -> Fence
     )
 
 
-def _refuse_absent(scene: FencingScene) -> Iterator[Refusal]:
-    if scene.absent:
-        names = format_list(scene.absent, most=_MAX_NAMES)
+def _refuse_absent(inputs: FencingInputs) -> Iterator[Refusal]:
+    if inputs.absent:
+        names = format_list(inputs.absent, most=MAX_NAMES)
         yield Refusal(
             "fence-node-absent",
             f"corotui cannot reach {names}. Without the agent and its password, a node cannot fence its peers.",
@@ -199,14 +184,14 @@ def _refuse_absent(scene: FencingScene) -> Iterator[Refusal]:
         )
 
 
-def _start_warnings(plan: FencingPlan, devices: Sequence[DeviceDefinition], scene: FencingScene) -> Iterator[str]:
+def _start_warnings(plan: FencingPlan, devices: Sequence[DeviceDefinition], inputs: FencingInputs) -> Iterator[str]:
     written = [device.name for step in plan.steps for device in step.edit.writes]
     running = [name for step in plan.steps for name in step.running]
     stopped = [name for name in written if name not in running]
     if stopped and plan.impact.is_simulated:
-        names = format_list(stopped, most=_MAX_NAMES)
+        names = format_list(stopped, most=MAX_NAMES)
         yield f"Pacemaker will not start {names} now, for example because of a standby, so corotui cannot verify that."
-    failed = {failure.resource for failure in scene.state.failures}
+    failed = {failure.resource for failure in inputs.state.failures}
     for device in devices:
         if device.name in failed and device.name not in written:
             yield f"{device.name} has failed earlier. Run `corotui cleanup {device.name}`."

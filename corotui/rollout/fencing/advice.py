@@ -8,7 +8,7 @@ from dataclasses import replace
 from ipaddress import ip_address
 
 from corotui.cluster.commands import command
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.conf.document import ConfNode
 from corotui.facts.model import IpNetwork, NodeFacts
 from corotui.fencing.matrix import PowerMatrix
@@ -19,7 +19,6 @@ from corotui.pacemaker.fencing import CoverageKind, fence_coverage, levels_for
 from corotui.rollout.fencing.model import ManualAdvice
 from corotui.rollout.overrides import Refusal
 
-_MAX_NAMES = 6
 _CLOUD_AGENTS = {
     "ec2": {"fence_aws": "Amazon EC2"},
     "azure": {"fence_azure_arm": "Microsoft Azure"},
@@ -109,7 +108,7 @@ def only_link_warnings(matrix: PowerMatrix, nodelist: Sequence[ConfNode], facts:
             if any(ip_address(cell.address) in network for network in networks):
                 affected.append(cell.address)
     if affected:
-        addresses = format_list(list(dict.fromkeys(affected)), most=_MAX_NAMES)
+        addresses = format_list(list(dict.fromkeys(affected)), most=MAX_NAMES)
         yield (
             f"The nodes reach {addresses} through the cluster's only link. If that network fails, no node can be "
             "fenced. Add a second link, or use another network for fencing."
@@ -120,7 +119,7 @@ def coverage_warnings(after: Cib, devices: Sequence[DeviceDefinition]) -> Iterat
     """Yield a warning for nodes that have no device, and for nodes whose levels ignore the new devices."""
     nodes = [*after.node_names.values(), *(name for name in after.remote_nodes if name in after.agents)]
     if uncovered := unfenceable_nodes(after, nodes):
-        yield f"No fence device covers {format_list(uncovered, most=_MAX_NAMES)}."
+        yield f"No fence device covers {format_list(uncovered, most=MAX_NAMES)}."
     names = {device.name for device in devices}
     ignoring = []
     for node in after.node_names.values():
@@ -128,7 +127,7 @@ def coverage_warnings(after: Cib, devices: Sequence[DeviceDefinition]) -> Iterat
         if levels and all(names.isdisjoint(level.devices) for level in levels):
             ignoring.append(node)
     if ignoring:
-        listed = format_list(ignoring, most=_MAX_NAMES)
+        listed = format_list(ignoring, most=MAX_NAMES)
         yield f"Pacemaker will not use the new devices for {listed} until you add them to a fencing level."
 
 
@@ -155,7 +154,7 @@ def level_advice(after: Cib, own: Mapping[str, str], *, is_bmc: bool) -> Iterato
             return
         if others:
             what = (
-                f"{format_list(others, most=_MAX_NAMES)} can also fence {node}, and Pacemaker may try any device first."
+                f"{format_list(others, most=MAX_NAMES)} can also fence {node}, and Pacemaker may try any device first."
             )
         elif is_bmc and not after.relies_on_watchdog:
             what = "A BMC loses power with its node, which then cannot be fenced. Add a second device, such as a PDU."

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from corotui.cluster.model import Cluster, InstallMethod
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.errors import RefusedError
 from corotui.facts.model import NodeFacts
 from corotui.fencing.metadata import AgentMetadata, fetch_installed_agents, fetch_metadata
@@ -18,8 +18,6 @@ from corotui.rollout.fencing.requests import InstallAgentRequest
 from corotui.rollout.overrides import Refusal
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.shell import Shell
-
-_MAX_NAMES = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +45,7 @@ async def read_agent(shells: Shells, agent: str) -> AgentMetadata:
     found.raise_all()
     known = [metadata for metadata in found.ok.values() if metadata is not None]
     if lacking := [node for node, metadata in found.ok.items() if metadata is None]:
-        what = f"{agent} is not installed on {format_list(lacking, most=_MAX_NAMES)}."
+        what = f"{agent} is not installed on {format_list(lacking, most=MAX_NAMES)}."
         raise RefusedError(what, next_step=f"Run `corotui fencing add {agent}`.", codes=("fence-agent-missing",))
     first = known[0]
     common = [item for item in first.parameters if all(metadata.parameter(item.name) for metadata in known)]
@@ -66,7 +64,7 @@ async def plan_installation(
     lacking = [node for node, can_run in found.ok.items() if not can_run]
     if not lacking:
         return FencingPlan(request, result=f"{agent} is already installed.")
-    names = format_list(lacking, most=_MAX_NAMES)
+    names = format_list(lacking, most=MAX_NAMES)
     installations = {node: install_fence_agent(facts[node], agent) for node in lacking}
     if cluster.install.method is InstallMethod.PRESENT or not all(installations.values()):
         reason = (

@@ -8,8 +8,8 @@ from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fence_edit import DeviceDefinition
 from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.values import version_numbers
+from corotui.rollout.cycle.moves import rank_node
 from corotui.rollout.fencing.layout import with_parameters
-from corotui.rollout.reboot.moves import rank_node
 
 DELAY_SECONDS = 10
 """Long enough for the surviving node to switch the other one off, even with a slow BMC."""

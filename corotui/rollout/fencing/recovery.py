@@ -15,12 +15,12 @@ from corotui.rollout.approval import Approved, verify
 from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.fencing.addition import describe_unused
+from corotui.rollout.fencing.inputs import FencingInputs, with_simulation
 from corotui.rollout.fencing.leftovers import describe_configuration, differing_devices
 from corotui.rollout.fencing.model import DEVICES, ENABLE, FencingPlan, FencingStep
 from corotui.rollout.fencing.record import FencingRecord, read_fencing_record
 from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, RemoveDevicesRequest
 from corotui.rollout.fencing.run import FencingRun
-from corotui.rollout.fencing.scene import FencingScene, with_simulation
 from corotui.rollout.history.journal import UNDO, Journal, RunState
 from corotui.rollout.model import Outcome
 from corotui.rollout.node.fence_secrets import is_secret_path
@@ -65,28 +65,28 @@ def interrupted_fencing(directory: Directory) -> InterruptedFencing | None:
 
 
 async def plan_fencing_recovery(
-    change: InterruptedFencing, scene: FencingScene | Refusal, *, undo: bool
+    change: InterruptedFencing, inputs: FencingInputs | Refusal, *, undo: bool
 ) -> RecoveryPlan:
     """Return the plan that finishes the change or rolls it back. Changes nothing.
 
     A change that has not reached the CIB is always rolled back, because its passwords may not be on the nodes.
     """
     rolls_back = undo or change.is_rolling_back
-    if isinstance(scene, Refusal):
-        plan = FencingPlan(change.request, failed_checks=(scene,))
+    if isinstance(inputs, Refusal):
+        plan = FencingPlan(change.request, failed_checks=(inputs,))
     else:
-        if not _has_traces(change, scene.cib):
+        if not _has_traces(change, inputs.cib):
             rolls_back = True
             plan = FencingPlan(
                 change.request, ("Close it. The CIB does not have the change.",), "The CIB was not changed."
             )
         elif rolls_back:
-            plan = _rollback(change, scene)
-        elif _is_in_effect(change.record.edits[0], scene.cib):
-            plan = _rest(change, scene)
+            plan = _rollback(change, inputs)
+        elif _is_in_effect(change.record.edits[0], inputs.cib):
+            plan = _rest(change, inputs)
         else:
-            plan = FencingPlan(change.request, failed_checks=(_refuse_edited(change, scene.cib),))
-        plan = await with_simulation(plan, scene)
+            plan = FencingPlan(change.request, failed_checks=(_refuse_edited(change, inputs.cib),))
+        plan = await with_simulation(plan, inputs)
         plan = replace(plan, summary=(*plan.summary, *describe_unused(plan.unused_scripts)))
     checks = [replace(check, next_step=f"{check.next_step} {_CLOSE_INSTEAD}".lstrip()) for check in plan.failed_checks]
     return RecoveryPlan(
@@ -132,16 +132,16 @@ def _refuse_edited(change: InterruptedFencing, cib: CibCopy) -> Refusal:
     return Refusal("fence-devices-edited", what, next_step=next_step)
 
 
-def _rest(change: InterruptedFencing, scene: FencingScene) -> FencingPlan:
+def _rest(change: InterruptedFencing, inputs: FencingInputs) -> FencingPlan:
     """The first edit is repeated, which changes nothing, so that the start of its devices is verified."""
     first, *others = change.record.edits
     steps = [FencingStep(DEVICES, first)]
     summary = ["Wait until Pacemaker has finished its actions."]
     for edit in others:
-        if not _is_in_effect(edit, scene.cib):
+        if not _is_in_effect(edit, inputs.cib):
             steps.append(FencingStep(ENABLE, edit))
             summary.append("Enable fencing.")
-    failed = [failure.resource for failure in scene.state.failures if failure.resource in first.device_names]
+    failed = [failure.resource for failure in inputs.state.failures if failure.resource in first.device_names]
     warnings = [
         f"{name} has failed. Its failures will be cleared, so that Pacemaker tries again."
         for name in dict.fromkeys(failed)
@@ -151,22 +151,22 @@ def _rest(change: InterruptedFencing, scene: FencingScene) -> FencingPlan:
     )
 
 
-def _rollback(change: InterruptedFencing, scene: FencingScene) -> FencingPlan:
+def _rollback(change: InterruptedFencing, inputs: FencingInputs) -> FencingPlan:
     inverse = change.record.inverse
     values = [value for device in (inverse.writes if inverse else ()) for value in device.parameters.values()]
     needed = list(filter(is_secret_path, values))
-    lacks_password = any(path not in scripts for path in needed for scripts in scene.scripts.values())
-    if inverse is None or lacks_password or not all(read_device(scene.cib, item.name) for item in inverse.writes):
+    lacks_password = any(path not in scripts for path in needed for scripts in inputs.scripts.values())
+    if inverse is None or lacks_password or not all(read_device(inputs.cib, item.name) for item in inverse.writes):
         what = f"{change.title} cannot be rolled back, because the previous devices or passwords are gone."
         return FencingPlan(change.request, failed_checks=(Refusal("no-rollback", what),))
     summary = []
-    if inverse.enables is False and scene.cib.config.is_fencing_enabled:
+    if inverse.enables is False and inputs.cib.config.is_fencing_enabled:
         summary.append("Disable fencing again.")
     if inverse.writes:
         summary.append(f"Restore the parameters of {format_list([device.name for device in inverse.writes], most=8)}.")
     if inverse.removes:
         summary.append(f"Remove {format_list(inverse.removes, most=8)}.")
-    if edited := differing_devices(change.record.edits[0], scene.cib):
+    if edited := differing_devices(change.record.edits[0], inputs.cib):
         summary.append(f"This discards the later edits of {format_list(edited, most=8)}.")
     result = "The previous configuration was restored."
     return FencingPlan(change.request, tuple(summary), result, steps=(FencingStep(UNDO, inverse),))

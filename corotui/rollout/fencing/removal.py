@@ -5,29 +5,27 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from corotui.cluster.phrasing import excerpt, format_count, format_list
+from corotui.cluster.phrasing import MAX_NAMES, excerpt, format_count, format_list
 from corotui.errors import UsageError
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.fence_edit import FenceEdit, with_fence_edit
 from corotui.rollout.fencing.addition import describe_unused
 from corotui.rollout.fencing.advice import unfenceable_nodes
+from corotui.rollout.fencing.inputs import FencingInputs, with_simulation
 from corotui.rollout.fencing.model import DEVICES, FencingPlan, FencingStep
 from corotui.rollout.fencing.requests import RemoveDevicesRequest
-from corotui.rollout.fencing.scene import FencingScene, with_simulation
 from corotui.rollout.overrides import Override, Refusal
 
-_MAX_NAMES = 8
 
-
-async def plan_removal(request: RemoveDevicesRequest, scene: FencingScene) -> FencingPlan:
+async def plan_removal(request: RemoveDevicesRequest, inputs: FencingInputs) -> FencingPlan:
     """Return the plan. Raises UsageError for an unknown device."""
-    before = scene.cib.config
+    before = inputs.cib.config
     names = tuple(dict.fromkeys(request.devices))
     _require_devices(before, names)
     disables = request.disables_fencing and before.is_fencing_enabled
     edit = FenceEdit(removes=names, enables=False if disables else None)
-    after = with_fence_edit(scene.cib, edit).config
-    listed = format_list(names, most=_MAX_NAMES)
+    after = with_fence_edit(inputs.cib, edit).config
+    listed = format_list(names, most=MAX_NAMES)
     levels = len(before.levels) - len(after.levels)
     summary = [f"Remove {listed}, with the constraints and {format_count(levels, 'fencing level')} that refer to it."]
     if not levels:
@@ -38,8 +36,8 @@ async def plan_removal(request: RemoveDevicesRequest, scene: FencingScene) -> Fe
         summary.append("Disable fencing.")
         result += " Fencing is disabled."
         warnings.append("Without fencing, a resource can run on two nodes at once, which can corrupt its data.")
-    if scene.absent:
-        warnings.append(f"Password scripts stay on {format_list(scene.absent, most=_MAX_NAMES)}, which is unreachable.")
+    if inputs.absent:
+        warnings.append(f"Password scripts stay on {format_list(inputs.absent, most=MAX_NAMES)}, which is unreachable.")
     plan = FencingPlan(
         request,
         result=result,
@@ -47,7 +45,7 @@ async def plan_removal(request: RemoveDevicesRequest, scene: FencingScene) -> Fe
         warnings=tuple(warnings),
         failed_checks=(*_refuse_split_levels(before, names), *_refuse_unfenceable(before, after)),
     )
-    plan = await with_simulation(plan, scene)
+    plan = await with_simulation(plan, inputs)
     return replace(plan, summary=(*summary, *describe_unused(plan.unused_scripts)))
 
 
@@ -55,7 +53,7 @@ def _require_devices(cib: Cib, names: Sequence[str]) -> None:
     known = [device.name for device in cib.devices]
     for name in names:
         if name not in known:
-            listed = f"Its devices are {format_list(known, most=_MAX_NAMES)}." if known else "It has no devices."
+            listed = f"Its devices are {format_list(known, most=MAX_NAMES)}." if known else "It has no devices."
             raise UsageError(f"Pacemaker has no fence device {excerpt(name, 80)!r}. {listed}")
 
 
@@ -67,7 +65,7 @@ def _refuse_split_levels(cib: Cib, names: Sequence[str]) -> Iterator[Refusal]:
         if any(name in names for name in level.devices):
             left |= dict.fromkeys(name for name in level.devices if name not in names and name in known)
     if left:
-        listed = format_list(list(left), most=_MAX_NAMES)
+        listed = format_list(list(left), most=MAX_NAMES)
         yield Refusal(
             "fence-level-split",
             f"A fencing level also needs {listed}, which alone could report success while the node still has power.",
@@ -83,7 +81,7 @@ def _refuse_unfenceable(before: Cib, after: Cib) -> Iterator[Refusal]:
     if lost and after.is_fencing_enabled:
         yield Refusal(
             "node-unfenceable",
-            f"No device could fence {format_list(lost, most=_MAX_NAMES)}. If such a node fails, Pacemaker recovers "
+            f"No device could fence {format_list(lost, most=MAX_NAMES)}. If such a node fails, Pacemaker recovers "
             "none of its resources.",
             next_step="Add other devices first with `corotui fencing add`, or use --disable-fencing or --allow-finding "
             "node-unfenceable.",

@@ -20,11 +20,16 @@ from corotui.pacemaker.fence_edit import FenceEdit, with_fence_edit
 from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import simulate
-from corotui.rollout.actions.run import AGENT_LIMIT
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.execute.settling import IDLE_LIMIT, Observation, observations_until_idle, observe_first
+from corotui.rollout.execute.settling import (
+    AGENT_LIMIT,
+    IDLE_LIMIT,
+    Outlook,
+    observations_until_idle,
+    observe_first,
+)
 from corotui.rollout.execute.supervision import Supervised, Supervisor
 from corotui.rollout.execute.verification import History, history_differences, read_first_history
 from corotui.rollout.execute.waits import HaltedError
@@ -309,7 +314,7 @@ def _describe_left_scripts(nodes: list[str]) -> str:
     return f"Unused password scripts may be left in {SECRET_DIRECTORY} on {format_list(nodes, most=_MAX_SENTENCES)}."
 
 
-def _is_working(now: Observation, devices: Collection[str]) -> bool:
+def _is_working(now: Outlook, devices: Collection[str]) -> bool:
     """True if Pacemaker has work left. A simulation omits the actions on devices, but records their results."""
     upcoming = now.simulation.cib.history.operations - now.cib.history.operations
     return now.is_busy or bool(now.simulation.actions) or any(item.resource in devices for item in upcoming)

@@ -13,8 +13,8 @@ from corotui.pacemaker.fencing import CoverageKind, fence_coverage, levels_for
 from corotui.prerequisites.packages import install_command_to_type
 from corotui.rollout.new_nodes import ManualCommand, ManualStep, ManualStepKind
 from corotui.rollout.node.inventory import CSYNC2_KEY, OTHER_UNITS, PCS_HOSTS, PCS_TOKENS
+from corotui.rollout.plan.device import device_host
 from corotui.rollout.plan.newcomer import Newcomer
-from corotui.rollout.qdevice.plan import device_host
 
 _MAX_LISTED = 20
 _WITH_PACEMAKER = ("ocf:pacemaker:", "ocf:heartbeat:")

@@ -31,6 +31,7 @@ from corotui.rollout.model import (
     PlanStep,
     ServiceAction,
 )
+from corotui.rollout.plan.device import device_steps
 from corotui.rollout.plan.forecast import stop_groups
 from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, running_diff
 from corotui.rollout.plan.link_detour import detour_steps
@@ -38,7 +39,6 @@ from corotui.rollout.plan.new_node_steps import installation_steps, setup_steps,
 from corotui.rollout.plan.refusals import format_nodes_by_value
 from corotui.rollout.proxmox import plan as proxmox
 from corotui.rollout.proxmox.refusals import published_drift
-from corotui.rollout.qdevice.changes import device_steps
 
 DIRECTORY = "this directory"
 """Placeholder for the node name in a step that runs on the operator's machine."""

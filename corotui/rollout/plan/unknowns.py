@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.ring import tools
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.node_report import NO_PROVIDER
@@ -13,8 +13,6 @@ from corotui.stack.consequences import StackRisk
 from corotui.stack.model import Stack
 from corotui.stack.transition import Transition
 from corotui.stack.unknowns import stack_unknowns, unknown_impact
-
-_MAX_NAMES = 6
 
 
 def find_unknowns(
@@ -42,7 +40,7 @@ def find_unknowns(
         if number in joined and number not in answering and name not in snapshots:
             unreachable.append(name)
     if unreachable:
-        names = format_list(unreachable, most=_MAX_NAMES)
+        names = format_list(unreachable, most=MAX_NAMES)
         yield unknown_impact(f"corotui cannot log in to the running member {names}", f"Restore SSH access to {names}.")
 
     silent = []
@@ -53,7 +51,7 @@ def find_unknowns(
         if not joined or node_ids.get(name) in joined:
             silent.append(name)
     if silent:
-        names = format_list(silent, most=_MAX_NAMES)
+        names = format_list(silent, most=MAX_NAMES)
         yield unknown_impact(f"corosync does not answer queries on {names}", "Run `corotui doctor` to find the reason.")
 
     if ring is not None:
@@ -74,11 +72,11 @@ def _ring_unknowns(
         elif view.name in members and view.name not in killed and not snapshot.is_silent and is_unread(view):
             without_view.append(view.name)
     if without_snapshot:
-        names = format_list(without_snapshot, most=_MAX_NAMES)
+        names = format_list(without_snapshot, most=MAX_NAMES)
         reason = f"the files and services of {names} could not be read"
         yield unknown_impact(reason, "Run `corotui doctor` to find the reason.")
     if without_view:
-        names = format_list(without_view, most=_MAX_NAMES)
+        names = format_list(without_view, most=MAX_NAMES)
         advice = f"Run `corosync-quorumtool -s` and `corosync-cmapctl` on {without_view[0]} to see the reason."
         yield unknown_impact(f"the quorum state of {names} could not be read", advice)
 

@@ -25,6 +25,7 @@ from corotui.ring.model import Ring
 from corotui.ring.qdevice import parse_certificate
 from corotui.ring.qnetd import parse_clients
 from corotui.ring.query import query_ring
+from corotui.rollout.execute.device_vote import VOTE_LIMIT, missing_votes
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import UNDO, Journal, RunRecord, RunState, RunSubject
 from corotui.rollout.node.inventory import DEVICE_DATABASE
@@ -38,7 +39,6 @@ from corotui.rollout.qdevice.plan import (
     QdevicePlan,
     QnetdHost,
 )
-from corotui.rollout.qdevice.vote import VOTE_LIMIT, missing_votes
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript, RemoteScript, text_of
 from corotui.ssh.shell import Shell

@@ -334,14 +334,6 @@ def without_device(conf: bytes) -> DeviceConf:
     return DeviceConf(document.data, (note,))
 
 
-def device_host(conf: bytes) -> str:
-    """Return the quorum device host from a corosync.conf, or "" if no quorum device is configured."""
-    document = parse(conf)
-    if not option_value(document, "quorum.device.model"):
-        return ""
-    return option_value(document, "quorum.device.net.host") or "?"
-
-
 def kept_algorithm(conf: bytes, requested: Algorithm | None) -> tuple[Algorithm, str] | None:
     """Return the algorithm of an existing device and the reason to use it, or None if it is not one that corotui sets.
 

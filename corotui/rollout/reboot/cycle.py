@@ -6,25 +6,25 @@ from functools import partial
 
 from corotui.cluster.events import Note
 from corotui.errors import CorotuiError, WorkError
-from corotui.rollout.execute.waits import HaltedError
-from corotui.rollout.reboot import gates
-from corotui.rollout.reboot.cycle_run import SurpriseError
-from corotui.rollout.reboot.model import NodeCycle, RebootStep
-from corotui.rollout.reboot.patching import Patching
-from corotui.rollout.reboot.platforms import departure_for, drain_for
-from corotui.rollout.reboot.record import NodeProgress
-from corotui.rollout.reboot.returning import ReturningNode
-from corotui.rollout.reboot.run import RebootRun
-from corotui.rollout.reboot.system import (
+from corotui.rollout.cycle import gates
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.returning import ReturningNode
+from corotui.rollout.cycle.run import SurpriseError
+from corotui.rollout.cycle.system import (
+    STACK_PACKAGES,
     needs_reboot,
     package_changes,
     read_packages,
     request_reboot,
 )
+from corotui.rollout.execute.waits import HaltedError
+from corotui.rollout.reboot.checks import pass_check
+from corotui.rollout.reboot.model import RebootStep
+from corotui.rollout.reboot.patching import Patching
+from corotui.rollout.reboot.platforms import departure_for, drain_for
+from corotui.rollout.reboot.record import NodeProgress
+from corotui.rollout.reboot.run import RebootRun
 from corotui.ssh.fanout import on_each
-
-STACK_PACKAGES = ("corosync", "pacemaker", "resource-agents", "corosync-qdevice", "sbd", "pve-manager")
-"""The packages whose versions the report shows even if they have not changed."""
 
 
 class NodeReboot:
@@ -99,7 +99,7 @@ class NodeReboot:
             await self._system.read_state()
             if run.request.check:
                 await gates.wait_until_healthy(run)
-                await gates.pass_check(run, self._node, may_wait=run.record.has_begun)
+                await pass_check(run, self._node, may_wait=run.record.has_begun)
             await gates.wait_until_healthy(run, self._drain.find_obstacle)
             step.detail = "the cluster is healthy"
         run.raise_if_stopped()

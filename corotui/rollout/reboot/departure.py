@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.returning import ReturningNode
 from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
-from corotui.rollout.reboot import gates
-from corotui.rollout.reboot.model import NodeCycle, RebootStep
-from corotui.rollout.reboot.returning import ReturningNode
+from corotui.rollout.reboot.checks import require_quorum_without
+from corotui.rollout.reboot.model import RebootStep
 from corotui.rollout.reboot.run import RebootRun
 
 
@@ -41,7 +42,7 @@ class StackDeparture:
     async def leave(self) -> None:
         run = self._run
         async with run.step(RebootStep.STOP, self._node) as step:
-            await gates.require_quorum_without(run, self._node)
+            await require_quorum_without(run, self._node)
             await self._system.read_state()
             run.update(self._node, is_stopped=True)
             plan = self._system.daemons(ServiceAction.STOP)

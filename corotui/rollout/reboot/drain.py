@@ -14,7 +14,7 @@ from functools import partial
 from typing import Protocol
 
 from corotui.cluster.commands import command
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import FEW_NAMES, format_list
 from corotui.directory.files import LocalWriteError
 from corotui.errors import NodeUnreachableError, WorkError
 from corotui.pacemaker.cib import Cib
@@ -22,23 +22,21 @@ from corotui.pacemaker.commands import scenario_commands
 from corotui.pacemaker.graph import ActionKind
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
-from corotui.rollout.actions.run import AGENT_LIMIT
+from corotui.rollout.cycle.health import BUSY, UNKNOWN_STATE, HealthKind, describe_problems, pacemaker_problems
+from corotui.rollout.cycle.model import NodeCycle, ServiceMove
+from corotui.rollout.cycle.moves import moves_of, unannounced_moves
+from corotui.rollout.cycle.run import SurpriseError
+from corotui.rollout.cycle.scores import lasting_scores, unconfirmed_scores
+from corotui.rollout.cycle.takeover import stuck_services
 from corotui.rollout.deviations import DeviationKind
-from corotui.rollout.execute.settling import ATTRIBUTE_LIMIT, IDLE_LIMIT, Observation, observe_first
+from corotui.rollout.execute.settling import AGENT_LIMIT, ATTRIBUTE_LIMIT, IDLE_LIMIT, Outlook, observe_first
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import NodePlan
 from corotui.rollout.node.service import runs_pacemaker
-from corotui.rollout.reboot.cycle_run import SurpriseError
-from corotui.rollout.reboot.health import BUSY, UNKNOWN_STATE, HealthKind, describe_problems, pacemaker_problems
-from corotui.rollout.reboot.model import NodeCycle, ServiceMove
-from corotui.rollout.reboot.moves import moves_of, unannounced_moves
 from corotui.rollout.reboot.plan_text import describe_made, describe_moves
 from corotui.rollout.reboot.run import RebootRun
-from corotui.rollout.reboot.scores import lasting_scores, unconfirmed_scores
-from corotui.rollout.reboot.takeover import stuck_services
 
 _COMMAND_LIMIT = 120.0
-_MAX_NAMES = 4
 
 
 class Drain(Protocol):
@@ -104,7 +102,7 @@ class StandbyDrain:
         self._name = cycle.pacemaker_name
         self._standby = Scenario(sets_standby=(self._name,))
         self._end_of_standby = Scenario(ends_standby=(self._name,))
-        self._last: Observation | None = None
+        self._last: Outlook | None = None
         self._was_set = False  # True if the standby of an earlier process is in effect
         self._has_timed_out = False  # True if the services did not leave in time
         self._active_at = 0.0  # when Pacemaker was last seen working, or was last given work
@@ -118,7 +116,7 @@ class StandbyDrain:
         avoided = supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.FENCING)
         return sorted(supervisor.assumed.pacemaker_names, key=lambda name: (name in avoided, name == self._cycle.node))
 
-    async def _observe(self, scenario: Scenario) -> Observation | None:
+    async def _observe(self, scenario: Scenario) -> Outlook | None:
         self._last = await observe_first(self._run.access.shells, self._nodes, scenario)
         if self._last is not None:
             self._run.seen = self._last.sample
@@ -149,7 +147,7 @@ class StandbyDrain:
             return BUSY
         return self._find_unannounced(now)
 
-    def _find_unannounced(self, now: Observation) -> str:
+    def _find_unannounced(self, now: Outlook) -> str:
         record = self._run.record
         if fencings := [action for action in now.simulation.actions if action.kind is ActionKind.FENCE]:
             return f"Pacemaker would {describe_actions(fencings)}"
@@ -192,7 +190,7 @@ class StandbyDrain:
         run = self._run
         sample = await run.query_services()
         if run.supervisor.is_disturbed and (stuck := self._stuck_services(await self._observe(Scenario()))):
-            raise SurpriseError(f"The other nodes failed to take over {format_list(stuck, most=_MAX_NAMES)}")
+            raise SurpriseError(f"The other nodes failed to take over {format_list(stuck, most=FEW_NAMES)}")
         if sample is not None and sample.state.in_transition:
             return self._describe_remaining(sample.state) or BUSY
         if sample is None:
@@ -206,7 +204,7 @@ class StandbyDrain:
             raise SurpriseError(f"The services did not move as planned: {obstacle}")
         return obstacle
 
-    def _stuck_services(self, present: Observation | None) -> list[str]:
+    def _stuck_services(self, present: Outlook | None) -> list[str]:
         supervisor = self._run.supervisor
         if present is None:
             return []
@@ -221,7 +219,7 @@ class StandbyDrain:
     def _describe_remaining(self, state: Pacemaker) -> str:
         names = [resource.name for resource in state.service_resources if self._name in resource.nodes]
         if names:
-            return f"{self._name} still runs {format_list(names, most=_MAX_NAMES)}"
+            return f"{self._name} still runs {format_list(names, most=FEW_NAMES)}"
         return "" if self._is_in_standby(state) else f"{self._name} is not in standby"
 
     def _find_down(self, state: Pacemaker, cib: Cib) -> str:
@@ -274,7 +272,7 @@ class StandbyDrain:
             return down  # some agents choose the next primary only in a later monitor
         return self._find_harm(now)
 
-    def _find_harm(self, now: Observation) -> str:
+    def _find_harm(self, now: Outlook) -> str:
         """Return what the simulated end of the standby would do beyond the plan."""
         working = {service.name for service in now.simulation.after.services if service.is_working}
         if any(service.name in working and not service.is_working for service in now.simulation.before.services):
@@ -293,11 +291,11 @@ class StandbyDrain:
         if self._settled_at is None:
             self._settled_at = time.monotonic()
         names = unconfirmed_scores(self._old_scores, cib, self._name, time.monotonic() - self._settled_at)
-        return f"the monitor of {format_list(names, most=_MAX_NAMES)} has not seen {self._name} yet" if names else ""
+        return f"the monitor of {format_list(names, most=FEW_NAMES)} has not seen {self._name} yet" if names else ""
 
-    def _find_missing_attributes(self, now: Observation) -> str:
+    def _find_missing_attributes(self, now: Outlook) -> str:
         if time.monotonic() - self._active_at >= ATTRIBUTE_LIMIT:
             return ""
         present = {item.name for item in now.cib.history.attributes if item.node == self._name}
         missing = [name for name in self._cycle.attributes if name not in present]
-        return f"{self._name} does not have {format_list(missing, most=_MAX_NAMES)} yet" if missing else ""
+        return f"{self._name} does not have {format_list(missing, most=FEW_NAMES)} yet" if missing else ""

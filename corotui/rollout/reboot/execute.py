@@ -16,6 +16,9 @@ from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
 from corotui.errors import CorotuiError, RefusedError
 from corotui.rollout.approval import Approved, all_overrides, verify
+from corotui.rollout.cycle import gates
+from corotui.rollout.cycle.health import DEGRADED, HealthKind, ring_problems
+from corotui.rollout.cycle.run import CycleContext, NodeAccess, SurpriseError
 from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.transaction import raise_if_interrupted
@@ -23,13 +26,10 @@ from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Override
-from corotui.rollout.reboot import gates
+from corotui.rollout.reboot.checks import pass_check
 from corotui.rollout.reboot.cycle import NodeReboot
-from corotui.rollout.reboot.cycle_run import CycleContext, NodeAccess, SurpriseError
-from corotui.rollout.reboot.health import HealthKind, ring_problems
 from corotui.rollout.reboot.model import RebootPlan, RebootStep
 from corotui.rollout.reboot.record import RebootRecord
-from corotui.rollout.reboot.refusals import DEGRADED
 from corotui.rollout.reboot.report import write_reboot_report
 from corotui.rollout.reboot.result import RebootEnd, describe_causes, describe_end
 from corotui.rollout.reboot.run import RebootRun
@@ -157,7 +157,7 @@ async def _reboot_nodes(run: RebootRun) -> None:
     if run.request.check or not previous:
         async with run.step(RebootStep.CHECK, "") as step:
             await gates.wait_until_healthy(run)
-            await gates.pass_check(run, "", may_wait=True)
+            await pass_check(run, "", may_wait=True)
             step.detail = "the cluster is healthy"
 
 

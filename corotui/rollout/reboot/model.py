@@ -6,16 +6,15 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from corotui.cluster.dataclass_json import encode
-from corotui.cluster.phrasing import format_count, format_list
+from corotui.cluster.phrasing import FEW_NAMES, format_count, format_list
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.rollout.cycle.health import HealthProblem
+from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.overrides import Refusal
-from corotui.rollout.reboot.health import HealthProblem
-
-_MAX_NAMES = 4
 
 
 class RebootStep(StrEnum):
@@ -51,50 +50,6 @@ class RebootRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class ServiceMove:
-    """One interruption of a service. Nodes have their Pacemaker names."""
-
-    service: str
-    sources: tuple[str, ...]
-    targets: tuple[str, ...]
-    """Empty if no node takes over."""
-    is_switchover: bool = False
-    """True if the promoted role moves."""
-
-
-@dataclass(frozen=True, slots=True)
-class NodeCycle:
-    """The plan for one node."""
-
-    node: str
-    runs_pacemaker: bool = False
-    pacemaker_name: str = ""
-    """The name under which the node is put in standby, or "" if Pacemaker has no resources."""
-    keeps_standby: bool = False
-    """True if an operator has put the node in standby or in HA maintenance mode, which the reboot leaves in effect."""
-    leaving: tuple[ServiceMove, ...] = ()
-    """The interruptions when the node is emptied."""
-    returning: tuple[ServiceMove, ...] = ()
-    """The interruptions when the node can run services again."""
-    attributes: tuple[str, ...] = ()
-    """The transient attributes that decide where resources run, and that agents set again after the reboot."""
-    start_delay: int = 0
-    """The seconds for which SBD delays the start of the stack."""
-    uses_dlm: bool = False
-    starts_dlm: bool = False
-    """True if dlm.service was running, so it has to be started after corosync."""
-    held_units: tuple[str, ...] = ()
-    """The systemd units that must not start while the operator's command runs."""
-    key_path: str = ""
-    is_proxmox: bool = False
-    """True if corosync keeps running until the reboot, because Proxmox VE's packages need a writable /etc/pve."""
-    ha_name: str = ""
-    """The name under which the node is put in maintenance mode, or "" if Proxmox HA has no guests."""
-    guests: tuple[str, ...] = ()
-    """The guests that Proxmox HA moves away and back, such as "vm:101"."""
-
-
-@dataclass(frozen=True, slots=True)
 class RebootPlan:
     """The plan of a rolling reboot, or of the rest of an interrupted one."""
 
@@ -127,7 +82,7 @@ class RebootPlan:
     def title(self) -> str:
         """The title for display and for the journal, such as "Reboot of node3 and node2"."""
         names = self.names or self.request.nodes
-        if len(names) > _MAX_NAMES:
+        if len(names) > FEW_NAMES:
             return f"Reboot of {format_count(len(names), 'node')}"
         return f"Reboot of {format_list(names) or 'all nodes'}"
 

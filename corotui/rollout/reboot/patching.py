@@ -8,13 +8,13 @@ from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.text import one_line
 from corotui.conf.constants import CONF_PATH
 from corotui.errors import CommandTimeoutError, NodeUnreachableError, WorkError
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.system import read_packages
 from corotui.rollout.execute.run import read_sums
 from corotui.rollout.reboot import job
 from corotui.rollout.reboot.job import JobState
-from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.plan_text import quoted_command
 from corotui.rollout.reboot.run import RebootRun
-from corotui.rollout.reboot.system import read_packages
 from corotui.ssh.commands import CommandReporter
 
 _KEPT_LINES = 20

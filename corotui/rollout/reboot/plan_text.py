@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.phrasing import excerpt, format_list
+from corotui.cluster.phrasing import MAX_NAMES, excerpt, format_list
+from corotui.pacemaker.placement import describe_place
 from corotui.pacemaker.status import Pacemaker
-from corotui.rollout.actions.subjects import describe_place
-from corotui.rollout.reboot.model import NodeCycle, RebootRequest, ServiceMove
+from corotui.rollout.cycle.model import NodeCycle, ServiceMove
+from corotui.rollout.reboot.model import RebootRequest
 from corotui.rollout.reboot.proxmox_state import containers_of
 
-_MAX_NAMES = 8
 _MAX_PLACES = 3
 _MAX_COMMAND = 200  # characters
 
@@ -24,7 +24,7 @@ def describe_moves(moves: Sequence[ServiceMove]) -> str:
     """Return a phrase in the infinitive, such as "switch db over to node2 and move web to node3"."""
     groups: dict[tuple[str, str], list[str]] = {}
     for move in moves:
-        targets = format_list(move.targets, most=_MAX_NAMES)
+        targets = format_list(move.targets, most=MAX_NAMES)
         if not move.targets:
             words = ("stop", "")
         elif move.targets == move.sources:
@@ -36,7 +36,7 @@ def describe_moves(moves: Sequence[ServiceMove]) -> str:
         groups.setdefault(words, []).append(move.service)
     phrases = []
     for (verb, place), names in groups.items():
-        phrases.append(f"{verb} {format_list(names, most=_MAX_NAMES)} {place}".rstrip())
+        phrases.append(f"{verb} {format_list(names, most=MAX_NAMES)} {place}".rstrip())
     return format_list(phrases)
 
 
@@ -45,9 +45,9 @@ def describe_guest_moves(guests: tuple[str, ...]) -> str:
     containers = containers_of(guests)
     phrases = []
     if machines := [name for name in guests if name not in containers]:
-        phrases.append(f"migrate {format_list(machines, most=_MAX_NAMES)}")
+        phrases.append(f"migrate {format_list(machines, most=MAX_NAMES)}")
     if containers:
-        phrases.append(f"restart {format_list(containers, most=_MAX_NAMES)} on another node")
+        phrases.append(f"restart {format_list(containers, most=MAX_NAMES)} on another node")
     return format_list(phrases)
 
 
@@ -67,7 +67,7 @@ def plan_sentences(request: RebootRequest, cycles: Sequence[NodeCycle], skipped:
     for number, cycle in enumerate(cycles, 1):
         yield f"  {number}. {cycle.node}: {_describe_cycle(cycle)}"
     if skipped:
-        yield f"No reboot is needed on {format_list(skipped, most=_MAX_NAMES)}."
+        yield f"No reboot is needed on {format_list(skipped, most=MAX_NAMES)}."
     if not cycles:
         return
     yield f"On each node: {format_list(list(_node_steps(request, cycles)))}."

@@ -8,16 +8,19 @@ from functools import partial
 
 from corotui.directory.lock import boot_id
 from corotui.errors import WorkError
-from corotui.pacemaker.query import fetch_state_and_cib
 from corotui.pacemaker.simulation import simulate
-from corotui.pacemaker.status import PacemakerStatus
 from corotui.ring.expected import ExpectedRing
-from corotui.rollout.deviations import Sample
+from corotui.rollout.cycle.access import AccessPath, read_access_path, refuse_access_paths
+from corotui.rollout.cycle.health import UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.moves import SimulatedCycles, move_warnings, refuse_unmanaged, simulate_cycles
+from corotui.rollout.cycle.system import needs_reboot, read_boot_state
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import Rollback
 from corotui.rollout.model import NodePlan, Plan
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import assumptions_of
+from corotui.rollout.plan.pacemaker_state import read_settled
 from corotui.rollout.plan.prediction import Prediction, Predictor, failed_simulation
 from corotui.rollout.plan.resets import plan_context
 from corotui.rollout.plan.service_impacts import simulated_impacts
@@ -26,25 +29,18 @@ from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.takeovers import agent_warnings, has_election, registration_risks
 from corotui.rollout.proxmox.refusals import is_proxmox
 from corotui.rollout.reboot import refusals
-from corotui.rollout.reboot.access import AccessPath, read_access_path, refuse_access_paths
-from corotui.rollout.reboot.health import UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
 from corotui.rollout.reboot.job import units_to_hold
-from corotui.rollout.reboot.model import NodeCycle, RebootPlan, RebootRequest
-from corotui.rollout.reboot.moves import SimulatedCycles, simulate_cycles
+from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.plan_text import plan_sentences
 from corotui.rollout.reboot.proxmox_plan import plan_guests
-from corotui.rollout.reboot.system import needs_reboot, read_boot_state
 from corotui.rollout.reboot.versions import with_version_checks
 from corotui.rollout.requests import ServiceRequest, StartOrder
-from corotui.ssh.fanout import Shells, attempts, on_each
-
-_PATIENCE = 30.0
-"""Seconds for which the planning waits for the operations that Pacemaker is running."""
-_PAUSE = 1.0
+from corotui.rollout.sample import Sample
+from corotui.ssh.fanout import Shells, on_each
 
 
 @dataclass(frozen=True, slots=True)
-class _Survey:
+class _NodeInputs:
     """What the planner needs to know about a node, besides its snapshot."""
 
     boot_id: str
@@ -87,7 +83,7 @@ async def plan_reboot(
         *refusals.refuse_problems([problem for problem in problems if problem not in accepted]),
         *restart.failed_checks,
         *refusals.refuse_impact(restart.impact),
-        *(refusals.refuse_unmanaged(cycles, sample.state) if sample and not sample.state.maintenance else ()),
+        *(refuse_unmanaged(cycles, sample.state) if sample and not sample.state.maintenance else ()),
     ]
     if not names and skipped:
         checks = []
@@ -120,15 +116,15 @@ def _final(checks: Iterable[Refusal]) -> tuple[Refusal, ...]:
 
 async def _survey_nodes(
     request: RebootRequest, chosen: Sequence[str], situation: Situation, shells: Shells
-) -> dict[str, _Survey]:
+) -> dict[str, _NodeInputs]:
     cluster = situation.inputs.cluster
 
-    async def survey(name: str) -> _Survey:
+    async def survey(name: str) -> _NodeInputs:
         shell = shells.shell(name)
         state = await read_boot_state(shell)
         path = await read_access_path(cluster.node(name), shell, shares_kernel=state.boot_id == boot_id())
         is_decided_now = request.if_needed and not request.command and name in chosen
-        return _Survey(state.boot_id, path, await needs_reboot(shell) if is_decided_now else None)
+        return _NodeInputs(state.boot_id, path, await needs_reboot(shell) if is_decided_now else None)
 
     results = await on_each(situation.inputs.names, survey)
     results.raise_all()
@@ -139,19 +135,6 @@ def _predictor(restart: Plan, situation: Situation) -> Predictor:
     """Return the predictor of a rolling restart. The simulation replaces its general statements about resources."""
     impact = replace(restart.impact, resources=(), duration=None, rollback=Rollback.STOP)
     return Predictor(impact, plan_context(restart, situation.inputs), restart.node_names)
-
-
-async def read_settled(shells: Shells, node: str) -> Sample | None:
-    """Return Pacemaker's state once no operation is running, or after a while. None if the state is unknown."""
-    sample = None
-    async for _ in attempts(_PATIENCE, _PAUSE):
-        state, cib = await fetch_state_and_cib(shells.shell(node))
-        if state is None or state.standing is not PacemakerStatus.KNOWN or cib is None:
-            return None
-        sample = Sample(state, cib)
-        if not state.in_transition:
-            break
-    return sample
 
 
 def _cycle(node: NodePlan, restart: Plan, situation: Situation, sample: Sample | None) -> NodeCycle:
@@ -201,7 +184,7 @@ async def _with_prediction(plan: RebootPlan, predictor: Predictor, sample: Sampl
             risk = failed_simulation(node, error)
             return RebootPlan(plan.request, failed_checks=(Refusal(risk.code, risk.message, next_step=risk.advice),))
         prediction = _prediction(simulated, sample)
-        plan = replace(plan, warnings=(*plan.warnings, *refusals.move_warnings(simulated.cycles, sample.state)))
+        plan = replace(plan, warnings=(*plan.warnings, *move_warnings(simulated.cycles, sample.state)))
     impact = replace(predictor.impact_with(prediction), restarted=tuple(cycle.node for cycle in simulated.cycles))
     if final := tuple(refusals.refuse_impact(impact)):
         return RebootPlan(plan.request, failed_checks=final)

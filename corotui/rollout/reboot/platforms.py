@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.returning import ReturningNode
 from corotui.rollout.reboot.departure import Departure, StackDeparture
 from corotui.rollout.reboot.drain import Drain, KeptStandby, NoDrain, StandbyDrain
-from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.proxmox_departure import ProxmoxDeparture
 from corotui.rollout.reboot.proxmox_drain import MaintenanceDrain
-from corotui.rollout.reboot.returning import ReturningNode
 from corotui.rollout.reboot.run import RebootRun
 
 

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from corotui.errors import WorkError
 from corotui.facts.pmxcfs import PmxcfsState
+from corotui.rollout.cycle.health import describe_problems
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.returning import ReturningNode
+from corotui.rollout.cycle.run import SurpriseError
 from corotui.rollout.proxmox.faults import describe_fault
 from corotui.rollout.proxmox.health import probe_state
-from corotui.rollout.reboot import gates
-from corotui.rollout.reboot.cycle_run import SurpriseError
-from corotui.rollout.reboot.health import describe_problems
+from corotui.rollout.reboot.checks import require_quorum_without
 from corotui.rollout.reboot.job import poll_job
-from corotui.rollout.reboot.model import NodeCycle, RebootStep
+from corotui.rollout.reboot.model import RebootStep
 from corotui.rollout.reboot.proxmox_drain import as_surprise, describe_occupied, wait_for_reaction
 from corotui.rollout.reboot.proxmox_state import list_guests, read_ha, read_running_guests
-from corotui.rollout.reboot.returning import ReturningNode
 from corotui.rollout.reboot.run import RebootRun
 
 
@@ -65,7 +66,7 @@ class ProxmoxDeparture:
     async def _require_unused(self) -> None:
         if running := await read_running_guests(self._shell):
             raise SurpriseError(f"{self._node} was not rebooted, because it runs {list_guests(running)}")
-        await gates.require_quorum_without(self._run, self._node)
+        await require_quorum_without(self._run, self._node)
 
     async def _find_dependency(self) -> str:
         if problems := await self._run.find_problems():

@@ -10,10 +10,10 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 
 from corotui.errors import CorotuiError, WorkError
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.run import SurpriseError
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod
-from corotui.rollout.reboot.cycle_run import SurpriseError
-from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.proxmox_plan import is_set_aside
 from corotui.rollout.reboot.proxmox_state import (
     HaView,

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from corotui.errors import WorkError
+from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.overrides import Refusal
-from corotui.rollout.reboot.model import NodeCycle
 from corotui.rollout.reboot.proxmox_state import HaView, containers_of, list_guests, read_ha, read_running_guests
 from corotui.ssh.fanout import Shells, on_each
 from corotui.stack.proxmox import ArmState
@@ -18,7 +18,7 @@ _SEE_STATUS = "Run `ha-manager status` on a node for details."
 
 
 @dataclass(frozen=True, slots=True)
-class GuestSurvey:
+class NodeGuests:
     """The guests of one node."""
 
     ha: HaView
@@ -41,11 +41,11 @@ async def plan_guests(cycles: Sequence[NodeCycle], names: Sequence[str], shells:
     if not chosen:
         return GuestPlan(tuple(cycles))
 
-    async def survey(name: str) -> GuestSurvey | Refusal:
+    async def survey(name: str) -> NodeGuests | Refusal:
         shell = shells.shell(name)
         try:
             running = await read_running_guests(shell) if name in chosen else ()
-            return GuestSurvey(await read_ha(shell), running)
+            return NodeGuests(await read_ha(shell), running)
         except WorkError as error:
             what = f"The guests of the node are unknown. {error.what.rstrip('.')}."
             return Refusal(GUESTS, what, name, "Check `qm list`, `pct list` and `ha-manager status` on the node.")
@@ -54,10 +54,10 @@ async def plan_guests(cycles: Sequence[NodeCycle], names: Sequence[str], shells:
     results.raise_all()
     if unknown := tuple(result for result in results.ok.values() if isinstance(result, Refusal)):
         return GuestPlan(tuple(cycles), unknown)
-    return with_guests(cycles, {name: found for name, found in results.ok.items() if isinstance(found, GuestSurvey)})
+    return with_guests(cycles, {name: found for name, found in results.ok.items() if isinstance(found, NodeGuests)})
 
 
-def with_guests(cycles: Sequence[NodeCycle], surveys: Mapping[str, GuestSurvey]) -> GuestPlan:
+def with_guests(cycles: Sequence[NodeCycle], surveys: Mapping[str, NodeGuests]) -> GuestPlan:
     """Return the cycles with their guests, in the order of their reboots. Pure."""
     planned = []
     refusals = list(_refuse_ha(surveys))
@@ -84,7 +84,7 @@ def is_set_aside(ha: HaView) -> bool:
     return ha.node.is_in_maintenance or ha.node.is_maintenance_requested
 
 
-def _refuse_ha(surveys: Mapping[str, GuestSurvey]) -> Iterator[Refusal]:
+def _refuse_ha(surveys: Mapping[str, NodeGuests]) -> Iterator[Refusal]:
     ha = next(iter(surveys.values())).ha
     if not ha.has_guests:
         return
@@ -106,7 +106,7 @@ def _refuse_ha(surveys: Mapping[str, GuestSurvey]) -> Iterator[Refusal]:
             yield Refusal(HA, what, name, "Run `systemctl status pve-ha-lrm` on the node.")
 
 
-def _refuse_node(cycle: NodeCycle, surveys: Mapping[str, GuestSurvey]) -> Iterator[Refusal]:
+def _refuse_node(cycle: NodeCycle, surveys: Mapping[str, NodeGuests]) -> Iterator[Refusal]:
     if cycle.runs_pacemaker:
         what = "The node runs both Proxmox VE and Pacemaker, and corotui cannot empty it for both."
         yield Refusal("proxmox", what, cycle.node, "Reboot the node by hand.")

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from corotui.cluster.events import Purpose
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.text import lines_of, one_line
 from corotui.errors import WorkError
 from corotui.ring.proxmox_ha import HaGuest, HaStatus, fetch_ha
@@ -15,7 +15,6 @@ from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSecti
 from corotui.ssh.shell import Shell
 from corotui.stack.proxmox import ProxmoxHa, fetch_proxmox
 
-_MAX_NAMES = 8
 _FAILED = ("error", "fence", "recovery")
 _MOVING = ("migrate", "relocate", "request_start_balance")
 _PASSING = (*_MOVING, "request_start", "request_stop", "freeze")
@@ -83,12 +82,12 @@ def _describe_states(guests: list[HaGuest]) -> str:
     for guest in guests:
         state = "starting" if guest.state == "started" else guest.state  # as in `ha-manager status`
         items.append(f"{guest.name} in the state {state or 'unknown'}")
-    return f"HA has {format_list(items, most=_MAX_NAMES)}"
+    return f"HA has {format_list(items, most=MAX_NAMES)}"
 
 
 def list_guests(names: tuple[str, ...] | list[str]) -> str:
     """Return the first guests for a message."""
-    return format_list(names, most=_MAX_NAMES)
+    return format_list(names, most=MAX_NAMES)
 
 
 def containers_of(guests: tuple[str, ...]) -> tuple[str, ...]:

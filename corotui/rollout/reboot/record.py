@@ -10,12 +10,13 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from corotui.cluster.dataclass_json import decode, encode
+from corotui.rollout.cycle.health import HealthProblem
+from corotui.rollout.cycle.model import NodeCycle, ServiceMove
+from corotui.rollout.cycle.system import BootState, PackageChange
 from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, HELD_NODES
+from corotui.rollout.outages import Availability
 from corotui.rollout.overrides import Override, Overrides
-from corotui.rollout.reboot.health import HealthProblem
-from corotui.rollout.reboot.model import NodeCycle, RebootRequest, ServiceMove
-from corotui.rollout.reboot.outages import Availability
-from corotui.rollout.reboot.system import BootState, PackageChange
+from corotui.rollout.reboot.model import RebootRequest
 
 _KEY = "rolling_reboot"
 

@@ -16,6 +16,11 @@ from corotui.errors import CorotuiError
 from corotui.pacemaker.scenario import Scenario
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.approval import Approved, verify
+from corotui.rollout.cycle.health import HealthKind, HealthProblem, pacemaker_problems, ring_problems
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.moves import moves_of, unannounced_moves
+from corotui.rollout.cycle.run import CycleContext
+from corotui.rollout.cycle.system import read_boot_state
 from corotui.rollout.execute.recovery_lock import lock_for_recovery
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.settling import observe_first
@@ -37,18 +42,14 @@ from corotui.rollout.plan.rejoin import predict_rejoin
 from corotui.rollout.plan.resets import stack_of, with_resets
 from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.reboot.cycle_run import CycleContext
 from corotui.rollout.reboot.execute import RebootContext, run_to_end, with_plan
-from corotui.rollout.reboot.health import HealthKind, HealthProblem, pacemaker_problems, ring_problems
-from corotui.rollout.reboot.model import NodeCycle, RebootPlan
-from corotui.rollout.reboot.moves import moves_of, unannounced_moves
+from corotui.rollout.reboot.model import RebootPlan
 from corotui.rollout.reboot.plan_text import describe_guest_moves, describe_moves, plan_sentences, quoted_command
 from corotui.rollout.reboot.planner import plan_reboot
 from corotui.rollout.reboot.proxmox_state import read_ha
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, read_reboot
 from corotui.rollout.reboot.refusals import NO_SUCCESSOR, refuse_impact, refuse_problems
 from corotui.rollout.reboot.run import RebootRun
-from corotui.rollout.reboot.system import read_boot_state
 from corotui.ssh.fanout import Shells
 from corotui.stack.consequences import ResetReason
 

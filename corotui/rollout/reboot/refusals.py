@@ -5,24 +5,20 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from corotui.cluster.commands import ServiceManager, command
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.redaction import password_spans
 from corotui.facts.model import NodeFacts
-from corotui.pacemaker.agents import traits_of
-from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import Ring
-from corotui.rollout.actions.subjects import leading_resource
+from corotui.rollout.cycle.health import DEGRADED, HealthKind, HealthProblem, describe_problems
+from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.impact import Impact
 from corotui.rollout.overrides import Override, Refusal
-from corotui.rollout.reboot.health import HealthKind, HealthProblem, describe_problems
-from corotui.rollout.reboot.model import NodeCycle, RebootRequest
+from corotui.rollout.reboot.model import RebootRequest
 from corotui.stack.consequences import ResetReason
 from corotui.stack.reset_text import describe_resets, group_resets
 
-DEGRADED = "degraded"
 NO_SUCCESSOR = "no-successor"
 COMMAND_PASSWORD = "command-password"  # noqa: S105 - a finding code
-_MAX_NAMES = 8
 _DOCTOR = "Run `corotui doctor` to find the reason."
 _FINAL = (HealthKind.MEMBERSHIP, HealthKind.VOTES, HealthKind.PMXCFS, HealthKind.UNKNOWN)
 """The problems under which corotui could not tell whether a node has returned."""
@@ -89,24 +85,13 @@ def refuse_impact(impact: Impact) -> Iterator[Refusal]:
         )
 
 
-def refuse_unmanaged(cycles: Sequence[NodeCycle], state: Pacemaker) -> Iterator[Refusal]:
-    """Refuse a node with a resource that Pacemaker would leave running until the reboot kills it."""
-    for cycle in cycles:
-        local = [resource for resource in state.service_resources if cycle.pacemaker_name in resource.nodes]
-        if names := [resource.name for resource in local if not resource.managed]:
-            what = (
-                f"Pacemaker does not manage {format_list(names, most=_MAX_NAMES)}, so it would not move or stop that."
-            )
-            yield Refusal("service-unmanaged", what, cycle.node, "Make the resources managed, or stop them by hand.")
-
-
 def refuse_missing_successors(cycles: Sequence[NodeCycle]) -> Iterator[Refusal]:
     """Refuse a node whose services no other node takes over."""
     for cycle in cycles:
         if names := [move.service for move in cycle.leaving if not move.targets]:
             yield Refusal(
                 NO_SUCCESSOR,
-                f"No other node can take over {format_list(names, most=_MAX_NAMES)} during the reboot.",
+                f"No other node can take over {format_list(names, most=MAX_NAMES)} during the reboot.",
                 cycle.node,
                 f"Run `corotui review` to see why. To accept the outage, use --allow-finding {NO_SUCCESSOR}.",
                 Override.FINDING,
@@ -117,7 +102,7 @@ def boot_warnings(names: Sequence[str], ring: Ring, disabled: Collection[str]) -
     """Yield the warnings about corosync. `disabled` are the nodes on which the stack does not start at boot."""
     if manual := [name for name in names if name in disabled]:
         yield (
-            f"The stack is not fully enabled at boot on {format_list(manual, most=_MAX_NAMES)}. corotui will start it, "
+            f"The stack is not fully enabled at boot on {format_list(manual, most=MAX_NAMES)}. corotui will start it, "
             "and will not change that setting."
         )
     if any("WaitForAll" in view.flags for view in ring.nodes) and len(ring.members) == 2:
@@ -125,27 +110,3 @@ def boot_warnings(names: Sequence[str], ring: Ring, disabled: Collection[str]) -
             "While one node is down, do not restart the other one. Because of wait_for_all, quorum would return only "
             "with both nodes."
         )
-
-
-def move_warnings(cycles: Sequence[NodeCycle], state: Pacemaker) -> Iterator[str]:
-    """Yield the warnings about the interruptions of services."""
-    if returning := list(dict.fromkeys(move.service for cycle in cycles for move in cycle.returning)):
-        yield (
-            f"Pacemaker will interrupt {format_list(returning, most=_MAX_NAMES)} again when a node returns. A higher "
-            "resource-stickiness would prevent that."
-        )
-    emptied = {cycle.pacemaker_name for cycle in cycles}
-    for service in state.services:
-        resource = leading_resource(service)
-        if resource.promoted and len(resource.working) == 2 and not emptied.isdisjoint(resource.working):
-            yield (
-                f"While one of its two nodes is down, {service.name} has no standby. If its replication is "
-                "synchronous, writes can wait for all that time, which Pacemaker does not report as an outage."
-            )
-    switched = {move.service for cycle in cycles for move in cycle.leaving if move.is_switchover}
-    for service in state.services:
-        if service.name in switched and traits_of(service.main.agent).election is not None:
-            yield (
-                f"The agent of {service.name} can leave a lock file that keeps the former primary from starting. The "
-                "run then stops, and `corotui recover` continues after you have repaired that instance."
-            )

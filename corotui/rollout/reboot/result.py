@@ -7,25 +7,24 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from corotui.cluster.commands import command
-from corotui.cluster.phrasing import format_clock, format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_clock, format_list
 from corotui.errors import NOTHING_CHANGED, CorotuiError
+from corotui.pacemaker.placement import describe_place
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import Ring
-from corotui.rollout.actions.subjects import describe_place
+from corotui.rollout.cycle.health import HealthProblem, describe_problems
+from corotui.rollout.cycle.run import DeviatedError
 from corotui.rollout.deviation_text import describe_deviations
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.downtime import ServiceDowntime
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.model import Outcome
+from corotui.rollout.outages import MeasuredOutage
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod
-from corotui.rollout.reboot.cycle_run import DeviatedError
-from corotui.rollout.reboot.health import HealthProblem, describe_problems
 from corotui.rollout.reboot.job import HOLD_FILE, log_path
-from corotui.rollout.reboot.outages import MeasuredOutage
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord
 from corotui.rollout.status import RolloutStatus
 
-_MAX_NAMES = 8
 _MAX_SENTENCES = 6
 _SHOWN_LINES = 8
 
@@ -59,7 +58,7 @@ def describe_end(end: RebootEnd) -> Outcome:
     if not end.errors:
         sentences = [*_describe_progress(record), *_describe_outages(outages)]
         if unknown:
-            sentences.append(f"It is unknown whether the outage of {format_list(unknown, most=_MAX_NAMES)} has ended.")
+            sentences.append(f"It is unknown whether the outage of {format_list(unknown, most=MAX_NAMES)} has ended.")
         if any(cycle.guests for cycle in record.cycles):
             sentences.append("Outages of guests are not measured.")
         if end.is_undo and down:
@@ -112,7 +111,7 @@ def _describe_cluster(end: RebootEnd) -> Iterator[str]:
     if not ring.quorate:
         yield "The cluster has no quorum."
     else:
-        yield f"The cluster now has quorum with {format_list(ring.members, most=_MAX_NAMES)}."
+        yield f"The cluster now has quorum with {format_list(ring.members, most=MAX_NAMES)}."
     if end.state is not None:
         yield from _describe_places(end.state)
     elif end.record.availability.services:
@@ -194,14 +193,14 @@ def _describe_outages(outages: Sequence[MeasuredOutage]) -> list[str]:
 def _describe_progress(record: RebootRecord) -> Iterator[str]:
     finished = [progress for progress in record.nodes if progress.is_finished]
     if rebooted := [progress.node for progress in finished if progress.is_rebooted]:
-        yield f"Rebooted {format_list(rebooted, most=_MAX_NAMES)}."
+        yield f"Rebooted {format_list(rebooted, most=MAX_NAMES)}."
     if patched := [progress.node for progress in finished if not progress.is_rebooted]:
-        yield f"Ran the command on {format_list(patched, most=_MAX_NAMES)}, where no reboot was needed."
+        yield f"Ran the command on {format_list(patched, most=MAX_NAMES)}, where no reboot was needed."
     current = record.current
     waiting = [cycle.node for cycle in record.remaining if current is None or cycle.node != current.node]
     if waiting:
         verb = "has" if len(waiting) == 1 else "have"
-        yield f"{format_list(waiting, most=_MAX_NAMES)} {verb} not been rebooted."
+        yield f"{format_list(waiting, most=MAX_NAMES)} {verb} not been rebooted."
 
 
 def _next_step(end: RebootEnd, is_interrupted: bool) -> str:

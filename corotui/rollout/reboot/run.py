@@ -6,11 +6,11 @@ import time
 from dataclasses import replace
 from typing import Any
 
-from corotui.rollout.deviations import Sample
+from corotui.rollout.cycle.run import CycleContext, CycleRun
 from corotui.rollout.execute.supervision import Supervised
-from corotui.rollout.reboot.cycle_run import CycleContext, CycleRun
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, StepTime
+from corotui.rollout.sample import Sample
 
 
 class RebootRun(CycleRun):

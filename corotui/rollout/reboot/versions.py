@@ -20,7 +20,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.conf.version import Version, version_or_none
 from corotui.pacemaker.values import version_numbers
 from corotui.ring.ready import Need, find_need
@@ -31,7 +31,6 @@ from corotui.rollout.reboot.version_query import Numbers, StackVersions, read_st
 from corotui.ssh.fanout import Shells, on_each
 
 CANNOT_REJOIN = "cannot-rejoin"
-_MAX_NAMES = 8
 _PACEMAKER_2 = (3, 1, 0)
 _PACEMAKER_3 = (3, 20, 0)
 """The first feature sets of these releases. A rolling upgrade to 3 must start from 2.0.0 or later (upgrading.rst)."""
@@ -283,7 +282,7 @@ def _unknown_risks(order: Sequence[str], nodes: Mapping[str, VersionedNode]) -> 
 
 
 def _names(names: Sequence[str]) -> str:
-    return format_list(names, most=_MAX_NAMES)
+    return format_list(names, most=MAX_NAMES)
 
 
 def _any_of(names: Sequence[str]) -> str:

@@ -17,13 +17,13 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring
 from corotui.ring.qdevice import QdeviceReport
+from corotui.rollout.plan.device import device_host
 from corotui.rollout.qdevice.plan import (
     STEPS,
     QdevicePlan,
     QnetdHost,
     choose_algorithm,
     describe_quorum,
-    device_host,
     only_device_differs,
     quorum_of,
     raise_if_host_refused,

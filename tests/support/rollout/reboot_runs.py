@@ -6,9 +6,10 @@ from unittest.mock import AsyncMock, Mock
 
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.run import CycleContext, NodeAccess
 from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.reboot.cycle_run import CycleContext, NodeAccess
-from corotui.rollout.reboot.model import NodeCycle, RebootPlan, RebootRequest
+from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord
 from corotui.rollout.reboot.run import RebootRun
 from corotui.ssh.fanout import Shells, StopRequest

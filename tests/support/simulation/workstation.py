@@ -21,8 +21,8 @@ import pytest
 from corotui.cli import gate
 from corotui.cli import main as cli
 from corotui.rollout.approval import ChangePlan, all_overrides, approve
+from corotui.rollout.cycle import access
 from corotui.rollout.overrides import Overrides
-from corotui.rollout.reboot import access
 from corotui.workflow import node_shells
 from tests.support.simulation.clock import ProcessEndedError, VirtualLoop
 from tests.support.simulation.cluster import SimulatedCluster

@@ -14,6 +14,9 @@ from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 from corotui.stack.values import parse_assignments
 
+STACK_PACKAGES = ("corosync", "pacemaker", "resource-agents", "corosync-qdevice", "sbd", "pve-manager")
+"""The packages whose versions the report shows even if they have not changed."""
+
 _MAX_PACKAGES = 20_000
 
 _STATE = RemoteScript(

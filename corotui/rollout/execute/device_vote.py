@@ -17,7 +17,7 @@ from corotui.ring.query import query_ring
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.model import STARTS, Outcome
 from corotui.rollout.node.service import RESET_AND_START_DEVICE
-from corotui.rollout.qdevice.changes import has_device, needs_device_restart
+from corotui.rollout.plan.device import has_device, needs_device_restart
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest, attempts, on_each
 

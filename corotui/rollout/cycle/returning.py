@@ -9,12 +9,12 @@ from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, WorkError
 from corotui.ring.membership import describe_membership_problem
+from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.run import CycleRun
+from corotui.rollout.cycle.system import BootState, read_boot_state
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
-from corotui.rollout.reboot.cycle_run import CycleRun
-from corotui.rollout.reboot.model import NodeCycle
-from corotui.rollout.reboot.system import BootState, read_boot_state
 from corotui.stack.model import StackQuery
 from corotui.stack.query import fetch_stack
 from corotui.stack.resets import predict_resets

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 
 from corotui.cluster.commands import command
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.conf.document import conf_nodes, parse
+from corotui.conf.document import conf_nodes, option_value, parse
 from corotui.conf.summary import summarize
 from corotui.rollout.model import Plan, PlanStep
 from corotui.rollout.overrides import Override, Refusal
@@ -140,3 +140,11 @@ def _refuse_unsafe_restart(inputs: PlanInputs, plan: Plan, changed: list[str]) -
             "vote.",
             next_step="Bring all nodes into the cluster first.",
         )
+
+
+def device_host(conf: bytes) -> str:
+    """Return the quorum device host from a corosync.conf, or "" if no quorum device is configured."""
+    document = parse(conf)
+    if not option_value(document, "quorum.device.model"):
+        return ""
+    return option_value(document, "quorum.device.net.host") or "?"

@@ -14,12 +14,12 @@ from corotui.cluster.phrasing import format_span
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
 from corotui.ring.model import Ring
 from corotui.ring.query import query_ring
-from corotui.rollout.deviations import Sample
+from corotui.rollout.cycle.health import BUSY, UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
 from corotui.rollout.execute.deadline import ProgressDeadline
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.supervision import Supervised, Supervisor
 from corotui.rollout.execute.waits import HaltedError, Waits
-from corotui.rollout.reboot.health import BUSY, UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
+from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.ssh.lock import ClusterLock
 from corotui.ssh.shell import Shell

@@ -14,13 +14,13 @@ from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.expected import expected_ring
-from corotui.rollout.actions.planner import read_subjects
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.fencing.model import FencingPlan, FencingStep, fencing_basis
 from corotui.rollout.impact import Rollback
 from corotui.rollout.node.fence_secrets import read_secret_scripts, used_secret_paths
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import assumptions_of
+from corotui.rollout.plan.pacemaker_state import read_sample
 from corotui.rollout.plan.prediction import Prediction, Predictor, failed_simulation
 from corotui.rollout.plan.service_impacts import simulated_impacts
 from corotui.rollout.plan.settings import settings_predictor
@@ -34,7 +34,7 @@ _PATIENCE = 45.0
 
 
 @dataclass(frozen=True)  # no slots: cached properties
-class FencingScene:
+class FencingInputs:
     """The cluster before a change to fencing."""
 
     situation: Situation
@@ -62,59 +62,59 @@ class FencingScene:
         return tuple(sorted(present - used_secret_paths(after)))
 
 
-async def read_scene(situation: Situation, shells: Shells) -> FencingScene | Refusal:
-    """Return the scene, or a refusal if Pacemaker's configuration cannot be changed now."""
-    subjects = await read_subjects(situation, settings_predictor(situation), shells, _PATIENCE)
-    if isinstance(subjects, Refusal):
-        return subjects
-    if not subjects.state.quorate:
+async def read_inputs(situation: Situation, shells: Shells) -> FencingInputs | Refusal:
+    """Return the inputs, or a refusal if Pacemaker's configuration cannot be changed now."""
+    sample = await read_sample(situation, settings_predictor(situation), shells, _PATIENCE)
+    if isinstance(sample, Refusal):
+        return sample
+    if not sample.state.quorate:
         what = "The cluster has no quorum, so corotui cannot predict which nodes Pacemaker would fence."
         return Refusal("fencing-no-quorum", what, next_step="Run `corotui start` to start more nodes.")
     reachable = shells.for_nodes(shells.ok)
     scripts = await on_nodes(reachable, read_secret_scripts)
     scripts.raise_all()
-    return FencingScene(situation, reachable, subjects.state, subjects.cib, scripts.ok)
+    return FencingInputs(situation, reachable, sample.state, sample.cib, scripts.ok)
 
 
-async def with_simulation(plan: FencingPlan, scene: FencingScene) -> FencingPlan:
+async def with_simulation(plan: FencingPlan, inputs: FencingInputs) -> FencingPlan:
     """Return the plan with its impact. If the simulation fails, the impact is unknown."""
     steps = []
-    cib = scene.cib
+    cib = inputs.cib
     for step in plan.steps:
         steps.append(replace(step, basis=fencing_basis(cib)))
         cib = with_fence_edit(cib, step.edit)
     try:
-        simulations = await _simulate(steps, scene)
+        simulations = await _simulate(steps, inputs)
     except WorkError as error:
-        prediction = Prediction(risks=(failed_simulation(scene.state.asked, error),))
+        prediction = Prediction(risks=(failed_simulation(inputs.state.asked, error),))
     else:
         is_exact = not any(item.fenced or has_election([item]) for item in simulations)
         steps = [_with_result(step, item, is_exact) for step, item in zip(steps, simulations, strict=True)]
         actions = tuple(dict.fromkeys(action for simulation in simulations for action in simulation.actions))
         services = simulated_impacts([Stage()] * len(simulations), simulations) if simulations else None
         prediction = Prediction(actions, steps[-1].expectation if steps else None, services=services)
-    predictor = _predictor(scene.situation, cib.config)
+    predictor = _predictor(inputs.situation, cib.config)
     impact = predictor.impact_with(prediction)
     if plan.inverse is not None:
         impact = replace(impact, rollback=Rollback.AUTOMATIC)
-    inputs = scene.situation.inputs
+    current = inputs.situation.inputs
     return replace(
         plan,
         steps=tuple(steps),
-        unused_scripts=scene.unused_scripts(cib),
-        nodes=scene.nodes,
+        unused_scripts=inputs.unused_scripts(cib),
+        nodes=inputs.nodes,
         impact=impact,
         assumed=assumptions_of(impact, predictor.context),
-        expected_ring=expected_ring(inputs.cluster.nodes, inputs.conf, inputs.target_release),
+        expected_ring=expected_ring(current.cluster.nodes, current.conf, current.target_release),
     )
 
 
-async def _simulate(steps: list[FencingStep], scene: FencingScene) -> list[Simulation]:
+async def _simulate(steps: list[FencingStep], inputs: FencingInputs) -> list[Simulation]:
     simulations: list[Simulation] = []
-    cib = scene.cib
+    cib = inputs.cib
     for step in steps:
         simulations.append(
-            await simulate(scene.shells.shell(scene.state.asked), cib, Scenario(edits_fencing=step.edit))
+            await simulate(inputs.shells.shell(inputs.state.asked), cib, Scenario(edits_fencing=step.edit))
         )
         cib = simulations[-1].cib
     return simulations

@@ -1,64 +1,20 @@
-"""The conditions that must hold before a node is taken down, and after it has returned."""
+"""The checks before a reboot takes a node down: the operator's own, and that of quorum."""
 
 from __future__ import annotations
 
-import time
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
-
-from corotui.cluster.phrasing import format_list, last_part
+from corotui.cluster.phrasing import FEW_NAMES, format_list, last_part
 from corotui.cluster.text import one_line
 from corotui.errors import CorotuiError, WorkError
 from corotui.ring.quorum import forecast_stop
-from corotui.rollout.execute.settling import IDLE_LIMIT
-from corotui.rollout.reboot.cycle_run import CycleRun, SurpriseError
-from corotui.rollout.reboot.health import BUSY, describe_problems
+from corotui.rollout.cycle.run import SurpriseError
 from corotui.rollout.reboot.job import CheckResult, run_check
 from corotui.rollout.reboot.plan_text import quoted_command
 from corotui.rollout.reboot.run import RebootRun
-from corotui.rollout.reboot.scores import Probation
 from corotui.ssh.fanout import on_each
 
 CHECK_PAUSE = 2.0
 """Seconds between two runs of the operator's check."""
 _MAX_OUTPUT = 200  # characters
-_MAX_NAMES = 4
-
-
-async def wait_until_healthy(
-    run: CycleRun,
-    find_other_obstacle: Callable[[], Awaitable[str]] | None = None,
-    *,
-    is_patient: bool = False,
-    probation: Probation | None = None,
-) -> None:
-    """Wait until the cluster has no new problem and no other obstacle. Call this only while no node is out of service.
-
-    Raises WorkError after the timeout, SurpriseError after a deviation, and HaltedError after Ctrl+C. With
-    `is_patient`, only a second Ctrl+C ends the wait.
-    """
-
-    async def find_obstacle() -> str:
-        obstacle = describe_problems(await run.find_problems())
-        run.raise_if_disturbed()
-        sample = run.supervisor.last
-        if probation is not None and sample is not None:
-            obstacle = probation.find_obstacle(obstacle, sample.cib.config, time.monotonic())
-        if not obstacle and sample is not None and sample.state.in_transition:
-            obstacle = BUSY  # an instance that is starting has no problem yet
-        if not obstacle and find_other_obstacle is not None:
-            obstacle = await find_other_obstacle()
-        if obstacle and not is_patient:
-            run.raise_if_stopped()
-        return obstacle
-
-    await run.until("a healthy cluster", run.check_timeout, find_obstacle)
-
-
-async def wait_until_settled(run: CycleRun, find_obstacle: Callable[[], Awaitable[str]]) -> None:
-    """Give the services some time to come to rest, so that the last message has their final state."""
-    with suppress(WorkError):
-        await run.follow_pacemaker("the services to settle", IDLE_LIMIT, find_obstacle)
 
 
 async def pass_check(run: RebootRun, next_node: str, *, may_wait: bool) -> None:
@@ -101,7 +57,7 @@ def _describe_failure(failed: dict[str, CheckResult | CorotuiError]) -> str:
         return f"it did not finish on {name} ({result.what})"
     same = [other for other, found in failed.items() if found == result]
     output = one_line(last_part(result.output, _MAX_OUTPUT).replace("\n", " | "))
-    clause = f"it exited with status {result.exit_code} on {format_list(same, most=_MAX_NAMES)}"
+    clause = f"it exited with status {result.exit_code} on {format_list(same, most=FEW_NAMES)}"
     return f"{clause} ({output})" if output else clause
 
 

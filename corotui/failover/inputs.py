@@ -18,17 +18,17 @@ from corotui.review.gather import gather_review
 from corotui.review.model import Component, FailureOutcome
 from corotui.review.outcomes import evaluate_failure
 from corotui.ring.expected import ExpectedRing, expected_ring
-from corotui.rollout.deviations import Sample
-from corotui.rollout.reboot.access import AccessPath, read_access_path
-from corotui.rollout.reboot.planner import read_settled
-from corotui.rollout.reboot.system import read_boot_state
+from corotui.rollout.cycle.access import AccessPath, read_access_path
+from corotui.rollout.cycle.system import read_boot_state
+from corotui.rollout.plan.pacemaker_state import read_settled
+from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import Shells, on_each
 
 FailureKey = tuple[Component, str]
 
 
 @dataclass(frozen=True, slots=True)
-class FailoverSurvey:
+class FailoverInputs:
     """The state of a cluster, with the review's prediction for each single failure."""
 
     evidence: ReviewEvidence
@@ -49,9 +49,9 @@ class FailoverSurvey:
         return [name for name in self.expected.nodes if self.evidence.stack.of(name).runs_pacemaker]
 
 
-async def survey_cluster(
+async def read_inputs(
     shells: Shells, nodes: Sequence[Node], conf: bytes, release: Version, facts: Mapping[str, NodeFacts]
-) -> FailoverSurvey:
+) -> FailoverInputs:
     """Query all nodes. Raises the errors of `Shell.run`."""
     by_name = {node.name: node for node in nodes}
 
@@ -69,7 +69,7 @@ async def survey_cluster(
     summary = summarize(conf, release)
     links = sorted({link for addresses in summary.addresses.values() for link in addresses}) or [0]
     keys = {failure: (failure.component, failure.subject) for failure in simulations}
-    return FailoverSurvey(
+    return FailoverInputs(
         evidence,
         expected_ring(nodes, conf, release),
         {key: evaluate_failure(evidence, failure, simulations[failure]) for failure, key in keys.items()},

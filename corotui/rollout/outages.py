@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 
+from corotui.pacemaker.placement import hosts_of, leading_resource
 from corotui.pacemaker.resource import PendingAction
 from corotui.pacemaker.services import PacemakerService, ServiceState
 from corotui.pacemaker.status import Pacemaker
-from corotui.rollout.actions.subjects import hosts_of, leading_resource
 
 _MAX_OUTAGES = 5_000
 

@@ -19,6 +19,8 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import describe_membership_problem
 from corotui.ring.model import NodeView, Ring
 
+DEGRADED = "degraded"
+
 BUSY = "Pacemaker is still running actions"
 _MAX_LISTED = 3
 

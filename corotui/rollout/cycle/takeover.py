@@ -8,7 +8,7 @@ from corotui.pacemaker.graph import Action
 from corotui.pacemaker.services import PacemakerService, ServiceState
 from corotui.pacemaker.values import INFINITY
 from corotui.rollout.assumptions import Instance
-from corotui.rollout.deviations import Sample
+from corotui.rollout.sample import Sample
 
 _LOOP = 2
 """The number of new failures of one instance that count as a loop. The first retry often succeeds."""

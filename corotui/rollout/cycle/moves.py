@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
+from corotui.cluster.phrasing import MAX_NAMES, format_list
+from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.cib_history import NodeAttribute
 from corotui.pacemaker.cib_xml import CibCopy
+from corotui.pacemaker.placement import constraint_subject, hosts_of, leading_resource, settled_scores
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.services import PacemakerService
-from corotui.pacemaker.simulation import Simulation
+from corotui.pacemaker.simulation import Simulate, Simulation
 from corotui.pacemaker.status import Pacemaker
-from corotui.rollout.actions.move import settled_scores
-from corotui.rollout.actions.planner import Simulate
-from corotui.rollout.actions.subjects import constraint_subject, hosts_of, leading_resource
+from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.impact import ServiceEffect
+from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.service_impacts import simulated_impacts
 from corotui.rollout.plan.stages import Stage
-from corotui.rollout.reboot.model import NodeCycle, ServiceMove
 
 _INTERRUPTING = (ServiceEffect.STAYS_DOWN, ServiceEffect.SWITCHES_OVER, ServiceEffect.RESTARTS)
 _MAX_CANDIDATES = 3
@@ -154,3 +155,36 @@ def unannounced_moves(
         if len(earlier) >= len(planned) or stops_unplanned:
             unannounced.append(move)
     return unannounced
+
+
+def refuse_unmanaged(cycles: Sequence[NodeCycle], state: Pacemaker) -> Iterator[Refusal]:
+    """Refuse a node with a resource that Pacemaker would leave running until the reboot kills it."""
+    for cycle in cycles:
+        local = [resource for resource in state.service_resources if cycle.pacemaker_name in resource.nodes]
+        if names := [resource.name for resource in local if not resource.managed]:
+            what = f"Pacemaker does not manage {format_list(names, most=MAX_NAMES)}, so it would not move or stop that."
+            yield Refusal("service-unmanaged", what, cycle.node, "Make the resources managed, or stop them by hand.")
+
+
+def move_warnings(cycles: Sequence[NodeCycle], state: Pacemaker) -> Iterator[str]:
+    """Yield the warnings about the interruptions of services."""
+    if returning := list(dict.fromkeys(move.service for cycle in cycles for move in cycle.returning)):
+        yield (
+            f"Pacemaker will interrupt {format_list(returning, most=MAX_NAMES)} again when a node returns. A higher "
+            "resource-stickiness would prevent that."
+        )
+    emptied = {cycle.pacemaker_name for cycle in cycles}
+    for service in state.services:
+        resource = leading_resource(service)
+        if resource.promoted and len(resource.working) == 2 and not emptied.isdisjoint(resource.working):
+            yield (
+                f"While one of its two nodes is down, {service.name} has no standby. If its replication is "
+                "synchronous, writes can wait for all that time, which Pacemaker does not report as an outage."
+            )
+    switched = {move.service for cycle in cycles for move in cycle.leaving if move.is_switchover}
+    for service in state.services:
+        if service.name in switched and traits_of(service.main.agent).election is not None:
+            yield (
+                f"The agent of {service.name} can leave a lock file that keeps the former primary from starting. The "
+                "run then stops, and `corotui recover` continues after you have repaired that instance."
+            )

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from corotui.cluster.commands import command
 from corotui.cluster.model import Node
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.facts.model import NodeFacts
 from corotui.rollout.overrides import Refusal
 from corotui.ssh.openssh import resolve_target
@@ -16,7 +16,6 @@ from corotui.ssh.shell import Shell
 
 OWN_MACHINE = "own-machine"
 JUMP_HOST = "jump-host"
-_MAX_NAMES = 8
 _CLIENT = re.compile(r"^client=(\S{1,100})", re.MULTILINE)
 
 
@@ -58,7 +57,7 @@ def refuse_access_paths(
             what = "corotui runs on this node, so it could not watch the reboot."
             yield Refusal(OWN_MACHINE, what, name, f"Run corotui on another machine.{alternative}")
         elif behind[name]:
-            others = format_list(behind[name], most=_MAX_NAMES)
+            others = format_list(behind[name], most=MAX_NAMES)
             what = f"corotui reaches {others} through this node, so it could not watch the cluster during the reboot."
             yield Refusal(JUMP_HOST, what, name, f"Use a jump host outside the cluster.{alternative}")
 
