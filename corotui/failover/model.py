@@ -14,6 +14,7 @@ from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import impact_lines
+from corotui.rollout.outages import MeasuredOutage
 from corotui.rollout.overrides import Refusal
 
 TITLE = "Failover test"
@@ -317,6 +318,8 @@ class CaseResult:
     client_outage: float | None = None
     """The seconds without a successful probe, or None without a probe."""
     logged: LoggedEvidence = LoggedEvidence()
+    outages: tuple[MeasuredOutage, ...] = ()
+    """The times and causes of `moves`. Records of earlier releases have none."""
 
     def to_json(self) -> dict[str, object]:
         """Return the prediction and the observations as a JSON object."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
+from enum import StrEnum
 
 from corotui.pacemaker.placement import hosts_of, leading_resource
 from corotui.pacemaker.resource import PendingAction
@@ -15,6 +16,19 @@ from corotui.pacemaker.services import PacemakerService, ServiceState
 from corotui.pacemaker.status import Pacemaker
 
 _MAX_OUTAGES = 5_000
+
+
+class OutageCause(StrEnum):
+    """What began an outage. The values appear in JSON and in the journal."""
+
+    CHANGE = "change"
+    FAILURE = "failure"
+    """A resource or a node failed, although the change did not plan that."""
+    SOMEONE_ELSE = "someone-else"
+    """A constraint, a standby or a stop that is not part of the change."""
+    EARLIER = "earlier"
+    """The service was down when the change began."""
+    UNKNOWN = "unknown"
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +43,7 @@ class LastWorking:
 
 @dataclass(frozen=True, slots=True)
 class MeasuredOutage:
-    """The time within which a service was down, in Unix seconds."""
+    """One interval in which a service was down, in Unix seconds by this machine's clock."""
 
     service: str
     since: float
@@ -37,6 +51,9 @@ class MeasuredOutage:
     """None if the service is still down."""
     sources: tuple[str, ...] = ()
     targets: tuple[str, ...] = ()
+    cause: OutageCause = OutageCause.UNKNOWN
+    is_upper_bound: bool = True
+    """True if the time of a query stands in for that of an operation, so the outage may have been shorter."""
 
 
 @dataclass(frozen=True, slots=True)
