@@ -174,10 +174,10 @@ async def recover(console: Session, *, undo: bool = False) -> None:
     device = workflow.recovery.device_request(undo=undo)
 
     async def execute(approved: Approved[RecoveryPlan]) -> None:
-        if approved.plan.failover_steps:
+        if workflow.state.is_test_interrupted:
             console.show_extra_pane(FAILOVER_VIEW)
         outcome = await workflow.recovery.execute(approved)
-        if approved.plan.reboot is not None or approved.plan.fencing is not None:
+        if approved.plan.rest is not None:
             _show_success(console, outcome)
         if device is not None and not workflow.state.error:
             await plan_and_confirm(console, partial(plan_device, console, device))
@@ -185,9 +185,9 @@ async def recover(console: Session, *, undo: bool = False) -> None:
     async def prepare() -> PlanDialog[RecoveryPlan] | None:
         plan = await workflow.recovery.plan(undo=undo)
         title = "Roll back the interrupted change" if undo else "Recover the interrupted change"
-        if plan.reboot is not None:
+        if workflow.state.interrupted_reboot is not None:
             title = "End the interrupted reboot" if undo else "Continue the interrupted reboot"
-        elif plan.failover_steps:
+        elif workflow.state.is_test_interrupted:
             title = "End the interrupted failover test"
         return PlanDialog(title, plan, execute, plan.summary) if plan.summary else None
 

@@ -47,6 +47,11 @@ class FailoverRecord:
         """The case whose fault may be in effect, or whose node may be out of the cluster."""
         return self.results[-1] if self.is_open else None
 
+    @property
+    def leftovers(self) -> tuple[tuple[str, str], ...]:
+        """Each node with its state if the test is abandoned."""
+        return () if self.current is None else tuple(_leftovers(self.current.plan))
+
     def to_json(self) -> dict[str, object]:
         """Return the record for the journal."""
         plan = None if self.current is None else self.current.plan
@@ -56,7 +61,7 @@ class FailoverRecord:
             "operator": self.operator,
             ALLOWS_REPAIRS: True,
             DRAINED_NODES: [plan.target, plan.pacemaker_name] if plan and is_standby else [],
-            LEFTOVERS: [] if plan is None else list(_leftovers(plan)),
+            LEFTOVERS: list(self.leftovers),
         }
 
 
@@ -77,23 +82,6 @@ def read_failover(saved: Mapping[str, Any]) -> FailoverRecord | None:  # Any: JS
         return None
 
 
-@dataclass(frozen=True, slots=True)
-class InterruptedTest:
-    """A failover test that the journal shows as unfinished."""
-
-    run_id: int
-    title: str
-    record: FailoverRecord
-
-
-def interrupted_test(directory: Directory) -> InterruptedTest | None:
-    """Return the unfinished change if it is a failover test."""
-    with Journal(directory) as journal:
-        run = journal.unfinished_run()
-    record = None if run is None else read_failover(run.plan)
-    return None if run is None or record is None else InterruptedTest(run.id, run.title, record)
-
-
 def past_results(directory: Directory) -> list[CaseResult]:
     """Return the results of the failover tests in a directory's journal, newest first. Changes nothing."""
     if not (directory.state_dir / "state.db").exists():
@@ -101,3 +89,10 @@ def past_results(directory: Directory) -> list[CaseResult]:
     with Journal(directory) as journal:
         records = [read_failover(run.plan) for run in journal.runs_with(_KEY)]
     return [result for record in records if record is not None for result in reversed(record.results)]
+
+
+def has_unfinished_test(directory: Directory) -> bool:
+    """True if the unfinished change in a directory's journal is a failover test."""
+    with Journal(directory) as journal:
+        run = journal.unfinished_run()
+    return run is not None and read_failover(run.plan) is not None

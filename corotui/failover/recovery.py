@@ -2,28 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from dataclasses import replace
 
 from corotui.cluster.phrasing import MAX_NAMES, format_list
-from corotui.failover.execute import FailoverContext, run_to_end
 from corotui.failover.logged import add_log_evidence
 from corotui.failover.model import CasePlan, CaseStep
-from corotui.failover.record import FailoverRecord, InterruptedTest, interrupted_test
+from corotui.failover.record import FailoverRecord
 from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_places
-from corotui.rollout.approval import Approved
-from corotui.rollout.cycle.run import CycleContext
-from corotui.rollout.execute.recovery_lock import lock_for_recovery
-from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.change.kind import Interrupted
 from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact, worst_impacts
-from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.rejoin import predict_rejoin
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.stack.unknowns import unknown_impact
 
@@ -31,13 +24,13 @@ _INTERRUPTING = (ServiceEffect.INTERRUPTED, ServiceEffect.SWITCHES_OVER, Service
 
 
 async def plan_test_recovery(
-    test: InterruptedTest, situation: Situation | None, shells: Shells, *, undo: bool
+    test: Interrupted[FailoverRecord], situation: Situation | None, shells: Shells, *, undo: bool
 ) -> RecoveryPlan:
     """Return the plan that ends the test. `situation` is None if it could not be read. Changes nothing."""
     current = test.record.current
     if current is None:
         steps = ("No fault is in effect. Close the test; no node is changed.",)
-        return RecoveryPlan(RecoveryAction.CLEAN_UP, test.run_id, test.title, undo, failover_steps=steps)
+        return RecoveryPlan(RecoveryAction.CLEAN_UP, test.run_id, test.title, undo, sentences=steps)
     case = current.plan
     impact = await _predict(test.record, situation, shells)
     returning = [ServiceImpact(move.service, ServiceEffect.SWITCHES_OVER) for move in case.returning]
@@ -48,8 +41,10 @@ async def plan_test_recovery(
     sentences += [f"After that, {clause}." for clause in describe_places(case.returning, "will be")]
     sentences.append("No further case is run.")
     inherited = _inherited(case, impact)
+    # A node that is rebooting can join while the recovery is approved. `verify` still reports any new refusal.
+    observed = {"the impact": (impact.resets, inherited)}
     return RecoveryPlan(
-        RecoveryAction.ROLL_BACK, test.run_id, test.title, undo, impact, inherited, failover_steps=tuple(sentences)
+        RecoveryAction.ROLL_BACK, test.run_id, test.title, undo, impact, inherited, observed, sentences=tuple(sentences)
     )
 
 
@@ -75,29 +70,8 @@ def _inherited(case: CasePlan, impact: Impact) -> Overrides:
     return NO_OVERRIDES if impact.lasting_outages else Overrides(frozenset({Override.PACEMAKER}))
 
 
-async def recover_test(
-    approved: Approved[RecoveryPlan], context: FailoverContext, reachable: Collection[str]
-) -> Outcome:
-    """Run an approved recovery. Raises PlanChangedError if the test has been ended since."""
-    directory = context.directory
-    access = context.access
-    locks = lock_for_recovery(approved.plan.run_id, directory, access.shells, reachable, context.report)
-    async with locks as (journal, lock):
-        found = interrupted_test(directory)
-        assert found is not None
-        journal.resume(found.run_id)
-        steps = JournaledRun(access.shells, journal, found.run_id, context.report)
-        test = FailoverRun(found.record, CycleContext(steps, access, lock, context.stop), context.on_record)
-        test.update(stop="")
-        outcome = await run_to_end(test, _restore(test, approved.plan.impact))
-    if test.record.stop:
-        return outcome
-    # The exit code is that of the recovery, also if the case had failed.
-    what = outcome.what if test.record.results else "The test had not changed anything."
-    return replace(outcome, status=RolloutStatus.UNDONE, what=f"The failover test was ended. {what}")
-
-
-async def _restore(test: FailoverRun, impact: Impact) -> None:
+async def restore_nodes(test: FailoverRun, impact: Impact) -> None:
+    """Remove the fault of the interrupted case, and bring the nodes back with the approved impact."""
     current = test.record.current
     if current is None:
         await add_log_evidence(test)

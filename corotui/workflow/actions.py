@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 
 from corotui.directory.directory import Directory
-from corotui.rollout.actions.execute import execute_action
+from corotui.rollout.actions.execute import action_intent, execute_action, resume_action
 from corotui.rollout.actions.model import ActionPlan
 from corotui.rollout.actions.planner import plan_action
-from corotui.rollout.actions.recovery import InterruptedAction, plan_action_recovery, recover_action
+from corotui.rollout.actions.record import ActionRecord, read_record
+from corotui.rollout.actions.recovery import describe_abandoned, plan_action_recovery
 from corotui.rollout.actions.requests import (
     ActionRequest,
     CleanupRequest,
@@ -19,6 +20,8 @@ from corotui.rollout.actions.requests import (
     StandbyRequest,
 )
 from corotui.rollout.approval import Approved
+from corotui.rollout.change.engine import run_change
+from corotui.rollout.change.kind import Interrupted, Leftovers, PlanRecovery
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation, take_situation
@@ -53,7 +56,7 @@ class Actions(Operations):
         Raises UsageError for an unknown node or service, and the error of a member that is unreachable.
         """
         async with self.store.busy("planning the action"):
-            refusal = refuse_unfinished(self.directory, is_repair=True, is_cleanup=isinstance(request, CleanupRequest))
+            refusal = refuse_unfinished(self.directory, action_intent(request))
             if refusal is not None:
                 return ActionPlan(request, failed_checks=(refusal,))
             return await plan_action(request, *await self._take_situation())
@@ -62,33 +65,25 @@ class Actions(Operations):
         """Run an approved plan. Raises PlanChangedError if the plan is out of date."""
         plan = approved.plan
         async with self.store.busy("running the action"):
-            work = execute_action(
-                approved,
-                await self.shells.open(),
-                self.directory,
-                self.store.report,
-                plan_again=partial(self.plan, plan.request),
-                stop=self.store.stop_request,
-            )
+            site = self.shells.site(await self.shells.open())
+            work = execute_action(approved, site, partial(self.plan, plan.request))
             return await self.rollout.track(plan.title, work, steps=[step.name for step in plan.steps])
 
-    async def plan_recovery(self, action: InterruptedAction, *, undo: bool) -> RecoveryPlan:
+    async def plan_recovery(self, change: Interrupted[ActionRecord], *, undo: bool) -> RecoveryPlan:
         """Return the plan that finishes or reverts an interrupted action."""
-        return await plan_action_recovery(action, *await self._take_situation(), undo=undo)
+        return await plan_action_recovery(change, *await self._take_situation(), undo=undo)
 
-    async def recover(
-        self, approved: Approved[RecoveryPlan], plan_again: Callable[[], Awaitable[RecoveryPlan]]
-    ) -> Outcome:
-        """Run the approved recovery of an action."""
-        work = recover_action(
-            approved,
-            await self.shells.open(),
-            self.directory,
-            self.store.report,
-            plan_again=plan_again,
-            stop=self.store.stop_request,
-        )
+    async def recover(self, approved: Approved[RecoveryPlan], plan_again: PlanRecovery) -> Outcome:
+        site = self.shells.site(await self.shells.open())
+        resume = partial(resume_action, approved.plan)
+        work = run_change(approved, plan_again, site, resume, reason="recovery", nodes=site.shells.ok)
         return await self.rollout.track("Recovery", work, steps=())
+
+    def read_record(self, saved: Mapping[str, object]) -> ActionRecord | None:
+        return read_record(saved)
+
+    async def leftovers(self, change: Interrupted[ActionRecord]) -> Leftovers:
+        return Leftovers((("Pacemaker", describe_abandoned(change.record)),))
 
     async def _take_situation(self) -> tuple[Situation, Shells]:
         """Query the reachable nodes. A node that is down does not prevent an action, but an unreachable member does."""

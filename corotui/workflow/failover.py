@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -11,14 +11,16 @@ from pathlib import Path
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.failover.coverage import with_last_tests
-from corotui.failover.execute import FailoverContext, execute_failover
+from corotui.failover.execute import execute_failover, resume_test
 from corotui.failover.inputs import read_inputs
 from corotui.failover.model import CaseChoice, CaseStep, FailoverPlan, FailoverRequest
 from corotui.failover.planner import plan_failover
-from corotui.failover.record import FailoverRecord, InterruptedTest, past_results
-from corotui.failover.recovery import plan_test_recovery, recover_test
+from corotui.failover.record import FailoverRecord, past_results, read_failover
+from corotui.failover.recovery import plan_test_recovery
 from corotui.failover.report_file import check_failover_report_path, replacement_warnings
 from corotui.rollout.approval import Approved
+from corotui.rollout.change.engine import run_change
+from corotui.rollout.change.kind import Interrupted, Leftovers, PlanRecovery
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import take_situation
@@ -70,10 +72,12 @@ class FailoverTests(Operations):
         plan = approved.plan
         async with self.store.busy("running the failover test"):
             self.store.update(failover=None)
-            work = execute_failover(approved, await self._context(), partial(self._plan, plan.request))
+            access = await node_access(self.shells)
+            site = self.shells.site(access.shells)
+            work = execute_failover(approved, site, access, self._show, partial(self._plan, plan.request))
             return await self.rollout.track(plan.title, work, steps=tuple(CaseStep), shown_in=FAILOVER_VIEW)
 
-    async def plan_recovery(self, test: InterruptedTest, *, undo: bool) -> RecoveryPlan:
+    async def plan_recovery(self, change: Interrupted[FailoverRecord], *, undo: bool) -> RecoveryPlan:
         """Return the plan that ends an interrupted test."""
         self.shells.forget_failures()
         await self.nodes.refresh_facts()
@@ -83,19 +87,23 @@ class FailoverTests(Operations):
             situation = await take_situation(shells, state.cluster, state.conf, state.facts, list(shells.ok))
         except* CorotuiError:  # a node may be going down, and the fault must still be removable
             situation = None
-        return await plan_test_recovery(test, situation, shells, undo=undo)
+        return await plan_test_recovery(change, situation, shells, undo=undo)
 
-    async def recover(self, approved: Approved[RecoveryPlan]) -> Outcome:
-        """Run the approved recovery of a test."""
+    async def recover(self, approved: Approved[RecoveryPlan], plan_again: PlanRecovery) -> Outcome:
         reachable = list((await self.shells.open()).ok)
-        work = recover_test(approved, await self._context(), reachable)
+        access = await node_access(self.shells)
+        site = self.shells.site(access.shells)
+        resume = partial(resume_test, approved.plan, access, self._show)
+        work = run_change(approved, plan_again, site, resume, reason="recovery", nodes=reachable)
         return await self.rollout.track(
             approved.plan.title, work, steps=(CaseStep.RESTORE, CaseStep.VERIFY), shown_in=FAILOVER_VIEW
         )
 
-    async def _context(self) -> FailoverContext:
-        access = await node_access(self.shells)
-        return FailoverContext(self.directory, access, self.store.report, self.store.stop_request, self._show)
+    def read_record(self, saved: Mapping[str, object]) -> FailoverRecord | None:
+        return read_failover(saved)
+
+    async def leftovers(self, change: Interrupted[FailoverRecord]) -> Leftovers:
+        return Leftovers(change.record.leftovers)
 
     def _show(self, record: FailoverRecord) -> None:
         self.store.update(failover=record)

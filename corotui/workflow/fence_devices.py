@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.rollout.approval import Approved
+from corotui.rollout.change.engine import run_change
+from corotui.rollout.change.kind import Interrupted, Leftovers, PlanRecovery
 from corotui.rollout.fencing.addition import plan_addition, read_family
 from corotui.rollout.fencing.agents import AgentChoices, find_agents, plan_installation
-from corotui.rollout.fencing.execute import execute_fencing
+from corotui.rollout.fencing.execute import execute_fencing, resume_fencing
 from corotui.rollout.fencing.form import FenceForm
 from corotui.rollout.fencing.inputs import FencingInputs, read_inputs
+from corotui.rollout.fencing.leftovers import read_fencing_leftovers
 from corotui.rollout.fencing.model import FencingPlan
-from corotui.rollout.fencing.recovery import InterruptedFencing, plan_fencing_recovery, recover_fencing
+from corotui.rollout.fencing.record import FencingRecord, read_fencing_record
+from corotui.rollout.fencing.recovery import plan_fencing_recovery
 from corotui.rollout.fencing.removal import plan_removal
 from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, InstallAgentRequest
 from corotui.rollout.model import Outcome
@@ -70,33 +74,26 @@ class FenceDevices(Operations):
         """Run an approved plan. Raises PlanChangedError if the plan is out of date."""
         plan = approved.plan
         async with self.store.busy("changing fencing"):
-            work = execute_fencing(
-                approved,
-                await self.shells.open(),
-                self.directory,
-                self.store.report,
-                plan_again=partial(self.plan, plan.request),
-                stop=self.store.stop_request,
-            )
+            site = self.shells.site(await self.shells.open())
+            work = execute_fencing(approved, site, partial(self.plan, plan.request))
             return await self.rollout.track(plan.title, work, steps=plan.step_names, shown_in=Step.FENCING)
 
-    async def plan_recovery(self, change: InterruptedFencing, *, undo: bool) -> RecoveryPlan:
+    async def plan_recovery(self, change: Interrupted[FencingRecord], *, undo: bool) -> RecoveryPlan:
         """Return the plan that finishes or rolls back an interrupted change."""
         return await plan_fencing_recovery(change, await self._read_inputs(), undo=undo)
 
-    async def recover(
-        self, approved: Approved[RecoveryPlan], plan_again: Callable[[], Awaitable[RecoveryPlan]]
-    ) -> Outcome:
-        """Run the approved recovery of a change to fencing."""
-        work = recover_fencing(
-            approved,
-            await self.shells.open(),
-            self.directory,
-            self.store.report,
-            plan_again=plan_again,
-            stop=self.store.stop_request,
-        )
+    async def recover(self, approved: Approved[RecoveryPlan], plan_again: PlanRecovery) -> Outcome:
+        site = self.shells.site(await self.shells.open())
+        resume = partial(resume_fencing, approved.plan)
+        work = run_change(approved, plan_again, site, resume, reason="recovery", nodes=site.shells.ok)
         return await self.rollout.track("Recovery", work, steps=())
+
+    def read_record(self, saved: Mapping[str, object]) -> FencingRecord | None:
+        return read_fencing_record(saved)
+
+    async def leftovers(self, change: Interrupted[FencingRecord]) -> Leftovers:
+        states = await read_fencing_leftovers(change.record, await self.shells.open())
+        return Leftovers(states, "Run `corotui review` to check that each node can be fenced.")
 
     async def _read_inputs(self) -> FencingInputs | Refusal:
         shells = await self.rollout.open_with_facts()

@@ -26,9 +26,10 @@ from corotui.errors import (
 )
 from corotui.remedies import run_remedies
 from corotui.rollout.approval import Approved, verify
+from corotui.rollout.change.conflicts import intent_of
+from corotui.rollout.change.engine import raise_if_interrupted
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
 from corotui.rollout.execute.rollback import UNCHANGED
-from corotui.rollout.execute.transaction import raise_if_blocked
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.model import Outcome, Plan
@@ -236,7 +237,9 @@ class Fixes(Operations):
                     raise_if_directory_changed(self.directory, plan.rollout.directory_files)
                 if plan.start is not None:
                     with Journal(self.directory) as journal:
-                        raise_if_blocked(journal, plan.start)  # otherwise it is refused after the nodes were changed
+                        raise_if_interrupted(
+                            journal, intent_of(plan.start)
+                        )  # otherwise it is refused after the nodes were changed
                 await verify(approved, partial(self._plan_again, plan))
                 await self._run_remedies(plan.remedies, lock, ProgressKind.FIX, "Fixing")
                 if plan.kind is FixKind.SETUP and not self.store.stop_requested():

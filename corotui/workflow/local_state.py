@@ -77,7 +77,7 @@ class LocalState:
     def read_journal(self) -> JournalStatus:
         """Return the journal's status: whether a rollout was interrupted, and whether a generation can be restored."""
         # Imported here because the console's first screen does not need the journal.
-        from corotui.failover.record import interrupted_test
+        from corotui.failover.record import has_unfinished_test
         from corotui.rollout.history.generations import describe_no_earlier_conf
         from corotui.rollout.history.journal import describe_lost_journal, interrupted_rollout
         from corotui.workflow.reboot_status import read_reboot_status
@@ -85,7 +85,7 @@ class LocalState:
         interrupted = interrupted_rollout(self._directory)
         return {
             "interrupted": interrupted,
-            "is_test_interrupted": bool(interrupted) and interrupted_test(self._directory) is not None,
+            "is_test_interrupted": bool(interrupted) and has_unfinished_test(self._directory),
             "reboot": read_reboot_status(self._directory),
             "lost_journal": describe_lost_journal(self._directory),
             "no_earlier_conf": describe_no_earlier_conf(self._directory),

@@ -13,6 +13,7 @@ from corotui.cluster.events import Connection, Event, EventSink, NodeState
 from corotui.cluster.model import Cluster, Node
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
+from corotui.rollout.change.site import Site
 from corotui.rollout.members import MemberRegistry
 from corotui.ssh.connections import Connections, OpeningShell, ReconnectingShell
 from corotui.ssh.fanout import Shells, on_each
@@ -78,6 +79,10 @@ class NodeShells:
             shells = await self.open(names)
             async with lock_nodes(shells.for_nodes(shells.ok), held.holder, held.show_step) as lock:
                 yield lock
+
+    def site(self, shells: Shells) -> Site:
+        """Return the site of a change on these nodes, for the running operation."""
+        return Site(self._directory, shells, self._store.report, self._store.stop_request)
 
     async def opening(self) -> Shells:
         """Return shells that connect on first use, so that a hung node does not delay the other nodes."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -13,14 +13,19 @@ from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, UsageError
 from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.rollout.approval import Approved
+from corotui.rollout.change.engine import run_change
+from corotui.rollout.change.kind import Interrupted, Leftovers, PlanRecovery
+from corotui.rollout.change.site import Site
 from corotui.rollout.cycle.run import NodeAccess
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation, take_situation
-from corotui.rollout.reboot.execute import RebootContext, execute_reboot
+from corotui.rollout.reboot.execute import execute_reboot, resume_reboot
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.planner import plan_reboot
-from corotui.rollout.reboot.recovery import InterruptedReboot, plan_reboot_recovery, recover_reboot
+from corotui.rollout.reboot.record import RebootRecord, read_reboot
+from corotui.rollout.reboot.recovery import plan_reboot_recovery
+from corotui.rollout.reboot.result import describe_leftovers
 from corotui.rollout.requests import PlanOptions
 from corotui.ssh.fanout import Shells
 from corotui.workflow.node_shells import NodeShells
@@ -75,22 +80,28 @@ class Reboots(Operations):
         """Run an approved plan. Raises PlanChangedError if the plan is out of date."""
         plan = approved.plan
         async with self.store.busy("rebooting the nodes"):
-            work = execute_reboot(approved, await self._context(), partial(self.plan, plan.request))
+            access = await node_access(self.shells)
+            work = execute_reboot(approved, self._site(access), access, partial(self.plan, plan.request))
             return await self.rollout.track(plan.title, work, steps=plan.steps)
 
-    async def plan_recovery(self, reboot: InterruptedReboot, *, undo: bool) -> RecoveryPlan:
+    async def plan_recovery(self, change: Interrupted[RebootRecord], *, undo: bool) -> RecoveryPlan:
         """Return the plan that continues or ends an interrupted reboot."""
         situation, shells = await self._take_situation(needs_all=False)
-        return await plan_reboot_recovery(reboot, situation, shells, self._expected(situation), undo=undo)
+        return await plan_reboot_recovery(change, situation, shells, self._expected(situation), undo=undo)
 
-    async def recover(
-        self, approved: Approved[RecoveryPlan], plan_again: Callable[[], Awaitable[RecoveryPlan]]
-    ) -> Outcome:
-        """Run the approved recovery of a reboot."""
-        plan = approved.plan.reboot
-        assert plan is not None
-        work = recover_reboot(approved, await self._context(), plan_again)
+    async def recover(self, approved: Approved[RecoveryPlan], plan_again: PlanRecovery) -> Outcome:
+        plan = approved.plan.rest
+        assert isinstance(plan, RebootPlan)
+        access = await node_access(self.shells)
+        resume = partial(resume_reboot, approved.plan, access)
+        work = run_change(approved, plan_again, self._site(access), resume, reason="recovery", nodes=plan.reachable)
         return await self.rollout.track(approved.plan.title, work, steps=plan.steps)
+
+    def read_record(self, saved: Mapping[str, object]) -> RebootRecord | None:
+        return read_reboot(saved)
+
+    async def leftovers(self, change: Interrupted[RebootRecord]) -> Leftovers:
+        return Leftovers(describe_leftovers(change.record))
 
     async def _take_situation(self, *, needs_all: bool) -> tuple[Situation, Shells]:
         """Query the nodes. The facts are gathered again, because a reboot changes them."""
@@ -105,8 +116,8 @@ class Reboots(Operations):
         """Return the healthy state of the running configuration, which may differ from the directory's."""
         return expected_ring(self.state.cluster.nodes, situation.inputs.conf, situation.inputs.target_release)
 
-    async def _context(self) -> RebootContext:
-        return RebootContext(self.directory, await node_access(self.shells), self._report, self.store.stop_request)
+    def _site(self, access: NodeAccess) -> Site:
+        return replace(self.shells.site(access.shells), report=self._report)
 
     def _report(self, event: Event) -> None:
         if isinstance(event, StepChanged):

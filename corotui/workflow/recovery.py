@@ -2,33 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import Any
 
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
-from corotui.failover.record import interrupted_test
-from corotui.rollout.actions.recovery import interrupted_action
 from corotui.rollout.approval import Approved
+from corotui.rollout.change.kind import Interrupted, KindOfChange
 from corotui.rollout.execute import forget, recovery
 from corotui.rollout.execute.forget import ForgetPlan
 from corotui.rollout.execute.run import rollout_nodes
-from corotui.rollout.fencing.recovery import interrupted_fencing
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.qdevice.execute import interrupted_change
 from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
-from corotui.rollout.reboot.recovery import interrupted_reboot
 from corotui.ssh.fanout import Shells
 from corotui.workflow import earlier_files
-from corotui.workflow.actions import Actions
-from corotui.workflow.failover import FailoverTests
-from corotui.workflow.fence_devices import FenceDevices
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
-from corotui.workflow.reboots import Reboots
 from corotui.workflow.rollout import Rollout
 
 
@@ -40,45 +35,32 @@ class Recovery(Operations):
     shells: NodeShells
     local: LocalState
     rollout: Rollout
-    actions: Actions
-    reboots: Reboots
-    fence_devices: FenceDevices
-    failover: FailoverTests
+    kinds: Sequence[KindOfChange[Any]]  # Any: each kind has its own type of record
+
+    def _find(self) -> tuple[KindOfChange[Any], Interrupted[Any]] | None:
+        with Journal(self.directory) as journal:
+            run = journal.unfinished_run()
+            for kind in self.kinds:
+                if run is not None and (record := kind.read_record(run.plan)) is not None:
+                    return kind, Interrupted(run.id, run.title, record, journal.entries(run.id))
+        return None
 
     @property
     def needs_all_nodes(self) -> bool:
-        """False for an action, a change to fencing, a reboot and a failover test, during which a node may be down."""
-        readers = (interrupted_action, interrupted_fencing, interrupted_reboot, interrupted_test)
-        return all(read(self.directory) is None for read in readers)
+        return self._find() is None
 
     async def plan(self, *, undo: bool = False) -> RecoveryPlan:
         """Return how the interrupted rollout would be recovered. `undo` forces a rollback."""
         async with self.store.busy("planning the recovery"):
-            action = interrupted_action(self.directory)
-            if action is not None:
-                return await self.actions.plan_recovery(action, undo=undo)
-            reboot = interrupted_reboot(self.directory)
-            if reboot is not None:
-                return await self.reboots.plan_recovery(reboot, undo=undo)
-            fencing = interrupted_fencing(self.directory)
-            if fencing is not None:
-                return await self.fence_devices.plan_recovery(fencing, undo=undo)
-            test = interrupted_test(self.directory)
-            if test is not None:
-                return await self.failover.plan_recovery(test, undo=undo)
+            if found := self._find():
+                return await found[0].plan_recovery(found[1], undo=undo)
             return await recovery.plan_recovery(await self._open_shells(), self.directory, undo=undo)
 
     async def execute(self, approved: Approved[RecoveryPlan]) -> Outcome:
         """Run an approved recovery. Raises PlanChangedError if the plan is out of date."""
         async with self.store.busy("recovering the interrupted change"):
-            if approved.plan.everyday_action is not None:
-                return await self.actions.recover(approved, partial(self.plan, undo=approved.plan.undo))
-            if approved.plan.reboot is not None:
-                return await self.reboots.recover(approved, partial(self.plan, undo=approved.plan.undo))
-            if approved.plan.fencing is not None:
-                return await self.fence_devices.recover(approved, partial(self.plan, undo=approved.plan.undo))
-            if approved.plan.failover_steps:
-                return await self.failover.recover(approved)
+            if found := self._find():
+                return await found[0].recover(approved, partial(self.plan, undo=approved.plan.undo))
             outcome = await self.rollout.track("Recovery", self._recover(approved, await self._open_shells()))
             await self.rollout.refresh_after(outcome)
             return outcome

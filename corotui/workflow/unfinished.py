@@ -9,7 +9,8 @@ from corotui.directory.lock import boot_id
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import Ring
 from corotui.ring.unfinished import UnfinishedChange, with_change
-from corotui.rollout.execute.run import is_in_maintenance
+from corotui.rollout.change.conflicts import ANY_CHANGE, Intent, refuse_conflict
+from corotui.rollout.change.unfinished import summarize_run
 from corotui.rollout.history.journal import Journal, RunSubject, is_in_progress
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.qdevice.execute import is_device_change_in_progress
@@ -28,20 +29,10 @@ def with_unfinished(ring: Ring, directory: Directory) -> Ring:
     return replace(ring, change=change, findings=with_change(ring.findings, change))
 
 
-def refuse_unfinished(directory: Directory, *, is_repair: bool = False, is_cleanup: bool = False) -> Refusal | None:
-    """Refuse a plan during another change. Only `recover` may end the maintenance mode of such a change."""
+def refuse_unfinished(directory: Directory, intent: Intent = ANY_CHANGE) -> Refusal | None:
+    """Refuse a plan during another change."""
     change = find_unfinished(directory, None)
-    if change is None:
-        return None
-    finding = change.finding
-    if change.is_running:
-        return Refusal(finding.code, finding.what, next_step="Wait until it has finished.")
-    if (is_repair and change.allows_repairs) or (is_cleanup and change.allows_cleanup):
-        return None
-    next_step = "Run `corotui recover` first."
-    if change.holds_maintenance:
-        next_step = "Run `corotui recover`, which ends the maintenance mode of that change when that is safe."
-    return Refusal(finding.code, finding.what, next_step=next_step)
+    return None if change is None else refuse_conflict([change], intent)
 
 
 def _from_other_directory(directory: Directory, pacemaker: Pacemaker | None) -> UnfinishedChange | None:
@@ -63,16 +54,5 @@ def _from_journal(directory: Directory) -> UnfinishedChange | None:
                 continue
             is_running = is_alive(run, directory)
             if journal.run(run.id).is_unfinished:  # it may have ended just before the lock was checked
-                holds_maintenance = is_in_maintenance(journal.entries(run.id))
-                return UnfinishedChange(
-                    run.title,
-                    run.began,
-                    run.operator,
-                    is_running,
-                    holds_maintenance,
-                    run.allows_repairs,
-                    run.held_nodes,
-                    run.drained_nodes,
-                    run.allows_cleanup,
-                )
+                return summarize_run(run, journal.entries(run.id), is_running=is_running)
     return None

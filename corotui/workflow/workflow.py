@@ -206,10 +206,7 @@ class Workflow(StateStore):
             self.shells,
             self.local,
             self.rollout,
-            self.actions,
-            self.reboots,
-            self.fence_devices,
-            self.failover,
+            (self.actions, self.reboots, self.fence_devices, self.failover),
         )
 
     async def _examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:

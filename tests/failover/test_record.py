@@ -19,10 +19,11 @@ from corotui.failover.model import (
     FailoverCase,
     NodeBoots,
 )
-from corotui.failover.record import FailoverRecord, interrupted_test, past_results
+from corotui.failover.record import FailoverRecord, has_unfinished_test, past_results, read_failover
 from corotui.failover.recovery import plan_test_recovery
 from corotui.failover.result import describe_end
 from corotui.ring.expected import ExpectedRing
+from corotui.rollout.change.kind import Interrupted
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.execute.forget import plan_forget
 from corotui.rollout.history.journal import Journal, RunState
@@ -57,7 +58,7 @@ async def test_another_process_finds_the_interrupted_test_and_what_it_leaves(tmp
     directory = Directory(tmp_path)
     with Journal(directory) as journal:
         run_id = journal.begin("Failover test", OPEN.to_json())
-    test = interrupted_test(directory)
+        test = Interrupted(run_id, "Failover test", read_failover(journal.unfinished_run().plan))
     assert test.record == OPEN
     assert Workflow(directory, prompter=NonInteractive()).local.read_journal()["is_test_interrupted"]
     assert (await plan_test_recovery(test, None, Shells({}), undo=False)).impact.is_unknown
@@ -69,7 +70,7 @@ async def test_another_process_finds_the_interrupted_test_and_what_it_leaves(tmp
     assert [node for node, _ in (await plan_forget(Shells({}), directory)).left] == ["node1"]
     with Journal(directory) as journal:
         journal.end(run_id, RunState.DONE)
-    assert (interrupted_test(directory), past_results(directory)) == (None, [BEGUN, PASSED])
+    assert (has_unfinished_test(directory), past_results(directory)) == (False, [BEGUN, PASSED])
 
 
 @pytest.mark.parametrize(

@@ -14,13 +14,14 @@ from corotui.errors import RefusedError, UsageError, WorkError
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import DeviceView
 from corotui.ring.unfinished import with_change
+from corotui.rollout.change.conflicts import Intent
+from corotui.rollout.change.engine import raise_if_interrupted
 from corotui.rollout.cycle.health import HealthKind, HealthProblem, ring_problems
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.cycle.moves import unannounced_moves
 from corotui.rollout.cycle.run import DeviatedError
 from corotui.rollout.cycle.system import BootState, PackageChange
 from corotui.rollout.deviations import Deviation, DeviationKind
-from corotui.rollout.execute.transaction import raise_if_interrupted
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
@@ -121,12 +122,12 @@ def test_interrupted_reboot_allows_repairs_and_stays_unfinished_after_them(tmp_p
     with Journal(Directory(tmp_path)) as journal:
         reboot = journal.begin("Reboot", RECORD.to_json())
         journal.end(reboot, RunState.OPEN)
-        raise_if_interrupted(journal, is_repair=True, starts=["node1"])
+        raise_if_interrupted(journal, Intent(is_repair=True, starts=("node1",)))
         journal.end(journal.begin("Cleanup", {}), RunState.DONE)
         assert journal.unfinished_run().id == reboot
         for arguments in ({}, {"is_repair": True, "starts": ["node3"]}):
             with pytest.raises(RefusedError):
-                raise_if_interrupted(journal, **arguments)
+                raise_if_interrupted(journal, Intent(**arguments))
 
 
 def test_doctor_offers_recover_instead_of_bringing_back_a_half_patched_node(tmp_path: Path) -> None:
@@ -145,7 +146,7 @@ def test_interrupted_rollout_allows_no_repairs(tmp_path: Path) -> None:
     with Journal(Directory(tmp_path)) as journal:
         journal.end(journal.begin("Restart", {}), RunState.OPEN)
         with pytest.raises(RefusedError):
-            raise_if_interrupted(journal, is_repair=True)
+            raise_if_interrupted(journal, Intent(is_repair=True))
 
 
 @pytest.mark.parametrize(

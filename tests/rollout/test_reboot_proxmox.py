@@ -11,6 +11,7 @@ import pytest
 
 from corotui.errors import WorkError
 from corotui.ring.expected import ExpectedRing
+from corotui.rollout.change.kind import Interrupted
 from corotui.rollout.cycle import gates
 from corotui.rollout.cycle import run as cycle_run
 from corotui.rollout.cycle.model import NodeCycle
@@ -28,7 +29,7 @@ from corotui.rollout.reboot.plan_text import plan_sentences
 from corotui.rollout.reboot.proxmox_plan import GUESTS, HA, GuestPlan, plan_guests
 from corotui.rollout.reboot.proxmox_state import parse_running_guests
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, read_reboot
-from corotui.rollout.reboot.recovery import InterruptedReboot, plan_reboot_recovery
+from corotui.rollout.reboot.recovery import plan_reboot_recovery
 from corotui.rollout.reboot.result import describe_leftovers
 from corotui.rollout.reboot.run import RebootRun
 from corotui.ssh.fanout import StopRequest
@@ -344,7 +345,7 @@ async def recovery_of(
     snapshots = stacks.cluster(stopped=stopped)
     ring = stacks.ring_of(snapshots)
     situation = Situation(inputs_of(CONF, snapshots, ring=ring), ring)
-    reboot = InterruptedReboot(1, "Reboot", record)
+    reboot = Interrupted(1, "Reboot", record)
     return await plan_reboot_recovery(reboot, situation, proxmox.shells, ExpectedRing(NAMES), undo=undo)
 
 
@@ -377,4 +378,4 @@ async def test_recovery_lists_only_the_guests_that_have_not_left(moved: tuple[st
     recovery = await recovery_of(NodeProgress("node1", is_drained=True), moved=moved)
     text = " ".join(recovery.summary)
     assert tuple(name for name in ("vm:101", "ct:200") if name not in text) == moved
-    assert recovery.reboot.cycles[0].guests == ("ct:200", "vm:101")  # the run still waits for all of them
+    assert recovery.rest.cycles[0].guests == ("ct:200", "vm:101")  # the run still waits for all of them

@@ -9,11 +9,12 @@ import pytest
 
 from corotui.errors import WorkError
 from corotui.failover.model import CaseChoice, CasePlan, CaseResult, FailoverCase
-from corotui.failover.record import FailoverRecord, InterruptedTest
+from corotui.failover.record import FailoverRecord
 from corotui.failover.recovery import plan_test_recovery
 from corotui.pacemaker.resource import Resource
 from corotui.rollout.approval import required_flags
 from corotui.rollout.assumptions import Assumptions
+from corotui.rollout.change.kind import Interrupted
 from corotui.rollout.cycle import returning
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.node import service
@@ -22,7 +23,7 @@ from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot.record import NodeProgress
-from corotui.rollout.reboot.recovery import InterruptedReboot, plan_reboot_recovery
+from corotui.rollout.reboot.recovery import plan_reboot_recovery
 from corotui.stack.model import NodeStack, Stack, StackQuery
 from tests.support import stacks
 from tests.support.rollout.plan_builder import CONF, NAMES, inputs_of
@@ -47,10 +48,8 @@ async def recovery(kind: str, snapshots: dict[str, NodeSnapshot], unreachable: s
     if kind == "failover-test":
         result = CaseResult(CasePlan(CaseChoice(FailoverCase.FENCE), ("node1",), "node1"), 0, "", ())
         record = FailoverRecord("db", "", 0, CYCLES, EXPECTED, (), results=(result,), is_open=True)
-        return await plan_test_recovery(InterruptedTest(1, "Test", record), situation, shells, undo=False)
-    reboot = InterruptedReboot(
-        1, "Reboot", record_of(CYCLES[0], NodeProgress("node1", is_drained=True, is_stopped=True))
-    )
+        return await plan_test_recovery(Interrupted(1, "Test", record), situation, shells, undo=False)
+    reboot = Interrupted(1, "Reboot", record_of(CYCLES[0], NodeProgress("node1", is_drained=True, is_stopped=True)))
     return await plan_reboot_recovery(reboot, situation, shells, EXPECTED, undo=kind == "undo")
 
 

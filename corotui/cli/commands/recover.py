@@ -11,6 +11,7 @@ from corotui.cli.gate import PROCEED, Change, Gate, run_command
 from corotui.cli.output import Output
 from corotui.cli.plan_output import outage_lines
 from corotui.rollout.execute.forget import ForgetPlan
+from corotui.rollout.impact import NO_IMPACT
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
@@ -48,7 +49,7 @@ async def _prepare_recovery(workflow: Workflow, args: argparse.Namespace, out: O
         if args.dry_run:
             out.data("Nothing to recover.")
         return Change(plan, recovery.execute, "")
-    is_unplanned = plan.reboot is not None and plan.reboot.expected_ring is None  # refused before it had any step
+    is_unplanned = bool(plan.failed_checks) and plan.impact == NO_IMPACT  # refused before it had any step
     out.lines(outage_lines(out, plan.impact), plan.summary, () if is_unplanned else impact_lines(plan.impact))
     return Change(plan, recovery.execute, PROCEED, plan.inherited, needs_yes=False)
 

@@ -6,33 +6,25 @@ known to have run, because another operator may have changed the setting since.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
-from corotui.cluster.events import EventSink
-from corotui.directory.directory import Directory
-from corotui.pacemaker.moves import move_constraints
+from corotui.pacemaker.commands import removal_command
+from corotui.pacemaker.moves import MOVE_LIFETIME, MoveConstraint, move_constraints
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulate
-from corotui.rollout.actions.execute import run_to_end
 from corotui.rollout.actions.model import APPLIED, CHANGE, ActionPlan, ActionStep
 from corotui.rollout.actions.move import release_step
 from corotui.rollout.actions.planner import Forecast, forecast_action, forecast_steps, plan_with
-from corotui.rollout.actions.record import ActionRecord, read_record
+from corotui.rollout.actions.record import ActionRecord
 from corotui.rollout.actions.requests import MoveRequest
 from corotui.rollout.actions.target import interrupted_setback
-from corotui.rollout.approval import Approved, verify
-from corotui.rollout.execute.recovery_lock import lock_for_recovery
-from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.model import Outcome
+from corotui.rollout.change.kind import Interrupted
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.sample import Sample
-from corotui.rollout.status import RolloutStatus
-from corotui.ssh.fanout import Shells, StopRequest
+from corotui.ssh.fanout import Shells
 
 _PATIENCE = 30.0
 """Seconds for which the planning waits for the operations that the interrupted action has caused."""
@@ -40,30 +32,8 @@ _FINISH_INSTEAD = "To finish the interrupted action instead, run `corotui recove
 _CLOSE_INSTEAD = "To close the interrupted action without changing anything, run `corotui recover --forget`."
 
 
-@dataclass(frozen=True, slots=True)
-class InterruptedAction:
-    """An action that the journal shows as unfinished."""
-
-    run_id: int
-    title: str
-    record: ActionRecord
-    is_applied: bool
-    """True if its commands are known to have run."""
-
-
-def interrupted_action(directory: Directory) -> InterruptedAction | None:
-    """Return the unfinished change if it is an everyday action."""
-    with Journal(directory) as journal:
-        run = journal.unfinished_run()
-        record = None if run is None else read_record(run.plan)
-        if run is None or record is None:
-            return None
-        is_applied = any(entry.detail == APPLIED for entry in journal.entries(run.id))
-    return InterruptedAction(run.id, run.title, record, is_applied)
-
-
 async def plan_action_recovery(
-    action: InterruptedAction, situation: Situation, shells: Shells, *, undo: bool
+    action: Interrupted[ActionRecord], situation: Situation, shells: Shells, *, undo: bool
 ) -> RecoveryPlan:
     """Return the plan that finishes the action or, with `undo`, reverts it. Changes nothing."""
     forecaster = partial(forecast_recovery, action, undo)
@@ -80,11 +50,14 @@ async def plan_action_recovery(
         action.record.inherited,
         plan.fingerprint,
         tuple(replace(check, next_step=f"{check.next_step} {other}".lstrip()) for check in plan.failed_checks),
-        everyday_action=plan,
+        rest=plan,
+        sentences=(*plan.summary, *plan.warnings),
     )
 
 
-async def forecast_recovery(action: InterruptedAction, undo: bool, sample: Sample, run_scheduler: Simulate) -> Forecast:
+async def forecast_recovery(
+    action: Interrupted[ActionRecord], undo: bool, sample: Sample, run_scheduler: Simulate
+) -> Forecast:
     """Choose the steps that are left, and simulate them."""
     record = action.record
     if undo and record.inverse is None:
@@ -92,7 +65,8 @@ async def forecast_recovery(action: InterruptedAction, undo: bool, sample: Sampl
         return Forecast(ActionPlan(record.request, failed_checks=(refusal,)))
     if undo and record.inverse is not None:
         return await forecast_action(record.inverse, sample, run_scheduler)
-    if not record.moved_resource and not action.is_applied:
+    is_applied = any(entry.detail == APPLIED for entry in action.entries)
+    if not record.moved_resource and not is_applied:
         return await forecast_action(record.request, sample, run_scheduler)
     if setback := interrupted_setback(record.moved_resource, sample.state, sample.cib):
         return await forecast_steps(_plan_to_give_up(record, sample, setback), sample, run_scheduler)
@@ -132,32 +106,13 @@ def _plan_to_give_up(record: ActionRecord, sample: Sample, setback: str) -> Acti
     )
 
 
-async def recover_action(
-    approved: Approved[RecoveryPlan],
-    shells: Shells,
-    directory: Directory,
-    report: EventSink,
-    *,
-    plan_again: Callable[[], Awaitable[RecoveryPlan]],
-    stop: StopRequest,
-) -> Outcome:
-    """Run an approved recovery. Raises PlanChangedError if the plan is out of date."""
-    recovery = approved.plan
-    plan = recovery.everyday_action
-    assert plan is not None
-    success = RunState.UNDONE if recovery.undo else RunState.DONE
-    async with lock_for_recovery(recovery.run_id, directory, shells, shells.ok, report) as (journal, _):
-        await verify(approved, plan_again)
-        journal.resume(recovery.run_id)
-        if plan.steps:
-            steps = JournaledRun(shells, journal, recovery.run_id, report)
-            outcome = await run_to_end(plan, steps, stop, success, is_recovery=True)
-        else:
-            journal.end(recovery.run_id, success)
-            outcome = Outcome(RolloutStatus.DONE, plan.result)
-    if outcome.status is not RolloutStatus.DONE:
-        return outcome
-    if recovery.undo:
-        what = f"{recovery.title} was rolled back. {outcome.what}"
-        return replace(outcome, status=RolloutStatus.UNDONE, what=what, revert="")
-    return replace(outcome, what=f"{recovery.title} was recovered. {outcome.what}")
+def describe_abandoned(action: ActionRecord) -> str:
+    """Return a clause about what an abandoned action leaves in Pacemaker."""
+    if not action.moved_resource:
+        return "the action may or may not be in effect"
+    preference = MoveConstraint(action.moved_resource, "").name
+    ban = MoveConstraint(action.moved_resource, "", is_ban=True).name
+    return (
+        f"a constraint may be left, which loses its effect {MOVE_LIFETIME // 60} minutes after the move began; remove "
+        f"it with `{removal_command(preference)}`, and likewise {ban} if that exists"
+    )

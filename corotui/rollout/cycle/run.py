@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from corotui.cluster.events import ProgressState, Purpose, ignore_event
@@ -14,6 +14,7 @@ from corotui.cluster.phrasing import format_span
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
 from corotui.ring.model import Ring
 from corotui.ring.query import query_ring
+from corotui.rollout.change.engine import LockedChange
 from corotui.rollout.cycle.health import BUSY, UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
 from corotui.rollout.execute.deadline import ProgressDeadline
 from corotui.rollout.execute.run import JournaledRun
@@ -77,6 +78,11 @@ class CycleContext:
     access: NodeAccess
     lock: ClusterLock
     stop: StopRequest
+
+    @classmethod
+    def of(cls, change: LockedChange, steps: JournaledRun, access: NodeAccess) -> CycleContext:
+        """Return the context of a run that has begun or was resumed."""
+        return cls(steps, replace(access, shells=steps.shells), change.lock, change.site.stop)
 
 
 class CycleRun:

@@ -7,10 +7,9 @@ from dataclasses import dataclass, replace
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
-from corotui.pacemaker.commands import removal_command
-from corotui.pacemaker.moves import MOVE_LIFETIME, MoveConstraint
 from corotui.pacemaker.status import MAINTENANCE_OFF
-from corotui.rollout.actions.record import ActionRecord, read_record
+from corotui.rollout.actions.record import read_record
+from corotui.rollout.actions.recovery import describe_abandoned
 from corotui.rollout.approval import Approved, Fingerprint, raise_if_changed
 from corotui.rollout.execute.recovery import describe_files
 from corotui.rollout.execute.run import is_in_maintenance
@@ -123,7 +122,7 @@ async def _preview_run(shells: Shells, record: RunRecord, journal: Journal) -> F
         return ForgetPlan(record.title, record.leftovers, record.id)
     action = read_record(record.plan)
     if action is not None:
-        return ForgetPlan(record.title, (("Pacemaker", _describe_action(action)),), record.id)
+        return ForgetPlan(record.title, (("Pacemaker", describe_abandoned(action)),), record.id)
     reboot = read_reboot(record.plan)
     if reboot is not None:
         return ForgetPlan(record.title, describe_leftovers(reboot), record.id)
@@ -135,17 +134,6 @@ async def _preview_run(shells: Shells, record: RunRecord, journal: Journal) -> F
     if is_in_maintenance(journal.entries(record.id)):
         left.append(("Pacemaker", _MAINTENANCE_LEFT))
     return ForgetPlan(record.title, tuple(left), record.id, next_step=SEE_DIFFERENCES)
-
-
-def _describe_action(action: ActionRecord) -> str:
-    if not action.moved_resource:
-        return "the action may or may not be in effect"
-    preference = MoveConstraint(action.moved_resource, "").name
-    ban = MoveConstraint(action.moved_resource, "", is_ban=True).name
-    return (
-        f"a constraint may be left, which loses its effect {MOVE_LIFETIME // 60} minutes after the move began; remove "
-        f"it with `{removal_command(preference)}`, and likewise {ban} if that exists"
-    )
 
 
 async def _read_rollout_leftovers(shells: Shells, record: RunRecord, journal: Journal) -> list[tuple[str, str]]:

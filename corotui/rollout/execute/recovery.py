@@ -9,7 +9,9 @@ from corotui.cluster.events import EventSink, ProgressState, ignore_event
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, RefusedError
 from corotui.ring import query as ring_query
-from corotui.rollout.approval import Approved, raise_if_changed, verify
+from corotui.rollout.approval import Approved, raise_if_changed
+from corotui.rollout.change.engine import Ending, LockedChange, run_change
+from corotui.rollout.change.site import Site
 from corotui.rollout.directory_files import directory_digests
 from corotui.rollout.execute.daemons import (
     nodes_to_restore,
@@ -69,8 +71,7 @@ from corotui.rollout.plan.recovery import (
 from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.proxmox.completion import with_proxmox
 from corotui.rollout.status import RolloutStatus
-from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_nodes, run_to_safe_point
-from corotui.ssh.lock import lock_nodes
+from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_nodes
 
 
 async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = False) -> RecoveryPlan:
@@ -186,55 +187,61 @@ async def recover(
     errors are those of `transaction.apply`.
     """
     recovery = approved.plan
-    stop = stop or StopRequest()
-    with directory.lock("recovery", report) as held, Journal(directory) as journal:
-        record = journal.unfinished_run()
-        if record is None:
-            pending = describe_pending_changes(MemberRegistry(directory).pending_changes())
-            outcome = nothing_interrupted(directory)
-            return replace(outcome, next_step=f"{outcome.next_step} {pending}".strip())
-        current = (record.id, _recovery_action(journal, record, undo=recovery.undo))
-        raise_if_changed({"the journal": (recovery.run_id, recovery.action)}, {"the journal": current})
-        generations = GenerationStore(directory, journal)
-        shells = shells.for_nodes(rollout_nodes(journal))
-        async with lock_nodes(shells, held.holder, held.show_step) as lock:
-            await verify(approved, partial(plan_recovery, shells, directory, undo=recovery.undo))
-            plan = plan_from_json(record.plan, read_rolled_out(record, generations))
-            # The outage is left out, because the log also covers the time since the interruption.
-            impact = replace(recovery.impact, quorum=replace(recovery.impact.quorum, outage=None))
-            plan = replace(plan, impact=impact, expectation=recovery.expectation, assumed=recovery.assumed)
-            plan = replace(plan, current_conf=_previous_conf(plan, generations))  # for the quorum device
-            if recovery.impact.quorum.is_lost:
-                plan = replace(plan, keeps_quorum=False, may_lose_quorum=True)
-            supervisor = Supervisor(Supervised.of(plan), shells, report, stop)
-            run = RolloutRun(
-                shells=supervisor.shells,
-                supervisor=supervisor,
-                callbacks=callbacks,
-                journal=journal,
-                run_id=record.id,
-                report=report,
-                plan=plan,
-                generations=generations,
-                lock=lock,
-                stop=stop,
-                generation=int(record.plan["generation"]),
-                new_generation=bool(record.plan["new_generation"]),
-                file_id=str(record.plan.get("file_id", "")),
-                commit_began=recovery.action is not RecoveryAction.CLEAN_UP,
-            )
-            is_rollback = recovery.action is RecoveryAction.ROLL_BACK
-            if run.commit_began:
-                await _raise_if_modified(run, is_rollback=is_rollback)
-            journal.resume(record.id)
-            work = run_supervised(run, partial(_run_recovery, run, recovery))
-            outcome = await run_to_safe_point(with_proxmox(run, work), stop.request)
-            state = journal.run_state(record.id)
-            if state is RunState.UNDONE:
-                MemberRegistry(directory).cancel_pending_changes(record.id)
-            outcome = with_member_changes(outcome, run.plan)
-            links_out = record.plan.get(_LINKS_OUT.get(state, ""))
-            return with_links_out(outcome, links_out) if links_out else outcome
+    with Journal(directory) as journal:
+        names = rollout_nodes(journal)
+    if not names:
+        pending = describe_pending_changes(MemberRegistry(directory).pending_changes())
+        outcome = nothing_interrupted(directory)
+        return replace(outcome, next_step=f"{outcome.next_step} {pending}".strip())
+    site = Site(directory, shells.for_nodes(names), report, stop or StopRequest())
+    plan_again = partial(plan_recovery, site.shells, directory, undo=recovery.undo)
+    return await run_change(approved, plan_again, site, partial(_resume, recovery, callbacks), reason="recovery")
+
+
+async def _resume(recovery: RecoveryPlan, callbacks: Callbacks, change: LockedChange) -> Ending:
+    site = change.site
+    journal = change.journal
+    record = change.interrupted
+    assert record is not None
+    action = _recovery_action(journal, record, undo=recovery.undo)
+    raise_if_changed({"the journal": recovery.action}, {"the journal": action})
+    generations = GenerationStore(site.directory, journal)
+    plan = plan_from_json(record.plan, read_rolled_out(record, generations))
+    # The outage is left out, because the log also covers the time since the interruption.
+    impact = replace(recovery.impact, quorum=replace(recovery.impact.quorum, outage=None))
+    plan = replace(plan, impact=impact, expectation=recovery.expectation, assumed=recovery.assumed)
+    plan = replace(plan, current_conf=_previous_conf(plan, generations))  # for the quorum device
+    if recovery.impact.quorum.is_lost:
+        plan = replace(plan, keeps_quorum=False, may_lose_quorum=True)
+    supervisor = Supervisor(Supervised.of(plan), site.shells, site.report, site.stop)
+    run = RolloutRun(
+        shells=supervisor.shells,
+        supervisor=supervisor,
+        callbacks=callbacks,
+        journal=journal,
+        run_id=record.id,
+        report=site.report,
+        plan=plan,
+        generations=generations,
+        lock=change.lock,
+        stop=site.stop,
+        generation=int(record.plan["generation"]),
+        new_generation=bool(record.plan["new_generation"]),
+        file_id=str(record.plan.get("file_id", "")),
+        commit_began=recovery.action is not RecoveryAction.CLEAN_UP,
+    )
+    is_rollback = recovery.action is RecoveryAction.ROLL_BACK
+    if run.commit_began:
+        await _raise_if_modified(run, is_rollback=is_rollback)
+    await change.resume()
+    work = run_supervised(run, partial(_run_recovery, run, recovery))
+    outcome = await with_proxmox(run, work)
+    state = journal.run_state(record.id)
+    if state is RunState.UNDONE:
+        MemberRegistry(site.directory).cancel_pending_changes(record.id)
+    outcome = with_member_changes(outcome, run.plan)
+    links_out = record.plan.get(_LINKS_OUT.get(state, ""))
+    return Ending(with_links_out(outcome, links_out) if links_out else outcome)
 
 
 _LINKS_OUT = {RunState.DONE: "links_out", RunState.FAILED: "links_out", RunState.UNDONE: "links_back"}

@@ -16,7 +16,10 @@ from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, kno
 from corotui.messages.start_reasons import causal_lines
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
-from corotui.rollout.approval import Approved, all_overrides, verify
+from corotui.rollout.approval import Approved, all_overrides
+from corotui.rollout.change.conflicts import intent_of
+from corotui.rollout.change.engine import Ending, LockedChange, run_change
+from corotui.rollout.change.site import Site
 from corotui.rollout.directory_files import raise_if_directory_changed
 from corotui.rollout.execute.daemons import (
     confirm_ring,
@@ -91,9 +94,8 @@ from corotui.rollout.plan.report import revert_sentence
 from corotui.rollout.proxmox.completion import with_proxmox
 from corotui.rollout.proxmox.ha import pause_ha
 from corotui.rollout.status import RolloutStatus
-from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each, run_to_safe_point
+from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each
 from corotui.ssh.file_scripts import sha256_of
-from corotui.ssh.lock import lock_nodes
 
 RECOVER = "Run `corotui recover` to try again, or `corotui recover --undo` to roll back."
 """The advice that is shown when a rollout ends unfinished and needs recovery."""
@@ -391,98 +393,66 @@ async def apply(
     stop = stop or StopRequest()
     names = (*plan.names, *plan.members.leaving_names)
     shells = shells.for_nodes(names)
-    with directory.lock("rollout", report) as held, Journal(directory) as journal:
-        raise_if_blocked(journal, plan)
+
+    async def work(change: LockedChange) -> Ending:
         raise_if_directory_changed(directory, plan.directory_files)
+        on_verified()
         if plan.changes_nothing:
-            await verify(approved, plan_again)
-            on_verified()
-            return await _confirm_unchanged(plan, shells, report, stop)
-        async with lock_nodes(shells, held.holder, held.show_step) as lock:
-            await verify(approved, plan_again)
-            raise_if_directory_changed(directory, plan.directory_files)
-            on_verified()
-            generations = GenerationStore(directory, journal)
-            current = plan.current_conf
-            if current is not None and sha256_of(current) not in generations.digests():
-                generations.add(current, GenerationNote.AS_FOUND)
-            registry = MemberRegistry(directory)
+            return Ending(await _confirm_unchanged(plan, shells, report, stop))
+        journal = change.journal
+        generations = GenerationStore(directory, journal)
+        current = plan.current_conf
+        if current is not None and sha256_of(current) not in generations.digests():
+            generations.add(current, GenerationNote.AS_FOUND)
+        registry = MemberRegistry(directory)
 
-            async def roll_out(part: Plan, part_title: str) -> Outcome:
-                """Run one rollout. Most plans consist of one rollout, but a change of link settings needs two."""
-                # A plan with a title, such as a restart, has no new file, and the running file may already be stored.
-                kept = generations.digests().get(part.conf_sha256) if part.title else None
-                note = GenerationNote.LINKS_OUT if part.link_move else part_title
-                if kept:
-                    number = kept
-                    is_new = False
-                else:
-                    number, is_new = generations.add(part.conf, note)
-                # Ignore stop requests until the removed links have been added again.
-                part_stop = StopRequest() if part.links_back else stop
-                supervisor = Supervisor(Supervised.of(part), shells, report, part_stop)
-                run = RolloutRun(
-                    shells=supervisor.shells,
-                    supervisor=supervisor,
-                    callbacks=callbacks,
-                    journal=journal,
-                    report=report,
-                    plan=part,
-                    generations=generations,
-                    lock=lock,
-                    stop=part_stop,
-                    generation=number,
-                    new_generation=is_new,
-                    diagnose=diagnose,
-                    keep_failed=plan.options.keep_failed,
-                    overrides=all_overrides(plan).checks,
-                )
-                run.run_id = journal.begin(part_title, run.to_json())
-                registry.add_pending_changes(part.members.absent, run.run_id, number)
-                try:
-                    return await with_proxmox(run, run_supervised(run, partial(run_transaction, run)))
-                finally:
-                    if journal.run_state(run.run_id) is RunState.UNDONE:
-                        registry.cancel_pending_changes(run.run_id)
-
-            if plan.link_move is None:
-                work = roll_out(plan, plan.title or title or f"Rollout to {format_count(len(plan.nodes), 'node')}")
+        async def roll_out(part: Plan, part_title: str) -> Outcome:
+            """Run one rollout. Most plans consist of one rollout, but a change of link settings needs two."""
+            # A plan with a title, such as a restart, has no new file, and the running file may already be stored.
+            kept = generations.digests().get(part.conf_sha256) if part.title else None
+            note = GenerationNote.LINKS_OUT if part.link_move else part_title
+            if kept:
+                number = kept
+                is_new = False
             else:
-                work = move_links(plan, plan.link_move, roll_out, generations, journal, registry)
-            outcome = await run_to_safe_point(work, stop.request)
-            return _with_revert(with_member_changes(outcome, plan), plan)
+                number, is_new = generations.add(part.conf, note)
+            # Ignore stop requests until the removed links have been added again.
+            part_stop = StopRequest() if part.links_back else stop
+            supervisor = Supervisor(Supervised.of(part), shells, report, part_stop)
+            run = RolloutRun(
+                shells=supervisor.shells,
+                supervisor=supervisor,
+                callbacks=callbacks,
+                journal=journal,
+                report=report,
+                plan=part,
+                generations=generations,
+                lock=change.lock,
+                stop=part_stop,
+                generation=number,
+                new_generation=is_new,
+                diagnose=diagnose,
+                keep_failed=plan.options.keep_failed,
+                overrides=all_overrides(plan).checks,
+            )
+            await change.begin(part_title, run.to_json())
+            run.run_id = change.run_id
+            registry.add_pending_changes(part.members.absent, run.run_id, number)
+            try:
+                return await with_proxmox(run, run_supervised(run, partial(run_transaction, run)))
+            finally:
+                if journal.run_state(run.run_id) is RunState.UNDONE:
+                    registry.cancel_pending_changes(run.run_id)
 
+        if plan.link_move is None:
+            outcome = await roll_out(plan, plan.title or title or f"Rollout to {format_count(len(plan.nodes), 'node')}")
+        else:
+            outcome = await move_links(plan, plan.link_move, roll_out, generations, journal, registry)
+        return Ending(_with_revert(with_member_changes(outcome, plan), plan))
 
-def raise_if_interrupted(journal: Journal, *, is_repair: bool = False, starts: Sequence[str] = ()) -> None:
-    """Raise RefusedError if an earlier change has to be recovered first.
-
-    A repair is an everyday action, or a start of the nodes in `starts`. An interrupted reboot allows it.
-    """
-    interrupted = journal.unfinished_run()
-    if interrupted is None:
-        return
-    if is_repair and interrupted.allows_repairs:
-        held = [name for name in starts if name in interrupted.held_nodes]
-        if not held:
-            return
-        raise RefusedError(
-            f"The interrupted reboot keeps {format_list(held)} stopped, because the node may be patched in part.",
-            next_step="Run `corotui recover` to continue, or `corotui recover --undo` to bring the node back as it is. "
-            "If both are refused, run `corotui recover --forget` first.",
-        )
-    raise RefusedError(
-        f"An earlier rollout ({interrupted.title}) was interrupted.",
-        next_step="Run `corotui recover` to finish it or roll it back. If both fail, run `corotui recover --forget`.",
-    )
-
-
-def raise_if_blocked(journal: Journal, plan: Plan) -> None:
-    """Raise RefusedError if an earlier change has to be recovered before this plan can run."""
-    change = plan.service_change
-    if change is None or change.verb != "start":
-        raise_if_interrupted(journal)
-    else:
-        raise_if_interrupted(journal, is_repair=True, starts=change.nodes)
+    site = Site(directory, shells, report, stop)
+    nodes = () if plan.changes_nothing else None
+    return await run_change(approved, plan_again, site, work, reason="rollout", nodes=nodes, intent=intent_of(plan))
 
 
 def raise_if_not_installed(plan: Plan) -> None:

@@ -1,54 +1,59 @@
-"""Runs an approved change to fencing under the locks, and records it in the journal."""
+"""Runs an approved change to fencing, or its recovery."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
 from corotui.cluster.events import EventSink, ProgressState, StepChanged
-from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, WorkError
 from corotui.fencing.metadata import fetch_metadata
-from corotui.rollout.approval import Approved, verify
-from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.execute.transaction import raise_if_interrupted
+from corotui.rollout.approval import Approved
+from corotui.rollout.change.engine import Ending, LockedChange, run_change
+from corotui.rollout.change.kind import as_recovered
+from corotui.rollout.change.site import Site
 from corotui.rollout.fencing.model import INSTALL, FencingPlan
 from corotui.rollout.fencing.record import fencing_record_json
 from corotui.rollout.fencing.requests import InstallAgentRequest
 from corotui.rollout.fencing.run import FencingRun
-from corotui.rollout.history.journal import Journal
+from corotui.rollout.history.journal import RunState
 from corotui.rollout.model import Outcome
+from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.status import RolloutStatus
-from corotui.ssh.fanout import Shells, StopRequest, on_each, run_to_safe_point
-from corotui.ssh.lock import lock_nodes
+from corotui.ssh.fanout import Shells, on_each
 
 _INSTALL_LIMIT = 1800.0  # seconds; allows for a slow connection
 
 
 async def execute_fencing(
-    approved: Approved[FencingPlan],
-    shells: Shells,
-    directory: Directory,
-    report: EventSink,
-    *,
-    plan_again: Callable[[], Awaitable[FencingPlan]],
-    stop: StopRequest,
+    approved: Approved[FencingPlan], site: Site, plan_again: Callable[[], Awaitable[FencingPlan]]
 ) -> Outcome:
-    """Run an approved plan. Raises PlanChangedError if it is out of date, and LockedError if a lock is held."""
+    """Run an approved plan. Unreachable nodes are not locked."""
     plan = approved.plan
     if not plan.step_names:
         return Outcome(RolloutStatus.NOTHING, f"{plan.result} Nothing was changed.")
-    with directory.lock("fencing", report) as held, Journal(directory) as journal:
-        raise_if_interrupted(journal)
-        async with lock_nodes(shells.for_nodes(shells.ok), held.holder, held.show_step):
-            await verify(approved, plan_again)
-            if isinstance(plan.request, InstallAgentRequest):  # it can simply be repeated, so it needs no journal
-                return await run_to_safe_point(_install(plan, plan.request.agent, shells, report), stop.request)
-            run_id = journal.begin(plan.title, fencing_record_json(plan, held.holder.operator))
-            run = FencingRun(plan, JournaledRun(shells, journal, run_id, report), stop)
-            with journal.left_open_on_error(run_id):
-                outcome = await run_to_safe_point(run.run(), stop.request)
-            journal.end(run_id, run.ends_as)
-            return outcome
+
+    async def work(change: LockedChange) -> Ending:
+        if isinstance(plan.request, InstallAgentRequest):  # it can simply be repeated, so it needs no journal
+            return Ending(await _install(plan, plan.request.agent, site.shells, site.report))
+        steps = await change.begin(plan.title, fencing_record_json(plan, change.operator))
+        run = FencingRun(plan, steps, site.stop)
+        outcome = await run.run()
+        return Ending(outcome, run.ends_as)
+
+    return await run_change(approved, plan_again, site, work, reason="fencing", nodes=site.shells.ok)
+
+
+async def resume_fencing(recovery: RecoveryPlan, change: LockedChange) -> Ending:
+    """Run the steps that finish or roll back an interrupted change to fencing."""
+    assert isinstance(recovery.rest, FencingPlan)
+    run = FencingRun(recovery.rest, await change.resume(), change.site.stop)
+    outcome = await run.run()
+    state = run.ends_as
+    if state is RunState.UNDONE:  # the recovery did not begin, so the interrupted change is still there
+        state = RunState.OPEN
+    elif recovery.action is RecoveryAction.ROLL_BACK and state is not RunState.OPEN:
+        state = RunState.UNDONE
+    return Ending(as_recovered(outcome, recovery), state)
 
 
 async def _install(plan: FencingPlan, agent: str, shells: Shells, report: EventSink) -> Outcome:

@@ -9,7 +9,7 @@ from typing import Any
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.pacemaker.fence_edit import FenceEdit
 from corotui.rollout.fencing.model import FencingPlan
-from corotui.rollout.fencing.requests import AddDevicesRequest
+from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, RemoveDevicesRequest
 
 _KEY = "fencing"
 
@@ -23,6 +23,13 @@ class FencingRecord:
     edits: tuple[FenceEdit, ...] = ()
     inverse: FenceEdit | None = None
     result: str = ""
+
+    @property
+    def request(self) -> FencingRequest:
+        """The request, without its parameters."""
+        if self.agent:
+            return AddDevicesRequest(self.agent)
+        return RemoveDevicesRequest(tuple(name for edit in self.edits for name in edit.removes))
 
 
 def fencing_record_json(plan: FencingPlan, operator: str) -> dict[str, object]:

@@ -185,11 +185,15 @@ class Journal:
         try:
             yield
         except BaseException:
-            # A run that stays RUNNING counts as interrupted too, so a failure here must not hide the first error.
-            with suppress(LocalWriteError):
-                if self.run_state(run_id) is RunState.RUNNING:
-                    self.end(run_id, RunState.OPEN)
+            self.leave_open(run_id)
             raise
+
+    def leave_open(self, run_id: int) -> None:
+        """Mark the run as OPEN after an error, unless its end is recorded."""
+        # A run that stays RUNNING counts as interrupted too, so a failure here must not hide the first error.
+        with suppress(LocalWriteError):
+            if self.run_state(run_id) is RunState.RUNNING:
+                self.end(run_id, RunState.OPEN)
 
     def forget(self, run_id: int, operator: str, why: str, left: Iterable[tuple[str, str]] = ()) -> None:
         """Abandon a run without finishing it or rolling it back, and record the operator and the reason.

@@ -11,11 +11,9 @@ from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.ring.model import Ring
 from corotui.ring.quorum import forecast_stop, loses_majority
-from corotui.rollout.actions.model import ActionPlan
-from corotui.rollout.approval import Fingerprint, gate_json
+from corotui.rollout.approval import ChangePlan, Fingerprint, gate_json
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.expectation import Expectation
-from corotui.rollout.fencing.model import FencingPlan
 from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import ABSENT, STARTS, STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node.snapshot import NodeSnapshot
@@ -24,7 +22,6 @@ from corotui.rollout.plan.device import has_device
 from corotui.rollout.plan.forecast import quorum_during_stops, stop_groups
 from corotui.rollout.plan.resets import ChangeContext, with_resets
 from corotui.rollout.plan.resource_impacts import resource_impacts
-from corotui.rollout.reboot.model import RebootPlan
 from corotui.rollout.requests import StartOrder
 from corotui.ssh.file_scripts import PREVIOUS_SUFFIX
 from corotui.stack.consequences import IMPACT_UNKNOWN
@@ -79,14 +76,10 @@ class RecoveryPlan:
     """The nodes that the rollback restarts, whether or not the change has restarted them."""
     assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
     """The state that the cluster is compared with during the recovery."""
-    everyday_action: ActionPlan | None = None
-    """The steps that finish or revert an everyday action, or None for any other change."""
-    reboot: RebootPlan | None = None
-    """The rest of a rolling reboot, or None for any other change."""
-    fencing: FencingPlan | None = None
-    """The steps that finish or roll back a change to fencing, or None for any other change."""
-    failover_steps: tuple[str, ...] = ()
-    """The sentences that describe how a failover test is ended; empty for any other change."""
+    rest: ChangePlan | None = None
+    """The plan of the change's own kind that the recovery runs, if that kind has one."""
+    sentences: tuple[str, ...] = ()
+    """What the recovery will do. Empty for a rollout, whose summary follows from the other fields."""
 
     @property
     def fingerprint(self) -> Fingerprint:
@@ -99,10 +92,8 @@ class RecoveryPlan:
         """Sentences that describe the recovery plan to the operator."""
         if self.action is RecoveryAction.NONE:
             return ()
-        if self.failover_steps:
-            return (f"{self.title} was interrupted.", *self.failover_steps)
-        if (steps := self.everyday_action or self.reboot or self.fencing) is not None:
-            return (f"{self.title} was interrupted.", *steps.summary, *steps.warnings)
+        if self.sentences or self.rest is not None:
+            return (f"{self.title} was interrupted.", *self.sentences)
         sentence = f"{self.title} was interrupted. {_SUMMARY[self.action]}"
         if self.failed_resources:
             halt = (

@@ -1,4 +1,4 @@
-"""Runs an approved reboot under the locks, one node at a time, and records it in the journal."""
+"""Runs an approved reboot or its recovery, one node at a time."""
 
 from __future__ import annotations
 
@@ -7,71 +7,80 @@ import secrets
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 from corotui.cluster.events import EventSink, Note
 from corotui.cluster.phrasing import format_datetime, format_list
-from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
 from corotui.errors import CorotuiError, RefusedError
-from corotui.rollout.approval import Approved, all_overrides, verify
+from corotui.rollout.approval import Approved, all_overrides
+from corotui.rollout.change.engine import Ending, LockedChange, run_change
+from corotui.rollout.change.site import Site
 from corotui.rollout.cycle import gates
 from corotui.rollout.cycle.health import DEGRADED, HealthKind, ring_problems
 from corotui.rollout.cycle.run import CycleContext, NodeAccess, SurpriseError
 from corotui.rollout.deviations import DeviationKind
-from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.execute.transaction import raise_if_interrupted
 from corotui.rollout.execute.waits import HaltedError
-from corotui.rollout.history.journal import Journal, RunState
+from corotui.rollout.history.journal import RunRecord, RunState
 from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Override
+from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.reboot.checks import pass_check
 from corotui.rollout.reboot.cycle import NodeReboot
 from corotui.rollout.reboot.model import RebootPlan, RebootStep
-from corotui.rollout.reboot.record import RebootRecord
+from corotui.rollout.reboot.record import RebootRecord, read_reboot
 from corotui.rollout.reboot.report import write_reboot_report
 from corotui.rollout.reboot.result import RebootEnd, describe_causes, describe_end
 from corotui.rollout.reboot.run import RebootRun
 from corotui.rollout.status import RolloutStatus
-from corotui.ssh.fanout import StopRequest, run_to_safe_point
-from corotui.ssh.lock import lock_nodes
 from corotui.stack.consequences import IMPACT_UNKNOWN
 
 _LAST_QUERY_LIMIT = 15.0
 
 
-@dataclass(frozen=True, slots=True)
-class RebootContext:
-    """Where a reboot runs, and how it reports and stops."""
-
-    directory: Directory
-    access: NodeAccess
-    report: EventSink
-    stop: StopRequest
-
-
 async def execute_reboot(
-    approved: Approved[RebootPlan], context: RebootContext, plan_again: Callable[[], Awaitable[RebootPlan]]
+    approved: Approved[RebootPlan], site: Site, access: NodeAccess, plan_again: Callable[[], Awaitable[RebootPlan]]
 ) -> Outcome:
-    """Run an approved plan.
-
-    Raises PlanChangedError if the plan is out of date, LockedError if another corotui holds a lock, and RefusedError if
-    the first check fails.
-    """
+    """Run an approved plan. Raises RefusedError if the first check fails."""
     plan = approved.plan
-    directory = context.directory
+    cluster = site.directory.read_cluster().name
     if not plan.cycles:
-        record = _new_record(plan, directory.read_cluster().name, "")
-        return _with_report(Outcome(RolloutStatus.NOTHING, "No node needs a reboot."), record, context.report)
-    with directory.lock("reboot", context.report) as held, Journal(directory) as journal:
-        raise_if_interrupted(journal)
-        async with lock_nodes(context.access.shells, held.holder, held.show_step) as lock:
-            await verify(approved, plan_again)
-            record = _new_record(plan, directory.read_cluster().name, held.holder.operator)
-            run_id = journal.begin(plan.title, record.to_json())
-            steps = JournaledRun(context.access.shells, journal, run_id, context.report)
-            return await run_to_end(RebootRun(plan, record, CycleContext(steps, context.access, lock, context.stop)))
+        record = _new_record(plan, cluster, "")
+        return _with_report(Outcome(RolloutStatus.NOTHING, "No node needs a reboot."), record, site.report)
+
+    async def work(change: LockedChange) -> Ending:
+        record = _new_record(plan, cluster, change.operator)
+        steps = await change.begin(plan.title, record.to_json())
+        return await _run(RebootRun(plan, record, CycleContext.of(change, steps, access)))
+
+    return await run_change(approved, plan_again, site, work, reason="reboot")
+
+
+async def resume_reboot(recovery: RecoveryPlan, access: NodeAccess, change: LockedChange) -> Ending:
+    """Continue or end an interrupted reboot."""
+    plan = recovery.rest
+    assert isinstance(plan, RebootPlan)
+    assert change.interrupted is not None
+    record = _resumed(change.interrupted, plan)
+    run = RebootRun(plan, record, CycleContext.of(change, await change.resume(), access))
+    run.save()
+    return await _run(run, is_undo=recovery.undo)
+
+
+def _resumed(run: RunRecord, plan: RebootPlan) -> RebootRecord:
+    """Return the record with the plan of a recovery. It keeps the other nodes, but not their interruptions."""
+    record = read_reboot(run.plan)
+    assert record is not None
+    if plan.returned:
+        record = record.with_returned(plan.returned)
+    others = [cycle for cycle in record.cycles if cycle.node not in (*plan.names, *plan.skipped)]
+    cycles = (*plan.cycles, *(replace(cycle, leaving=(), returning=()) for cycle in others))
+    record = replace(with_plan(record, plan), cycles=cycles)
+    if run.state is RunState.OPEN:  # the process has recorded why it ended
+        return record
+    stop = f"{format_datetime(time.time())}: `corotui recover` continued after corotui had ended unexpectedly."
+    return replace(record, stops=(*record.stops, stop))
 
 
 def _new_record(plan: RebootPlan, cluster: str, operator: str) -> RebootRecord:
@@ -95,25 +104,23 @@ def with_plan(record: RebootRecord, plan: RebootPlan) -> RebootRecord:
     )
 
 
-async def run_to_end(run: RebootRun, *, is_undo: bool = False) -> Outcome:
+async def _run(run: RebootRun, *, is_undo: bool = False) -> Ending:
     """Run the remaining nodes, or with `is_undo` only bring the current node back. The run stays open after a stop."""
-    journal = run.steps.journal
-    with journal.left_open_on_error(run.steps.run_id):
-        end = await run_to_safe_point(_supervised(run, is_undo), run.stop.request)
-        if end.errors:
-            stop = f"{format_datetime(time.time())}: {' '.join(describe_causes(end))}"
-            run.record = replace(run.record, stops=(*run.record.stops, stop))
-        run.save()
+    end = await _supervised(run, is_undo)
+    causes = " ".join(describe_causes(end)) if end.errors else ""
+    if end.errors:
+        run.record = replace(run.record, stops=(*run.record.stops, f"{format_datetime(time.time())}: {causes}"))
+    run.save()
     outcome = describe_end(end)
     if end.errors and not run.record.has_begun:
-        journal.end(run.steps.run_id, RunState.UNDONE)
+        state = RunState.UNDONE
         if outcome.status is RolloutStatus.FAILED and not is_undo:
-            raise RefusedError(" ".join(describe_causes(end)), next_step=outcome.next_step, codes=("check-failed",))
+            return Ending(RefusedError(causes, next_step=outcome.next_step, codes=("check-failed",)), state)
     elif end.errors:
-        journal.end(run.steps.run_id, RunState.OPEN)
+        state = RunState.OPEN
     else:
-        journal.end(run.steps.run_id, RunState.UNDONE if is_undo else RunState.DONE)
-    return _with_report(outcome, run.record, run.steps.report)
+        state = RunState.UNDONE if is_undo else RunState.DONE
+    return Ending(_with_report(outcome, run.record, run.steps.report), state)
 
 
 async def _supervised(run: RebootRun, is_undo: bool) -> RebootEnd:

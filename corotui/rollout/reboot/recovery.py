@@ -6,25 +6,19 @@ how that node's resources will come back. Otherwise the remaining nodes are plan
 
 from __future__ import annotations
 
-import time
-from collections.abc import Awaitable, Callable, Iterator
-from dataclasses import dataclass, replace
+from collections.abc import Iterator
+from dataclasses import replace
 
-from corotui.cluster.phrasing import format_datetime, format_list
-from corotui.directory.directory import Directory
+from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError
 from corotui.pacemaker.scenario import Scenario
 from corotui.ring.expected import ExpectedRing
-from corotui.rollout.approval import Approved, verify
+from corotui.rollout.change.kind import Interrupted
 from corotui.rollout.cycle.health import HealthKind, HealthProblem, pacemaker_problems, ring_problems
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.moves import moves_of, unannounced_moves
-from corotui.rollout.cycle.run import CycleContext
 from corotui.rollout.cycle.system import read_boot_state
-from corotui.rollout.execute.recovery_lock import lock_for_recovery
-from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.settling import observe_first
-from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.impact import (
     Impact,
     QuorumEffect,
@@ -34,7 +28,6 @@ from corotui.rollout.impact import (
     ServiceImpact,
     worst_impacts,
 )
-from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Override, Overrides, Refusal
 from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
@@ -42,14 +35,12 @@ from corotui.rollout.plan.rejoin import predict_rejoin
 from corotui.rollout.plan.resets import stack_of, with_resets
 from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.reboot.execute import RebootContext, run_to_end, with_plan
 from corotui.rollout.reboot.model import RebootPlan
 from corotui.rollout.reboot.plan_text import describe_guest_moves, describe_moves, plan_sentences, quoted_command
 from corotui.rollout.reboot.planner import plan_reboot
 from corotui.rollout.reboot.proxmox_state import read_ha
-from corotui.rollout.reboot.record import NodeProgress, RebootRecord, read_reboot
+from corotui.rollout.reboot.record import NodeProgress, RebootRecord
 from corotui.rollout.reboot.refusals import NO_SUCCESSOR, refuse_impact, refuse_problems
-from corotui.rollout.reboot.run import RebootRun
 from corotui.ssh.fanout import Shells
 from corotui.stack.consequences import ResetReason
 
@@ -60,29 +51,8 @@ _AVOID_FENCING = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class InterruptedReboot:
-    """A reboot that the journal shows as unfinished."""
-
-    run_id: int
-    title: str
-    record: RebootRecord
-    was_killed: bool = False
-    """True if the process ended without recording why."""
-
-
-def interrupted_reboot(directory: Directory) -> InterruptedReboot | None:
-    """Return the unfinished change if it is a reboot."""
-    with Journal(directory) as journal:
-        run = journal.unfinished_run()
-    record = None if run is None else read_reboot(run.plan)
-    if run is None or record is None:
-        return None
-    return InterruptedReboot(run.id, run.title, record, run.state is RunState.RUNNING)
-
-
 async def plan_reboot_recovery(
-    reboot: InterruptedReboot, situation: Situation, shells: Shells, expected: ExpectedRing, *, undo: bool
+    reboot: Interrupted[RebootRecord], situation: Situation, shells: Shells, expected: ExpectedRing, *, undo: bool
 ) -> RecoveryPlan:
     """Return the plan that continues the reboot or, with `undo`, brings its node back and ends it. Changes nothing."""
     record = reboot.record
@@ -107,7 +77,8 @@ async def plan_reboot_recovery(
         _inherited(record, plan),
         plan.fingerprint,
         tuple(replace(check, next_step=f"{check.next_step} {_END_INSTEAD}".lstrip()) for check in plan.failed_checks),
-        reboot=replace(plan, summary=(*done, *plan.summary), returned=returned),
+        rest=replace(plan, returned=returned),
+        sentences=(*done, *plan.summary, *plan.warnings),
     )
 
 
@@ -339,39 +310,3 @@ def _remaining_steps(
         yield "end its maintenance mode, so that HA moves its guests back"
     if cycle.returning:
         yield describe_moves(cycle.returning)
-
-
-async def recover_reboot(
-    approved: Approved[RecoveryPlan], context: RebootContext, plan_again: Callable[[], Awaitable[RecoveryPlan]]
-) -> Outcome:
-    """Run an approved recovery. Raises PlanChangedError if the plan is out of date."""
-    recovery = approved.plan
-    plan = recovery.reboot
-    assert plan is not None
-    directory = context.directory
-    access = context.access
-    locks = lock_for_recovery(recovery.run_id, directory, access.shells, plan.reachable, context.report)
-    async with locks as (journal, lock):
-        reboot = interrupted_reboot(directory)
-        assert reboot is not None
-        await verify(approved, plan_again)
-        journal.resume(recovery.run_id)
-        record = _resumed(reboot, plan)
-        steps = JournaledRun(access.shells, journal, recovery.run_id, context.report)
-        run = RebootRun(plan, record, CycleContext(steps, access, lock, context.stop))
-        run.save()
-        return await run_to_end(run, is_undo=recovery.undo)
-
-
-def _resumed(reboot: InterruptedReboot, plan: RebootPlan) -> RebootRecord:
-    """Return the record with the plan of a recovery. It keeps the other nodes, but not their interruptions."""
-    record = reboot.record
-    if plan.returned:
-        record = record.with_returned(plan.returned)
-    others = [cycle for cycle in record.cycles if cycle.node not in (*plan.names, *plan.skipped)]
-    cycles = (*plan.cycles, *(replace(cycle, leaving=(), returning=()) for cycle in others))
-    record = replace(with_plan(record, plan), cycles=cycles)
-    if not reboot.was_killed:
-        return record
-    stop = f"{format_datetime(time.time())}: `corotui recover` continued after corotui had ended unexpectedly."
-    return replace(record, stops=(*record.stops, stop))

@@ -1,0 +1,1 @@
+"""The lifecycle that all kinds of change share."""
