@@ -13,9 +13,9 @@ from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.placement import leading_resource
 from corotui.review.model import Caveat, Component, FailureOutcome, Fate, FencingMethod
 from corotui.review.text import describe_fate
+from corotui.ring.health import DEGRADED, UNKNOWN_STATE, describe_problems, pacemaker_problems, ring_problems
 from corotui.rollout.approval import refusals_of
 from corotui.rollout.cycle.access import refuse_access_paths
-from corotui.rollout.cycle.health import DEGRADED, UNKNOWN_STATE, describe_problems, pacemaker_problems, ring_problems
 from corotui.rollout.impact import ServiceEffect
 from corotui.rollout.overrides import Override, Overrides, Refusal
 
@@ -36,7 +36,7 @@ def refuse_cluster(inputs: FailoverInputs) -> Iterator[Refusal]:
     """Refuse a cluster that is not healthy. No flag overrides this, because a test needs all of its redundancy."""
     problems = ring_problems(inputs.evidence.ring, inputs.expected)
     if inputs.sample is not None:
-        problems += pacemaker_problems(inputs.sample.state, inputs.sample.cib.config)
+        problems += pacemaker_problems(inputs.sample.state)
     elif inputs.pacemaker_nodes or inputs.evidence.has_unread_resources:
         problems.append(UNKNOWN_STATE)
     if problems:

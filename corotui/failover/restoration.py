@@ -13,9 +13,9 @@ from corotui.failover.model import CasePlan
 from corotui.failover.observer import in_background
 from corotui.failover.power import PowerWatch
 from corotui.failover.record import FailoverRecord
+from corotui.ring.health import BUSY
 from corotui.rollout.assumptions import Assumptions, Instance
 from corotui.rollout.cycle import gates
-from corotui.rollout.cycle.health import BUSY
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.returning import ReturningNode
 from corotui.rollout.cycle.run import CycleContext, CycleRun

@@ -12,8 +12,8 @@ from corotui.failover.model import CasePlan, CaseProblem, CaseProblemKind, CaseT
 from corotui.pacemaker.cib_history import RecordedOperation
 from corotui.pacemaker.placement import leading_resource
 from corotui.pacemaker.status import Pacemaker
+from corotui.ring.health import BUSY, UNKNOWN_STATE
 from corotui.ring.model import Ring
-from corotui.rollout.cycle.health import BUSY, UNKNOWN_STATE
 from corotui.rollout.cycle.model import ServiceMove
 from corotui.rollout.cycle.system import BootState
 from corotui.rollout.deviation_text import describe_deviations

@@ -29,7 +29,7 @@ class _Fitness(Enum):
 
 
 def with_redundancy(state: Pacemaker, cib: Cib | None) -> Pacemaker:
-    """Return the state with `lacks_instance` and `lacks_successor` set."""
+    """Return the state with `lacks_instance`, `lacks_successor` and `unfit_on` set."""
     placement = _Placement(state, cib or Cib())
     resources = []
     for resource in state.resources:
@@ -38,9 +38,10 @@ def with_redundancy(state: Pacemaker, cib: Cib | None) -> Pacemaker:
             lacks_instance = placement.lacks_instance(resource)
             if resource.needs_promotion:
                 lacks_successor = cib is not None and placement.lacks_standby(resource)
+                marked = replace(resource, unfit_on=placement.unfit_standbys(resource))
             else:
                 lacks_successor = not resource.is_clone and placement.lacks_node(resource)
-            marked = replace(resource, lacks_instance=lacks_instance, lacks_successor=lacks_successor)
+            marked = replace(marked, lacks_instance=lacks_instance, lacks_successor=lacks_successor)
         resources.append(marked)
     return replace(state, resources=tuple(resources))
 
@@ -54,12 +55,6 @@ def promotable_standbys(state: Pacemaker, cib: Cib) -> dict[str, tuple[str, ...]
     """Return the nodes whose unpromoted instance could be promoted now, for each promotable resource."""
     placement = _Placement(state, cib)
     return {item.name: placement.promotable_standbys(item) for item in state.resources if item.needs_promotion}
-
-
-def unfit_standbys(state: Pacemaker, cib: Cib, resource: Resource) -> list[str]:
-    """Return the nodes whose unpromoted instance lacks the primary's data, according to its agent."""
-    placement = _Placement(state, cib)
-    return [node for node in resource.working if node not in resource.promoted and placement.is_unfit(resource, node)]
 
 
 class _Placement:
@@ -100,6 +95,11 @@ class _Placement:
         """Return the nodes whose unpromoted instance could be promoted."""
         standbys = [node for node in resource.working if node not in resource.promoted]
         return tuple(node for node in standbys if self.can_promote(resource, node))
+
+    def unfit_standbys(self, resource: Resource) -> tuple[str, ...]:
+        """Return the nodes whose unpromoted instance the agent rejects."""
+        standbys = [node for node in resource.working if node not in resource.promoted]
+        return tuple(node for node in standbys if self._is_unfit(resource, node))
 
     def _is_in_container(self, resource: Resource) -> bool:
         return not self._containers.isdisjoint(resource.nodes)
@@ -144,7 +144,7 @@ class _Placement:
             return self._may_have_other_score(resource)
         return fitness is _Fitness.PROMOTABLE
 
-    def is_unfit(self, resource: Resource, node: str) -> bool:
+    def _is_unfit(self, resource: Resource, node: str) -> bool:
         """True if the agent rejects the instance on this node. A ban is an operator's decision, and not a fault."""
         fitness = self._fitness(resource, node)
         if fitness is not _Fitness.UNSCORED:

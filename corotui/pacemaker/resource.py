@@ -77,6 +77,10 @@ class Resource:
     """True if a clone or bundle has fewer instances than its configuration allows."""
     lacks_successor: bool = False
     """True if no other node could take over the resource, or its promoted role, now."""
+    unfit_on: tuple[str, ...] = field(default=(), compare=False)
+    """The nodes whose unpromoted instance lacks the primary's data, according to its agent."""
+    is_monitored: bool = True
+    """False if the CIB has no enabled monitor action for the resource, or for its promoted instance."""
 
     @property
     def is_fence_device(self) -> bool:

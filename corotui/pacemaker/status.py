@@ -246,7 +246,7 @@ class Pacemaker:
         return {node.name: hosts[node.host_resource] for node in self.nodes if node.host_resource in hosts}
 
     @property
-    def is_healthy(self) -> bool:
+    def has_all_members(self) -> bool:
         """True if Pacemaker's state is known, the cluster has quorum and every member is online."""
         return self.standing is PacemakerStatus.KNOWN and self.quorate and all(node.online for node in self.members)
 
@@ -266,7 +266,7 @@ class Pacemaker:
         """
         has_remote_nodes = any(node.is_remote for node in self.nodes)
         has_dlm = any("controld" in resource.agent for resource in self.service_resources)
-        is_stable = self.is_healthy and not self.in_transition
+        is_stable = self.has_all_members and not self.in_transition
         return is_stable and not self.maintenance and not has_remote_nodes and not has_dlm
 
     @property

@@ -9,7 +9,7 @@ import pytest
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulation
-from corotui.rollout.cycle.health import HealthKind, HealthProblem, pacemaker_problems
+from corotui.ring.health import HealthKind, HealthProblem, pacemaker_problems
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.cycle.moves import move_warnings, refuse_unmanaged, simulate_cycles
 from corotui.rollout.cycle.scores import Probation, lasting_scores, unconfirmed_scores
@@ -56,7 +56,7 @@ def moves(cycles: tuple[NodeCycle, ...]) -> list[tuple[str, ServiceMove]]:
 
 
 async def problems(tools: Tools, text: str) -> list[HealthProblem]:
-    return pacemaker_problems((await tools.simulate(text)).before, CibCopy(text.encode()).config)
+    return pacemaker_problems((await tools.simulate(text)).before)
 
 
 async def test_primary_comes_last_and_switches_over_once(tools: Tools) -> None:

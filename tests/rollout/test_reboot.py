@@ -12,11 +12,11 @@ from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError, UsageError, WorkError
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.health import HealthKind, HealthProblem, ring_problems
 from corotui.ring.model import DeviceView
 from corotui.ring.unfinished import with_change
 from corotui.rollout.change.conflicts import Intent
 from corotui.rollout.change.engine import raise_if_interrupted
-from corotui.rollout.cycle.health import HealthKind, HealthProblem, ring_problems
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.cycle.moves import unannounced_moves
 from corotui.rollout.cycle.run import DeviatedError

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from corotui.errors import WorkError
-from corotui.rollout.cycle.health import BUSY, describe_problems
+from corotui.ring.health import BUSY, describe_problems
 from corotui.rollout.cycle.run import CycleRun
 from corotui.rollout.cycle.scores import Probation
 from corotui.rollout.execute.settling import IDLE_LIMIT

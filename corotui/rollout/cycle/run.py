@@ -12,10 +12,10 @@ from typing import TypeVar
 from corotui.cluster.events import ProgressState, Purpose, ignore_event
 from corotui.cluster.phrasing import format_span
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
+from corotui.ring.health import BUSY, UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
 from corotui.ring.model import Ring
 from corotui.ring.query import query_ring
 from corotui.rollout.change.engine import LockedChange
-from corotui.rollout.cycle.health import BUSY, UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
 from corotui.rollout.execute.deadline import ProgressDeadline
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.supervision import Supervised, Supervisor
@@ -216,7 +216,7 @@ class CycleRun:
         ring, sample = await asyncio.gather(self.query_ring(), self.query_services())
         problems = ring_problems(ring, self.expected_ring)
         if sample is not None:
-            problems += pacemaker_problems(sample.state, sample.cib.config)
+            problems += pacemaker_problems(sample.state)
         elif self.uses_pacemaker:
             problems.append(UNKNOWN_STATE)
         return [problem for problem in problems if problem not in self.tolerated]

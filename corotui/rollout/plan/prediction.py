@@ -141,7 +141,7 @@ class Predictor:
         state is incomplete. Maintenance mode then ends only if that causes no action.
         """
         status = stack_of(self.context.snapshots).status
-        if self.stages or self.source is None or status is None or not status.is_healthy:
+        if self.stages or self.source is None or status is None or not status.has_all_members:
             return Prediction()
         shell = shells.shell(self.source)
         with suppress(WorkError):

@@ -22,7 +22,7 @@ from corotui.pacemaker.commands import scenario_commands
 from corotui.pacemaker.graph import ActionKind
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
-from corotui.rollout.cycle.health import BUSY, UNKNOWN_STATE, HealthKind, describe_problems, pacemaker_problems
+from corotui.ring.health import BUSY, UNKNOWN_STATE, HealthKind, describe_problems, pacemaker_problems
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.cycle.moves import moves_of, unannounced_moves
 from corotui.rollout.cycle.run import SurpriseError
@@ -196,7 +196,7 @@ class StandbyDrain:
         if sample is None:
             obstacle = UNKNOWN_STATE.text
         else:
-            obstacle = self._describe_remaining(sample.state) or self._find_down(sample.state, sample.cib.config)
+            obstacle = self._describe_remaining(sample.state) or self._find_down(sample.state)
             obstacle = obstacle or await self._find_actions()
         if not obstacle:
             run.raise_if_disturbed()
@@ -222,11 +222,11 @@ class StandbyDrain:
             return f"{self._name} still runs {format_list(names, most=FEW_NAMES)}"
         return "" if self._is_in_standby(state) else f"{self._name} is not in standby"
 
-    def _find_down(self, state: Pacemaker, cib: Cib) -> str:
+    def _find_down(self, state: Pacemaker) -> str:
         """Return the services that are down, although the plan has a successor for them."""
         stopped = {move.service for move in self._cycle.leaving if not move.targets}
         down = []
-        for problem in pacemaker_problems(state, cib):
+        for problem in pacemaker_problems(state):
             is_down = problem.kind in (HealthKind.SERVICE_DOWN, HealthKind.UNKNOWN)
             if is_down and problem.subject not in stopped and problem not in self._run.record.tolerated:
                 down.append(problem)
@@ -268,7 +268,7 @@ class StandbyDrain:
         is_awaited = time.monotonic() - self._active_at < AGENT_LIMIT and not run.supervisor.is_disturbed
         state = present.simulation.before
         has_peer = any(node.online and node.name != self._name for node in state.nodes)
-        if is_awaited and has_peer and (down := self._find_down(state, present.cib.config)):
+        if is_awaited and has_peer and (down := self._find_down(state)):
             return down  # some agents choose the next primary only in a later monitor
         return self._find_harm(now)
 

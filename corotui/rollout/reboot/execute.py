@@ -14,11 +14,11 @@ from corotui.cluster.events import EventSink, Note
 from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.directory.files import LocalWriteError
 from corotui.errors import CorotuiError, RefusedError
+from corotui.ring.health import DEGRADED, HealthKind, ring_problems
 from corotui.rollout.approval import Approved, all_overrides
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
 from corotui.rollout.change.site import Site
 from corotui.rollout.cycle import gates
-from corotui.rollout.cycle.health import DEGRADED, HealthKind, ring_problems
 from corotui.rollout.cycle.run import CycleContext, NodeAccess, SurpriseError
 from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.waits import HaltedError

@@ -8,9 +8,9 @@ from enum import StrEnum
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.phrasing import FEW_NAMES, format_count, format_list
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.health import HealthProblem
 from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
-from corotui.rollout.cycle.health import HealthProblem
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import impact_lines

@@ -10,8 +10,8 @@ from corotui.directory.lock import boot_id
 from corotui.errors import WorkError
 from corotui.pacemaker.simulation import simulate
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.health import UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
 from corotui.rollout.cycle.access import AccessPath, read_access_path, refuse_access_paths
-from corotui.rollout.cycle.health import UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.moves import SimulatedCycles, move_warnings, refuse_unmanaged, simulate_cycles
 from corotui.rollout.cycle.system import needs_reboot, read_boot_state
@@ -71,7 +71,7 @@ async def plan_reboot(
     sample = None
     if predictor.source is not None:
         sample = await read_settled(shells, predictor.source)
-        problems += [UNKNOWN_STATE] if sample is None else pacemaker_problems(sample.state, sample.cib.config)
+        problems += [UNKNOWN_STATE] if sample is None else pacemaker_problems(sample.state)
     cycles = [_cycle(restart.node(name), restart, situation, sample) for name in names]
     facts = situation.inputs.facts
     guests = await plan_guests(cycles, [name for name in situation.inputs.names if is_proxmox(facts, name)], shells)

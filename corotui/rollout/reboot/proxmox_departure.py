@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from corotui.errors import WorkError
 from corotui.facts.pmxcfs import PmxcfsState
-from corotui.rollout.cycle.health import describe_problems
+from corotui.ring.health import describe_problems
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.returning import ReturningNode
 from corotui.rollout.cycle.run import SurpriseError

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from corotui.cluster.dataclass_json import decode, encode
-from corotui.rollout.cycle.health import HealthProblem
+from corotui.ring.health import HealthProblem
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.cycle.system import BootState, PackageChange
 from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, HELD_NODES

@@ -13,8 +13,8 @@ from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError
 from corotui.pacemaker.scenario import Scenario
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.health import HealthKind, HealthProblem, pacemaker_problems, ring_problems
 from corotui.rollout.change.kind import Interrupted
-from corotui.rollout.cycle.health import HealthKind, HealthProblem, pacemaker_problems, ring_problems
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.moves import moves_of, unannounced_moves
 from corotui.rollout.cycle.system import read_boot_state
@@ -191,7 +191,7 @@ def _new_outages(record: RebootRecord, situation: Situation) -> list[HealthProbl
         return []
     planned = {move.service for move in record.remaining[0].leaving if not move.targets}
     outages = []
-    for problem in pacemaker_problems(stack.status, stack.cib):
+    for problem in pacemaker_problems(stack.status):
         is_approved = problem.subject in planned or problem in record.tolerated
         if problem.kind is HealthKind.SERVICE_DOWN and not is_approved:
             outages.append(problem)

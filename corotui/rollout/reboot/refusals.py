@@ -8,8 +8,8 @@ from corotui.cluster.commands import ServiceManager, command
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.redaction import password_spans
 from corotui.facts.model import NodeFacts
+from corotui.ring.health import DEGRADED, HealthKind, HealthProblem, describe_problems
 from corotui.ring.model import Ring
-from corotui.rollout.cycle.health import DEGRADED, HealthKind, HealthProblem, describe_problems
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.impact import Impact
 from corotui.rollout.overrides import Override, Refusal

@@ -11,8 +11,8 @@ from corotui.cluster.phrasing import MAX_NAMES, format_clock, format_list
 from corotui.errors import NOTHING_CHANGED, CorotuiError
 from corotui.pacemaker.placement import describe_place
 from corotui.pacemaker.status import Pacemaker
+from corotui.ring.health import HealthProblem, describe_problems
 from corotui.ring.model import Ring
-from corotui.rollout.cycle.health import HealthProblem, describe_problems
 from corotui.rollout.cycle.run import DeviatedError
 from corotui.rollout.deviation_text import describe_deviations
 from corotui.rollout.deviations import Deviation, DeviationKind

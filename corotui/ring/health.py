@@ -10,8 +10,6 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from corotui.cluster.finding import Severity
-from corotui.pacemaker.cib import Cib
-from corotui.pacemaker.redundancy import unfit_standbys
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import Pacemaker
@@ -109,7 +107,7 @@ def _first_finding(ring: Ring) -> str:
     return findings[0].rstrip(".") if findings else "the nodes do not agree on the membership"
 
 
-def pacemaker_problems(state: Pacemaker, cib: Cib) -> list[HealthProblem]:
+def pacemaker_problems(state: Pacemaker) -> list[HealthProblem]:
     """Return the problems of Pacemaker's nodes and services. A failure that Pacemaker has recovered is not one."""
     problems = list(_node_problems(state))
     for service in state.services:
@@ -120,7 +118,7 @@ def pacemaker_problems(state: Pacemaker, cib: Cib) -> list[HealthProblem]:
             problems.append(HealthProblem(HealthKind.UNKNOWN, name, text=f"the state of {name} is unknown"))
         elif service.is_working:
             for resource in (*service.resources, *service.implicit):
-                problems += _instance_problems(resource, state, cib)
+                problems += _instance_problems(resource, state)
     return problems
 
 
@@ -139,7 +137,7 @@ def _node_problems(state: Pacemaker) -> Iterator[HealthProblem]:
             yield HealthProblem(HealthKind.NODE_STANDBY, node=node.name, text=f"{node.name} is in standby")
 
 
-def _instance_problems(resource: Resource, state: Pacemaker, cib: Cib) -> Iterator[HealthProblem]:
+def _instance_problems(resource: Resource, state: Pacemaker) -> Iterator[HealthProblem]:
     name = resource.name
     for node in dict.fromkeys((*resource.failed_on, *resource.blocked_on)):
         yield HealthProblem(HealthKind.INSTANCE_FAILED, name, node, f"{name} has failed on {node}")
@@ -151,7 +149,7 @@ def _instance_problems(resource: Resource, state: Pacemaker, cib: Cib) -> Iterat
                 yield HealthProblem(HealthKind.INSTANCE_MISSING, name, member.name, text)
     if not resource.needs_promotion:
         return
-    unfit = unfit_standbys(state, cib, resource)
+    unfit = resource.unfit_on
     for node in unfit:
         text = f"the standby of {name} on {node} is not fit for promotion"
         yield HealthProblem(HealthKind.STANDBY_UNFIT, name, node, text)
