@@ -17,13 +17,16 @@ from typing import Any, TypeVar, get_args, get_origin, get_type_hints
 
 _T = TypeVar("_T")
 
+NOT_STORED = {"is_stored": False}
+"""The metadata of a field that `encode` leaves out, and that `decode` never takes from a document."""
+
 
 def encode(value: object) -> Any:  # Any: JSON
     """Convert a dataclass, or the value of one of its fields, to a JSON value."""
     if value is None or isinstance(value, (bool, int, float)):
         return value
     if is_dataclass(value):
-        return {field.name: encode(getattr(value, field.name)) for field in fields(value)}
+        return {name: encode(getattr(value, name)) for name in _stored_names(value)}
     if isinstance(value, tuple):
         return [encode(item) for item in value]
     if isinstance(value, Mapping):
@@ -44,7 +47,14 @@ def decode(kind: type[_T], document: object) -> _T:
     return decoded
 
 
-_types_of_fields = cache(get_type_hints)
+def _stored_names(kind: Any) -> list[str]:  # Any: a dataclass or an instance of one
+    return [field.name for field in fields(kind) if field.metadata.get("is_stored", True)]
+
+
+@cache
+def _types_of_fields(kind: type) -> dict[str, Any]:  # Any: a type hint
+    hints = get_type_hints(kind)
+    return {name: hints[name] for name in _stored_names(kind)}
 
 
 def _decode(hint: Any, value: Any) -> Any:  # Any: a type hint and its JSON value

@@ -55,8 +55,10 @@ def parse_action(command: str, words: Sequence[str]) -> ActionRequest:
             return StandbyRequest(nodes, is_on=command == "standby")
         case "maintenance", (("on" | "off") as switch, *nodes):
             return MaintenanceRequest(tuple(nodes), is_on=switch == "on")
-        case "move", (service, *target) if len(target) <= 1:
-            return MoveRequest(service, *target)
+        case "move", (service,):
+            return MoveRequest(service)
+        case "move", (service, target):
+            return MoveRequest(service, target)
         case "cleanup", services if len(services) <= 1:
             return CleanupRequest(*services)
     raise UsageError(f"Use {USAGES[command]}.", changed="")
@@ -159,12 +161,21 @@ def _choose_target(console: Session, overview: Overview, row: GridRow | None) ->
     assert row is not None
     current = InstanceState.PROMOTED if row.kind is RowKind.PROMOTABLE else InstanceState.STARTED
     entries = [Entry("let Pacemaker choose", "", partial(start_action, console, MoveRequest(row.name)))]
+    targets = []
     for node in sorted(overview.nodes, key=lambda node: node.name not in (row.successors or ())):
         cell = row.cells.get(node.name)
         if node.condition is NodeCondition.ONLINE and (cell is None or cell.state is not current):
             move = partial(start_action, console, MoveRequest(row.name, node.name))
             entries.append(Entry(node.name, render_cell(cell).plain, move))
+            targets.append(node.name)
+    entries.append(Entry("with a probe", "measure the outage", partial(_open_move_form, console, row.name, targets)))
     console.open_dialog(PaletteDialog(entries, "a node", heading=f"Move {row.name} to"))
+
+
+def _open_move_form(console: Session, service: str, targets: Sequence[str]) -> None:
+    from corotui.console.dialogs.move_form import MoveForm  # imported late, because it loads the planner
+
+    console.open_dialog(MoveForm(partial(start_action, console), service, targets, console.move_draft))
 
 
 def _choose_maintenance(console: Session, node: OverviewNode | None) -> None:

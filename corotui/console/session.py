@@ -86,6 +86,7 @@ class Session:
         """The node name or `GridItem` whose details were opened last."""
         self.reboot_draft: dict[str, str] = {}
         """The fields of the reboot form when it was last closed."""
+        self.move_draft: dict[str, str] = {}
         self.failover_draft: dict[str, str] = {}
         """The same for the form of the failover test."""
         self.change_count = 0

@@ -23,7 +23,6 @@ from corotui.failover.model import (
 )
 from corotui.failover.observer import follow_boot, follow_power, follow_ring, follow_services, in_background
 from corotui.failover.power import PowerWatch
-from corotui.failover.probe import Prober, outage_seconds
 from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_fault_done, describe_outcome
@@ -34,12 +33,11 @@ from corotui.rollout.cycle.run import CycleRun
 from corotui.rollout.cycle.system import read_boot_state
 from corotui.rollout.execute.supervision import Supervised
 from corotui.rollout.execute.waits import HaltedError
+from corotui.rollout.probe import BASELINE_LIMIT, CLIENT_LIMIT, Prober, outage_seconds
+from corotui.rollout.report.model import reported_devices
 from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import attempts, on_each
 
-_BASELINE_LIMIT = 10.0
-_CLIENT_LIMIT = 60.0
-"""Seconds for which the probe may still fail after the services have recovered."""
 _AFTERMATH = 8.0
 """Seconds for which the nodes are still observed after a surprise in a fencing, to see which of them keep running."""
 _MAX_ERROR = 200  # characters
@@ -54,6 +52,7 @@ class CaseRun:
         self._case = plan.cases[0]
         self._configuration = plan.configuration
         self._prober = prober
+        self._operator = record.operator
         watched = Supervised(plan.assumed, record.expected_ring, (), reaction="", on_sample=self._see)
         self._run = CycleRun(
             test.context, watched, boot_timeout=record.boot_timeout, check_timeout=record.check_timeout
@@ -74,7 +73,9 @@ class CaseRun:
         await gates.wait_until_healthy(run)
         if self._prober is not None:
             self._prober.attempts.clear()
-            await run.until("the probe to succeed", _BASELINE_LIMIT, partial(self._find_client_obstacle, time.time()))
+            await run.until("the probe to succeed", BASELINE_LIMIT, partial(self._find_client_obstacle, time.time()))
+        if run.seen is not None:
+            self._test.update(devices=reported_devices(run.seen.cib))
         states = await on_each(run.expected_ring.nodes, lambda node: read_boot_state(run.shell(node)))
         states.raise_first()
         sample = run.supervisor.last
@@ -147,8 +148,10 @@ class CaseRun:
     async def _cause_fault(self) -> None:
         if self._case.case.resets_node:
             peers = [node for node in self._run.expected_ring.nodes if node != self._case.target]
-            await on_each(peers, lambda node: faults.announce(self._run.shell(node), self._case))
-        results = await on_each(self._case.nodes, lambda node: faults.cause_fault(self._run.shell(node), self._case))
+            await on_each(peers, lambda node: faults.announce(self._run.shell(node), self._case, self._operator))
+        results = await on_each(
+            self._case.nodes, lambda node: faults.cause_fault(self._run.shell(node), self._case, self._operator)
+        )
         results.raise_first()
 
     async def _request_fencing(self, watch: CaseWatch) -> None:
@@ -156,7 +159,7 @@ class CaseRun:
         peers = [node for node in self._run.supervisor.assumed.pacemaker_names if node != case.target]
         # If the connection is lost, Pacemaker's state shows what has happened.
         with suppress(CorotuiError):
-            result = await faults.request_fencing(self._run.shell(peers[0]), case)
+            result = await faults.request_fencing(self._run.shell(peers[0]), case, self._operator)
             if result.ok:
                 watch.see_fencing(time.time())
             elif result.exit_code is not None:
@@ -229,7 +232,7 @@ class CaseRun:
             async with run.step(CaseStep.VERIFY, "") as step:
                 await restoration.wait_until_healthy()
                 kind = CaseProblemKind.CLIENT_OUTAGE
-                await run.until("the probe to succeed", _CLIENT_LIMIT, partial(self._find_client_obstacle, time.time()))
+                await run.until("the probe to succeed", CLIENT_LIMIT, partial(self._find_client_obstacle, time.time()))
                 step.detail = "the cluster is healthy"
         except (HaltedError, LocalWriteError):
             raise

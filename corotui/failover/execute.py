@@ -12,11 +12,10 @@ from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.failover.case_run import CaseRun
 from corotui.failover.logged import add_log_evidence
 from corotui.failover.model import CaseChoice, FailoverPlan
-from corotui.failover.probe import Prober, name_probe
 from corotui.failover.record import FailoverRecord, read_failover
 from corotui.failover.recovery import restore_nodes
 from corotui.failover.refusals import find_excess
-from corotui.failover.report_file import with_report
+from corotui.failover.report import failover_report
 from corotui.failover.result import describe_end
 from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_fault, describe_result
@@ -29,6 +28,8 @@ from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import RunState
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.probe import Prober, describe_probe
+from corotui.rollout.report.file import deliver_report
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.shell import Shell
@@ -60,10 +61,12 @@ async def execute_failover(
             plan.expected_ring,
             plan.cases,
             plan.skipped,
-            probe="" if request.probe is None else name_probe(request.probe),
+            probe=describe_probe(request.probe),
             boot_timeout=request.boot_timeout,
             check_timeout=request.check_timeout,
             report_path=request.report_path,
+            ticket=request.ticket,
+            recovery_target=request.recovery_target,
             versions=(await on_nodes(site.shells, _read_versions)).ok,
         )
         steps = await change.begin(plan.title, record.to_json())
@@ -82,7 +85,7 @@ async def resume_test(
     record = read_failover(change.interrupted.plan)
     assert record is not None
     test = FailoverRun(record, CycleContext.of(change, await change.resume(), access), on_record)
-    test.update(stop="")
+    test.update(stop="", recovered_by=change.operator)
     ending = await _run(test, restore_nodes(test, recovery.impact))
     outcome = ending.result
     if test.record.stop or not isinstance(outcome, Outcome):
@@ -112,7 +115,9 @@ async def _run(test: FailoverRun, work: Awaitable[None]) -> Ending:
         test.update(stop=f"{place}{error.what.rstrip('.')}.")
     record = test.record
     outcome = describe_end(record, is_interrupted=isinstance(failure, HaltedError) or test.context.stop.requested)
-    outcome = with_report(outcome, record, test.context.steps.report)
+    outcome = deliver_report(
+        failover_report(record, outcome, time.time()), record.report_path, test.context.steps.report
+    )
     if record.is_open:
         return Ending(outcome, RunState.OPEN)
     if record.results:

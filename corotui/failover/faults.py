@@ -74,22 +74,22 @@ def firewall_rules(ports: BlockedPorts, seconds: int) -> str:
     return "\n".join((f"table inet {TABLE} {{", *sets, *chains, "}"))
 
 
-def _announcement(plan: CasePlan) -> str:
+def _announcement(plan: CasePlan, operator: str) -> str:
     """Return the command for the log line with which `corotui why` attributes an incident to the test."""
-    text = command(f"corotui failover test: {plan.case} on {plan.pacemaker_name or 'the cluster'}, user ")
-    return f'logger -t corotui {text}"${{SUDO_USER:-root}}"'
+    text = f"corotui failover test: {plan.case} on {plan.pacemaker_name or 'the cluster'}, user {operator}"
+    return command("logger", "-t", "corotui", text)
 
 
-async def announce(shell: Shell, plan: CasePlan) -> None:
+async def announce(shell: Shell, plan: CasePlan, operator: str) -> None:
     """Log the fault on a peer of the target, whose reset destroys its own last lines."""
-    await shell.run(_announcement(plan), privileged=True, timeout=5)
+    await shell.run(_announcement(plan, operator), privileged=True, timeout=5)
 
 
 def _standby(plan: CasePlan, change: str) -> str:
     return command("crm_attribute", f"--node={plan.pacemaker_name}", "--name=standby", "--lifetime=reboot", change)
 
 
-async def cause_fault(shell: Shell, plan: CasePlan) -> None:
+async def cause_fault(shell: Shell, plan: CasePlan, operator: str) -> None:
     """Cause the fault of any case except `fence` on one node. Raises WorkError, and the errors of `Shell.run`."""
     if plan.case is FailoverCase.SWITCHOVER:
         # In the middle of a switchover, the end of the standby would make Pacemaker switch back, which can fail.
@@ -101,7 +101,9 @@ async def cause_fault(shell: Shell, plan: CasePlan) -> None:
     else:
         undo = _DELETE_TABLE
         cause = f"{command('echo', firewall_rules(plan.ports, plan.lifetime))} | nft -f -"
-    _raise_failure(await _CAUSE.run(shell, str(plan.lifetime), undo, f"{_announcement(plan)}; {cause}"), "cause")
+    _raise_failure(
+        await _CAUSE.run(shell, str(plan.lifetime), undo, f"{_announcement(plan, operator)}; {cause}"), "cause"
+    )
 
 
 async def remove_fault(shell: Shell, plan: CasePlan) -> None:
@@ -130,9 +132,9 @@ async def force_reboot(shell: Shell) -> None:
         await shell.run("systemctl reboot --force", privileged=True, timeout=10)
 
 
-async def request_fencing(shell: Shell, plan: CasePlan) -> CommandResult:
+async def request_fencing(shell: Shell, plan: CasePlan, operator: str) -> CommandResult:
     """Let Pacemaker fence the target, and wait for its result. The fencing continues without corotui."""
     line = command(
         "stonith_admin", "--reboot", plan.pacemaker_name, "--timeout", str(plan.fencing_timeout), "--tag", "corotui"
     )
-    return await shell.run(f"{_announcement(plan)}; {line}", privileged=True, timeout=2.0 * plan.lifetime)
+    return await shell.run(f"{_announcement(plan, operator)}; {line}", privileged=True, timeout=2.0 * plan.lifetime)

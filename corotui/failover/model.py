@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from corotui.cluster.dataclass_json import encode
+from corotui.cluster.dataclass_json import NOT_STORED, encode
 from corotui.cluster.phrasing import format_list
 from corotui.review.model import PredictedFencing
 from corotui.ring.expected import ExpectedRing
@@ -16,6 +16,7 @@ from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.outages import MeasuredOutage
 from corotui.rollout.overrides import Refusal
+from corotui.rollout.requests import ClientProbe
 
 TITLE = "Failover test"
 
@@ -51,15 +52,6 @@ class CaseStep(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class ClientProbe:
-    """How this machine uses the service: with a TCP connection, or with a shell command."""
-
-    host: str = ""
-    port: int = 0
-    command: str = field(default="", repr=False)
-
-
-@dataclass(frozen=True, slots=True)
 class FailoverRequest:
     """A request for a failover test. Timeouts are in seconds."""
 
@@ -67,12 +59,14 @@ class FailoverRequest:
     """Empty selects all cases that apply to the cluster."""
     nodes: tuple[str, ...] = ()
     """Empty lets the planner choose."""
-    probe: ClientProbe | None = None
+    probe: ClientProbe | None = field(default=None, metadata=NOT_STORED)
     boot_timeout: float = 1200.0
     check_timeout: float = 600.0
     """How long the services may take to recover, and the cluster to become healthy."""
     report_path: str = ""
     """The absolute path of the report on this machine, or ""."""
+    ticket: str = ""
+    recovery_target: float | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,13 +13,14 @@ from corotui.failover.model import CasePlan, CaseResult, FailoverCase, SkippedCa
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, LEFTOVERS, Journal
+from corotui.rollout.report.model import ReportedDevice
 
 _KEY = "failover_test"
 
 
 @dataclass(frozen=True, slots=True)
 class FailoverRecord:
-    """A failover test in the journal. It has no probe command, because that may contain a password."""
+    """A failover test in the journal."""
 
     cluster: str
     operator: str
@@ -30,7 +31,7 @@ class FailoverRecord:
     """The cases that have not begun."""
     skipped: tuple[SkippedCase, ...] = ()
     probe: str = ""
-    """A description of the probe, or "" if there is none."""
+    """A description of the probe without secrets, or "" if there is none."""
     boot_timeout: float = 1200.0
     check_timeout: float = 600.0
     report_path: str = ""
@@ -41,6 +42,11 @@ class FailoverRecord:
     """Why the test has stopped before its next case, if no case has failed."""
     is_open: bool = False
     """True from just before the last result's fault until that fault is removed and all nodes are back."""
+    ticket: str = ""
+    recovery_target: float | None = None
+    devices: tuple[ReportedDevice, ...] = ()
+    recovered_by: str = ""
+    """The operator who has ended the test with `recover`."""
 
     @property
     def current(self) -> CaseResult | None:

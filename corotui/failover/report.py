@@ -2,79 +2,81 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 
-from corotui import __version__
-from corotui.cluster.phrasing import format_count, format_datetime, format_list
-from corotui.failover.model import CasePlan, CaseResult, CaseVerdict, FailoverCase, NodeBoots
+from corotui.cluster.dataclass_json import encode
+from corotui.cluster.phrasing import format_count, format_list
+from corotui.failover.model import TITLE, CasePlan, CaseResult, CaseVerdict, FailoverCase, NodeBoots, prediction_json
 from corotui.failover.record import FailoverRecord
 from corotui.failover.text import VERDICTS, describe_fault, describe_places
 from corotui.review.model import FencingMethod
 from corotui.rollout.cycle.model import ServiceMove
 from corotui.rollout.model import Outcome
+from corotui.rollout.report.model import (
+    ChangeReport,
+    RecoveryTime,
+    ReportBlock,
+    ReportHeading,
+    ReportLog,
+    ReportParagraph,
+    ReportTable,
+    outage_table,
+    recovery_times,
+    with_zone,
+)
 from corotui.rollout.status import RolloutStatus
 
 _NOT_SEEN = "not observed"
 _METHOD = (
-    "All seconds are counted from the fault. corotui polls the cluster, so they are upper bounds.",
+    "All seconds are counted from the fault. Those that corotui finds by polling can be a little too long.",
     "The log lines have the times of the nodes' own clocks, in the time zone of this report.",
     "Each case was predicted immediately before its fault. Predicted times leave out what a fence device needs.",
     "A fencing counts only if the target has a new boot ID, and the boot IDs of all other nodes are unchanged.",
     "A time is left out if it does not apply to the case, or was not observed.",
     "Data loss was not measured.",
 )
-_WITH_PROBE = "The client's outage is the total time for which the probe failed on the machine that ran corotui."
-_WITHOUT_PROBE = "No probe was given, so the outage was not measured from a client."
 
 
-@dataclass(frozen=True, slots=True)
-class ReportHeading:
-    text: str
-
-
-@dataclass(frozen=True, slots=True)
-class ReportParagraph:
-    text: str
-    is_bad: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class ReportTable:
-    head: tuple[str, ...]
-    """Empty for a list of labels and values."""
-    rows: Sequence[tuple[str, ...]]
-
-
-@dataclass(frozen=True, slots=True)
-class ReportLog:
-    lines: tuple[str, ...]
-
-
-ReportBlock = ReportHeading | ReportParagraph | ReportTable | ReportLog
-
-
-def report_title(record: FailoverRecord) -> str:
-    return f"Failover test of the cluster {record.cluster}"
-
-
-def report_blocks(record: FailoverRecord, outcome: Outcome, now: float) -> Iterator[ReportBlock]:
-    """Yield everything below the title. The text is neither escaped nor redacted yet."""
-    result = _overall_result(record, outcome)
-    yield ReportParagraph(outcome.what, is_bad=result != "passed")
+def failover_report(record: FailoverRecord, outcome: Outcome, now: float) -> ChangeReport:
     digests = dict.fromkeys(item.configuration or "unknown" for item in record.results)
-    facts = [
-        ("Result", result),
-        ("Cluster", record.cluster),
-        ("Operator", record.operator),
-        ("Began", _with_zone(record.began)),
-        ("Ended", _with_zone(now)),
-        ("Probe", record.probe or "none"),
-        ("Configuration digest", ", then ".join(digests)),
-        ("corotui", __version__),
-    ]
-    yield ReportTable((), [(label, value) for label, value in facts if value])
+    return ChangeReport(
+        kind=TITLE,
+        cluster=record.cluster,
+        operator=record.operator,
+        began=record.began,
+        ended=now,
+        outcome=outcome,
+        result=_overall_result(record, outcome),
+        ticket=record.ticket,
+        probe=record.probe,
+        recovery_target=record.recovery_target,
+        recoveries=list(_recoveries(record)),
+        devices=record.devices,
+        facts=[("Ended by", record.recovered_by), ("Configuration digest", ", then ".join(digests))],
+        sections=list(_sections(record)),
+        details={
+            "cases": [result.to_json() for result in record.results],
+            "not_run": [prediction_json(plan) for plan in record.remaining],
+            "skipped": encode(record.skipped),
+            "versions": encode(record.versions),
+            "recovered_by": record.recovered_by or None,
+        },
+        method=_METHOD,
+    )
+
+
+def _recoveries(record: FailoverRecord) -> Iterator[RecoveryTime]:
+    for result in record.results:
+        seconds = max(result.times.recovery or 0.0, result.client_outage or 0.0)
+        yield RecoveryTime(seconds, seconds) if result.verdict.has_passed else RecoveryTime(seconds)
+        yield from recovery_times(result.outages)
+    if record.remaining:
+        yield RecoveryTime()
+
+
+def _sections(record: FailoverRecord) -> Iterator[ReportBlock]:
+    if record.probe and record.recovered_by:
+        yield ReportParagraph("The probe did not cover the time after the test was interrupted.", is_bad=True)
     if record.results:
         yield ReportHeading("Summary")
         head = ("Case", "Result", "Detection", "Fencing", "Recovery", "Rejoin", "Client's outage")
@@ -88,8 +90,6 @@ def report_blocks(record: FailoverRecord, outcome: Outcome, now: float) -> Itera
     for number, item in enumerate(record.results, 1):
         yield from _case_blocks(number, item)
     yield from _version_blocks(record)
-    yield ReportHeading("Method")
-    yield from map(ReportParagraph, (*_METHOD, _WITH_PROBE if record.probe else _WITHOUT_PROBE))
 
 
 def _overall_result(record: FailoverRecord, outcome: Outcome) -> str:
@@ -105,10 +105,6 @@ def _unselected(record: FailoverRecord) -> list[FailoverCase]:
     return [case for case in FailoverCase if case not in known]
 
 
-def _with_zone(at: float) -> str:
-    return f"{format_datetime(at)} {time.strftime('%Z', time.localtime(at))}"
-
-
 def _seconds(value: float | None, missing: str = "") -> str:
     return missing if value is None else f"{value:.1f} s"
 
@@ -121,13 +117,15 @@ def _summary_row(number: int, result: CaseResult) -> tuple[str, ...]:
 
 def _case_blocks(number: int, result: CaseResult) -> Iterator[ReportBlock]:
     yield ReportHeading(f"Case {number}: {result.plan.title}")
-    fault = f"Result: {VERDICTS[result.verdict]}. Fault at {_with_zone(result.began)}: {describe_fault(result.plan)}."
+    fault = f"Result: {VERDICTS[result.verdict]}. Fault at {with_zone(result.began)}: {describe_fault(result.plan)}."
     yield ReportParagraph(fault)
     for problem in result.problems:
         yield ReportParagraph(problem.sentence, is_bad=True)
     if result.verdict is CaseVerdict.INTERRUPTED:
         yield ReportParagraph("The case was not observed to its end, so it verifies nothing.", is_bad=True)
     yield ReportTable(("Item", "Predicted", "Observed"), [*_outcome_rows(result), *_time_rows(result)])
+    if result.outages:
+        yield outage_table(result.outages)
     head = ("Node", "Boot ID before", "Boot ID after")
     yield ReportTable(head, [(boots.node, boots.before, _boot_after(boots, result)) for boots in result.boots])
     if result.logged.cause:

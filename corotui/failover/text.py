@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.phrasing import MAX_NAMES, format_count, format_list
 from corotui.failover.model import CasePlan, CaseResult, CaseVerdict, FailoverCase, FailoverRequest, SkippedCase
-from corotui.failover.probe import describe_probe
 from corotui.review.model import FencingMethod, PredictedFencing
 from corotui.rollout.cycle.model import ServiceMove
+from corotui.rollout.probe import probe_sentences
 
 VERDICTS = {
     CaseVerdict.AS_PREDICTED: "as predicted",
@@ -118,8 +118,7 @@ def plan_sentences(
             yield "The cases switchover, isolate and kill-corosync hit the node that has the services at that time."
     if any(case.case.resets_node and case.moves for case in cases):
         yield "If a node keeps running after its fencing, corotui reboots it, so that no service runs twice."
-    if request.probe is not None:
-        yield f"Measure each outage with {describe_probe(request.probe)}, from this machine."
+    yield from probe_sentences(request.probe)
 
 
 def describe_observation(result: CaseResult) -> list[str]:

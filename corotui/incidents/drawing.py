@@ -5,10 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from html import escape
 
+from corotui.cluster.html_page import html_text
 from corotui.cluster.phrasing import excerpt, format_clock, format_list
-from corotui.cluster.text import outgoing_line
 from corotui.incidents import text
 from corotui.incidents.downtime_text import downtime_text
 from corotui.incidents.model import Downtime, DowntimeKind, EntryRole, FenceOutcome, Fencing, Incident
@@ -45,11 +44,6 @@ class _Axis:
         span = self.end - self.start
         step = next((step for step in _TICK_SECONDS if span / step <= _MAX_TICKS), math.ceil(span / _MAX_TICKS))
         return range(math.ceil(self.start / step) * step, math.floor(self.end) + 1, step)
-
-
-def html_text(sentence: str) -> str:
-    """Redact and escape one line for HTML or SVG."""
-    return escape(outgoing_line(sentence))
 
 
 def draw_timeline(incident: Incident, names: Mapping[int, str], anchor: str) -> str:

@@ -20,10 +20,6 @@ def check_report_path(path: Path) -> None:
         raise UsageError(f"The name of the report must end in .md or .html: {path}", changed="")
 
 
-def is_html(path: Path) -> bool:
-    return _RENDERERS.get(path.suffix.lower()) is render_html
-
-
 def write_report(path: Path, report: IncidentReport, incidents: Sequence[Incident]) -> None:
     """Write a file that explains `incidents`. Only its owner can read it. Raises UsageError or WorkError."""
     check_report_path(path)

@@ -563,6 +563,8 @@ class Outcome:
     down_services: tuple[ServiceDowntime, ...] = ()
     ran_all_steps: bool = False
     """True if the change itself is complete, although it has failed because of `differences` or `deviations`."""
+    client_outage: float | None = None
+    """The seconds for which the probe failed, or None unless a probe covered the whole change."""
 
     @property
     def is_applied(self) -> bool:
@@ -591,6 +593,7 @@ class Outcome:
             "next": self.next_step,
             "price": self.overrun,
             "way_back": self.revert,
+            "client_outage": self.client_outage,
             "manual_steps": encode(self.manual_steps),
             "differences": encode(self.differences),
             "prevented_actions": encode(self.prevented_actions),

@@ -17,13 +17,13 @@ from corotui.failover.model import CaseChoice, CaseStep, FailoverPlan, FailoverR
 from corotui.failover.planner import plan_failover
 from corotui.failover.record import FailoverRecord, past_results, read_failover
 from corotui.failover.recovery import plan_test_recovery
-from corotui.failover.report_file import check_failover_report_path, replacement_warnings
 from corotui.rollout.approval import Approved
 from corotui.rollout.change.engine import run_change
 from corotui.rollout.change.kind import Interrupted, Leftovers, PlanRecovery
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import take_situation
+from corotui.rollout.report.file import check_report_path, replacement_warnings
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
@@ -49,7 +49,7 @@ class FailoverTests(Operations):
         Raises UsageError for an unknown node, and the error of a node that is unreachable.
         """
         if request.report_path:
-            check_failover_report_path(Path(request.report_path))
+            check_report_path(Path(request.report_path))
         request = replace(request, nodes=chosen_nodes(self.state.cluster, request.nodes))
         async with self.store.busy("predicting the failures"):
             refusal = refuse_unfinished(self.directory)
@@ -87,7 +87,8 @@ class FailoverTests(Operations):
             situation = await take_situation(shells, state.cluster, state.conf, state.facts, list(shells.ok))
         except* CorotuiError:  # a node may be going down, and the fault must still be removable
             situation = None
-        return await plan_test_recovery(change, situation, shells, undo=undo)
+        plan = await plan_test_recovery(change, situation, shells, undo=undo)
+        return replace(plan, sentences=(*plan.sentences, *replacement_warnings(change.record.report_path)))
 
     async def recover(self, approved: Approved[RecoveryPlan], plan_again: PlanRecovery) -> Outcome:
         reachable = list((await self.shells.open()).ok)

@@ -22,10 +22,12 @@ from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation, take_situation
 from corotui.rollout.reboot.execute import execute_reboot, resume_reboot
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
+from corotui.rollout.reboot.patching import with_last_attempt
 from corotui.rollout.reboot.planner import plan_reboot
 from corotui.rollout.reboot.record import RebootRecord, read_reboot
 from corotui.rollout.reboot.recovery import plan_reboot_recovery
 from corotui.rollout.reboot.result import describe_leftovers
+from corotui.rollout.report.file import replacement_warnings
 from corotui.rollout.requests import PlanOptions
 from corotui.ssh.fanout import Shells
 from corotui.workflow.node_shells import NodeShells
@@ -74,7 +76,8 @@ class Reboots(Operations):
             if refusal is not None:
                 return RebootPlan(request, failed_checks=(refusal,))
             situation, shells = await self._take_situation(needs_all=True)
-            return await plan_reboot(request, chosen or names, situation, shells, self._expected(situation))
+            plan = await plan_reboot(request, chosen or names, situation, shells, self._expected(situation))
+            return replace(plan, warnings=(*plan.warnings, *replacement_warnings(request.report_path)))
 
     async def execute(self, approved: Approved[RebootPlan]) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date."""
@@ -87,7 +90,13 @@ class Reboots(Operations):
     async def plan_recovery(self, change: Interrupted[RebootRecord], *, undo: bool) -> RecoveryPlan:
         """Return the plan that continues or ends an interrupted reboot."""
         situation, shells = await self._take_situation(needs_all=False)
-        return await plan_reboot_recovery(change, situation, shells, self._expected(situation), undo=undo)
+        record, failure = await with_last_attempt(change.record, shells)
+        change = replace(change, record=record)
+        plan = await plan_reboot_recovery(change, situation, shells, self._expected(situation), undo=undo)
+        warnings = replacement_warnings(record.request.report_path)
+        if record.probe:
+            warnings.append("The probe does not run during a recovery.")
+        return replace(plan, sentences=(*failure, *plan.sentences, *warnings))
 
     async def recover(self, approved: Approved[RecoveryPlan], plan_again: PlanRecovery) -> Outcome:
         plan = approved.plan.rest

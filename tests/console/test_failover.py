@@ -10,8 +10,9 @@ import pytest
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext
 from corotui.console.session import READONLY_REASON
-from corotui.failover.model import ClientProbe, FailoverCase, FailoverRequest
+from corotui.failover.model import FailoverCase, FailoverRequest
 from corotui.review.model import TrialStatus
+from corotui.rollout.requests import ClientProbe
 from tests.support import failover_states, overviews
 from tests.support.fencing_states import checked
 from tests.support.open_console import console
@@ -42,7 +43,10 @@ async def test_failover_runs_only_after_its_form_and_its_confirmation(keys, requ
         assert ui.pane.heading == "Failover test"
 
 
-@pytest.mark.parametrize(("label", "text"), [("cases", "x"), ("probe", "host"), ("report", "r.txt")])
+@pytest.mark.parametrize(
+    ("label", "text"),
+    [("cases", "x"), ("probe", "host"), ("report", "r.pdf"), ("ticket", "x" * 201), ("target time", "0")],
+)
 async def test_invalid_field_keeps_the_form_open_and_gets_the_focus(label: str, text: str) -> None:
     async with console(checked()) as ui:
         await ui.press("T")

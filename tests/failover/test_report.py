@@ -18,19 +18,20 @@ from corotui.failover.model import (
     CaseProblemKind,
     CaseTimes,
     CaseVerdict,
-    ClientProbe,
     FailoverCase,
     LoggedEvidence,
     NodeBoots,
     SkippedCase,
 )
-from corotui.failover.probe import Prober, name_probe
 from corotui.failover.record import FailoverRecord
-from corotui.failover.report import ReportTable, report_blocks
-from corotui.failover.report_file import check_failover_report_path, with_report
+from corotui.failover.report import failover_report
 from corotui.failover.result import describe_end
 from corotui.review.model import FencingMethod, PredictedFencing
 from corotui.ring.expected import ExpectedRing
+from corotui.rollout.probe import Prober, describe_probe
+from corotui.rollout.report.file import check_report_path, deliver_report
+from corotui.rollout.report.model import ReportTable
+from corotui.rollout.requests import ClientProbe
 from corotui.ssh.fanout import Shells
 from tests.support.case_results import NODES, NOON, case_result
 from tests.support.fake_shell import FakeShell
@@ -51,8 +52,12 @@ FENCE = replace(
 RECORD = FailoverRecord("db", "alice@desk", NOON, (), ExpectedRing(NODES), (), results=(FENCE,))
 
 
+def report_of(record):
+    return failover_report(record, describe_end(record), NOON)
+
+
 def rows(record):
-    blocks = report_blocks(record, describe_end(record), NOON)
+    blocks = report_of(record).blocks()
     return {row[0]: row[1:] for block in blocks if isinstance(block, ReportTable) for row in block.rows}
 
 
@@ -96,7 +101,7 @@ def test_file_is_private_and_has_neither_markup_nor_passwords(tmp_path, name):
     path = tmp_path / name
     record = replace(RECORD, cluster=text, operator=text, results=(result,), report_path=str(path))
     record = replace(record, versions={"node1": {"kernel": text}})
-    assert str(path) in with_report(describe_end(record), record, ignore_event).what
+    assert str(path) in deliver_report(report_of(record), record.report_path, ignore_event).what
     content = path.read_text()
     assert content.startswith("<!DOCTYPE" if name.endswith("html") else "# ")
     assert not any(part in content for part in ("<script>", "\x1b", "hunter22"))
@@ -105,13 +110,13 @@ def test_file_is_private_and_has_neither_markup_nor_passwords(tmp_path, name):
 
 def test_probe_command_is_kept_out_of_record_and_problems():
     probe = ClientProbe(command="check-db hunter22")
-    assert "hunter22" not in name_probe(probe) + Prober(probe).find_obstacle(0.0)
+    assert "hunter22" not in describe_probe(probe) + Prober(probe).find_obstacle(0.0)
 
 
 def test_report_that_cannot_be_written_is_a_warning(tmp_path):
     record = replace(RECORD, report_path=str(tmp_path / "gone" / "report.md"))
     notes = []
-    assert with_report(describe_end(record), record, notes.append) == describe_end(record)
+    assert deliver_report(report_of(record), record.report_path, notes.append) == describe_end(record)
     assert [note.is_warning for note in notes] == [True]
 
 
@@ -119,7 +124,7 @@ def test_report_that_cannot_be_written_is_a_warning(tmp_path):
 def test_unusable_path_is_refused(tmp_path, name):
     (tmp_path / "folder.md").mkdir()
     with pytest.raises(UsageError):
-        check_failover_report_path(tmp_path / name)
+        check_report_path(tmp_path / name)
 
 
 def evidence(case, *texts, ahead=0.0):

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from corotui.cluster.events import ignore_event
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError, UsageError, WorkError
@@ -25,13 +26,16 @@ from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
+from corotui.rollout.model import Outcome
 from corotui.rollout.outages import Availability, LastWorking, MeasuredOutage
 from corotui.rollout.reboot import refusals
 from corotui.rollout.reboot.job import log_path, units_to_hold
 from corotui.rollout.reboot.model import RebootRequest
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, StepTime, read_reboot
-from corotui.rollout.reboot.report import check_reboot_report_path, write_reboot_report
+from corotui.rollout.reboot.report import reboot_report
 from corotui.rollout.reboot.result import RebootEnd, describe_causes, describe_end
+from corotui.rollout.report.file import check_report_path, deliver_report
+from corotui.rollout.requests import ClientProbe
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.unfinished import find_unfinished
 from tests.support.changing_rings import healthy_ring, linked, ring
@@ -157,6 +161,10 @@ def test_stop_is_a_failure_unless_the_operator_requested_it(error: WorkError, st
     assert (outcome.status, list(outcome.problems)) == (status, ["node3"])
 
 
+def write_reboot_report(path: Path, record: RebootRecord, outcome: Outcome) -> None:
+    deliver_report(reboot_report(record, outcome, 100.0), str(path), ignore_event)
+
+
 def test_json_report_has_the_result_of_each_node(tmp_path: Path) -> None:
     write_reboot_report(tmp_path / "r.json", RECORD, describe_end(RebootEnd(RECORD, (WorkError("x"),))))
     report = json.loads((tmp_path / "r.json").read_text())
@@ -177,7 +185,7 @@ def test_markdown_report_keeps_output_inside_its_code_block(tmp_path: Path) -> N
 @pytest.mark.parametrize("name", ["r.pdf", "missing/r.md"])
 def test_unusable_report_path_is_a_usage_error(tmp_path: Path, name: str) -> None:
     with pytest.raises(UsageError):
-        check_reboot_report_path(tmp_path / name)
+        check_report_path(tmp_path / name)
 
 
 def test_stop_after_a_deviation_reports_the_missing_vote_instead_of_the_general_error() -> None:
@@ -191,6 +199,23 @@ def test_stop_after_a_deviation_reports_the_missing_vote_instead_of_the_general_
 
 @pytest.mark.parametrize(("exit_code", "is_named"), [(None, True), (100, False)])
 def test_stop_names_the_log_of_a_command_that_may_still_run(exit_code: int | None, is_named: bool) -> None:
-    record = RECORD.with_progress(replace(FAILED, files={"corosync.conf": "sum"}, exit_code=exit_code))
+    record = RECORD.with_progress(replace(FAILED, command_began=1.0, exit_code=exit_code))
     outcome = describe_end(RebootEnd(record, (HaltedError("Stopped waiting"),)))
     assert (log_path(record.job) in outcome.what) is is_named
+
+
+def test_probe_is_neither_written_to_a_record_nor_read_from_one() -> None:
+    saved = replace(RECORD, request=replace(RECORD.request, probe=ClientProbe(command="hunter22"))).to_json()
+    assert "hunter22" not in json.dumps(saved)
+    saved["rolling_reboot"]["request"]["probe"] = {"command": "true"}
+    assert read_reboot(saved) == RECORD
+
+
+@pytest.mark.parametrize(
+    ("until", "is_bound", "result"),
+    [(30.0, True, "met"), (31.0, False, "missed"), (31.0, True, "not-verified"), (None, False, "not-verified")],
+)
+def test_target_is_met_or_missed_only_by_a_measurement(until: float | None, is_bound: bool, result: str) -> None:
+    availability = Availability(ended=(MeasuredOutage("db", 0.0, until, is_upper_bound=is_bound),))
+    record = replace(RECORD, request=RebootRequest(recovery_target=30.0), availability=availability)
+    assert reboot_report(record, Outcome(RolloutStatus.DONE, ""), 100.0).target_result == result

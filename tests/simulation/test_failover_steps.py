@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from corotui.failover.probe import Prober
 from corotui.rollout.history.journal import RunState
+from corotui.rollout.probe import Prober
 from tests.support.simulation.driver import KILLED, Start
 from tests.support.simulation.leftovers import find_leftovers
 

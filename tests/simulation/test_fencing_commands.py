@@ -203,3 +203,15 @@ def test_removal_of_part_of_a_fencing_level_is_refused(driver: Driver) -> None:
     configure(driver, text)
     assert driver.refusal_codes("fencing", "remove", "pdu-a") == ["fence-level-split"]
     assert driver.plan("fencing", "remove", "pdu-a", "pdu-b")["refusals"] == []
+
+
+def test_own_address_of_a_node_is_refused_as_its_bmc(driver: Driver, tmp_path: Path) -> None:
+    own = driver.directory.read_cluster().node("node3").host
+    assert driver.refusal_codes(*ADD[:-1], f"node3:ip={own}", password_file(tmp_path)) == ["fence-address"]
+
+
+def test_report_has_the_addresses_of_the_devices(driver: Driver, tmp_path: Path) -> None:
+    driver.run(*ADD, password_file(tmp_path), "--yes")
+    driver.accept(f"reboot node3 -o {tmp_path}/r.json")
+    devices = json.loads((tmp_path / "r.json").read_text())["fence_devices"]
+    assert [device["address"] for device in devices] == ["ip=10.9.0.1", "ip=10.9.0.2", "ip=10.9.0.3"]

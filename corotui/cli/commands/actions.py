@@ -20,6 +20,7 @@ from corotui.rollout.actions.requests import (
     MoveRequest,
     StandbyRequest,
 )
+from corotui.rollout.probe import probe_of
 from corotui.workflow.workflow import Workflow
 
 
@@ -39,7 +40,8 @@ async def move(args: argparse.Namespace, out: Output) -> int:
     words = take_directory(args, args.words)
     if len(words) not in (1, 2) or not all(words):
         raise _usage_error("move", "a service, and at most one node")
-    return await _run(args, out, MoveRequest(*words))
+    target = words[1] if len(words) == 2 else ""
+    return await _run(args, out, MoveRequest(words[0], target, probe_of(args.probe, args.probe_command)))
 
 
 async def cleanup(args: argparse.Namespace, out: Output) -> int:

@@ -9,26 +9,23 @@ from pathlib import Path
 from corotui.cli.gate import Change, run_command
 from corotui.cli.output import Output
 from corotui.cli.plan_output import print_summary
-from corotui.failover.model import ClientProbe, FailoverCase, FailoverPlan, FailoverRequest
-from corotui.failover.probe import parse_address
+from corotui.failover.model import FailoverCase, FailoverPlan, FailoverRequest
 from corotui.rollout.approval import Approved
 from corotui.rollout.model import Outcome
+from corotui.rollout.probe import probe_of
 from corotui.workflow.workflow import Workflow
 
 
 async def failover_test(args: argparse.Namespace, out: Output) -> int:
-    probe = None
-    if args.probe is not None:
-        probe = parse_address(args.probe)
-    elif args.probe_command is not None:
-        probe = ClientProbe(command=args.probe_command)
     request = FailoverRequest(
         tuple(dict.fromkeys(map(FailoverCase, args.case))),
         tuple(args.node),
-        probe,
+        probe_of(args.probe, args.probe_command),
         boot_timeout=args.boot_timeout,
         check_timeout=args.check_timeout,
         report_path="" if args.output is None else str(Path(args.output).absolute()),
+        ticket=args.ticket or "",
+        recovery_target=args.recovery_target,
     )
     return await run_command(args, out, lambda gate: gate.run(partial(_prepare, gate.workflow, out, request)))
 

@@ -11,8 +11,9 @@ from corotui.cli.output import Output, has_terminal
 from corotui.cli.plan_output import print_summary
 from corotui.cli.session import take_directory
 from corotui.errors import UsageError
+from corotui.rollout.probe import probe_of
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
-from corotui.rollout.reboot.report import check_reboot_report_path
+from corotui.rollout.report.file import check_report_path
 from corotui.workflow.workflow import Workflow
 
 
@@ -20,7 +21,7 @@ async def reboot(args: argparse.Namespace, out: Output) -> int:
     if args.pause and not args.dry_run and (out.json or not has_terminal()):
         raise UsageError("--pause needs a terminal, and cannot be used with --json.", changed="")
     if args.output is not None:
-        check_reboot_report_path(Path(args.output))
+        check_report_path(Path(args.output))
     request = RebootRequest(
         take_directory(args, args.nodes),
         command=args.run or "",
@@ -31,6 +32,9 @@ async def reboot(args: argparse.Namespace, out: Output) -> int:
         command_timeout=args.run_timeout,
         check_timeout=args.check_timeout,
         report_path="" if args.output is None else str(Path(args.output).absolute()),
+        ticket=args.ticket or "",
+        recovery_target=args.recovery_target,
+        probe=probe_of(args.probe, args.probe_command),
     )
     return await run_command(args, out, lambda gate: gate.run(partial(_prepare, gate.workflow, out, request)))
 

@@ -7,9 +7,10 @@ from corotui.cli.definitions.arguments import (
     add_connection_options,
     add_directory,
     add_pacemaker_overrides,
+    add_probe_options,
+    add_report_options,
     add_service_options,
     add_timeout,
-    shell_command,
 )
 from corotui.cli.definitions.command import Group
 from corotui.cli.definitions.fence_devices import add_device_subcommands
@@ -91,11 +92,13 @@ back, the plan says so and requires --allow-finding moves-back.
 {_APPROVAL}""",
     examples={
         "corotui move db pgsqld db2": "Make db2 the primary",
+        "corotui move db pgsqld --probe 10.0.0.100:5432": "Switch over, and measure the outage as a client",
         "corotui move db web --yes --allow-pacemaker": "Move web to another node without a prompt",
     },
 )
 def move(parser: Parser) -> None:
     _add_arguments(parser, "DIR|SERVICE|NODE", "cluster directory, then the service, then optionally the target node")
+    add_probe_options(parser)
 
 
 @GROUP.command(
@@ -161,15 +164,8 @@ def failover_test(parser: Parser) -> None:
     parser.add_argument(
         "--node", action="append", default=[], metavar="NODE", help="cause the failures on this node (repeatable)"
     )
-    probes = parser.add_mutually_exclusive_group()
-    probes.add_argument("--probe", metavar="HOST:PORT", help="measure outages with TCP connections from this machine")
-    probes.add_argument(
-        "--probe-command",
-        type=shell_command,
-        metavar="COMMAND",
-        help="measure outages with this command, which runs on this machine five times per second",
-    )
-    parser.add_argument("-o", "--output", metavar="FILE", help="write a report, as FILE.html or FILE.md")
+    add_probe_options(parser)
+    add_report_options(parser)
     add_timeout(parser, "--boot-timeout", 20, "how long a fenced node may take to return")
     add_timeout(parser, "--check-timeout", 10, "how long to wait for a healthy cluster")
     add_confirmation_options(parser)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import argparse
-import re
+from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from corotui.cli.parser import Parser
 from corotui.cluster.commands import operator_command_fault
+from corotui.cluster.option_values import parse_seconds, parse_ticket
 
 APPROVAL = """Before changing anything, corotui shows the plan and prompts for confirmation. Use --yes to run without a
 prompt. --yes does not override safety checks: a plan that interrupts quorum also requires --allow-quorum-loss, a plan
@@ -209,9 +211,36 @@ def add_timeout(parser: Parser, name: str, minutes: int, text: str) -> None:
     parser.add_argument(name, type=_time, default=60.0 * minutes, metavar="TIME", help=f"{text} (default: {minutes}m)")
 
 
-def _time(text: str) -> float:
-    """Parse a duration such as "90", "20m" or "2h", and return seconds."""
-    match = re.fullmatch(r"(\d{1,6})([smh]?)", text, re.ASCII)
-    if match is None or not int(match[1]):
-        raise argparse.ArgumentTypeError("must be a positive time such as 90, 20m or 2h")
-    return int(match[1]) * {"m": 60.0, "h": 3600.0}.get(match[2], 1.0)
+def add_probe_options(parser: Parser) -> None:
+    """Add --probe and --probe-command."""
+    probes = parser.add_mutually_exclusive_group()
+    probes.add_argument("--probe", metavar="HOST:PORT", help="measure outages with TCP connections from this machine")
+    probes.add_argument(
+        "--probe-command",
+        type=shell_command,
+        metavar="COMMAND",
+        help="measure outages with this command, which runs on this machine five times per second",
+    )
+
+
+def add_report_options(parser: Parser) -> None:
+    """Add --output, --ticket and --recovery-target."""
+    parser.add_argument("-o", "--output", metavar="FILE", help="write a report, as FILE.html, FILE.md or FILE.json")
+    parser.add_argument("--ticket", type=_ticket, metavar="TEXT", help="show this ticket in the report")
+    parser.add_argument(
+        "--recovery-target",
+        type=_time,
+        metavar="TIME",
+        help="report whether each recovery took at most this time; does not affect the exit code",
+    )
+
+
+def _parsed(parse: Callable[[str], object], text: str) -> object:
+    try:
+        return parse(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+
+
+_time = partial(_parsed, parse_seconds)
+_ticket = partial(_parsed, parse_ticket)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from corotui.cli.definitions.arguments import (
     add_flag,
     add_move_overrides,
+    add_probe_options,
+    add_report_options,
     add_service_options,
     add_timeout,
     shell_command,
@@ -49,7 +51,8 @@ def reboot(parser: Parser) -> None:
     )
     add_flag(parser, "--if-needed", help="skip the reboot of a node whose distribution says that none is required")
     add_flag(parser, "--pause", help="prompt between nodes")
-    parser.add_argument("-o", "--output", metavar="FILE", help="write a report, as FILE.md or FILE.json")
+    add_probe_options(parser)
+    add_report_options(parser)
     add_timeout(parser, "--boot-timeout", 20, "how long a node may take to reboot")
     add_timeout(parser, "--run-timeout", 60, "how long to wait for the command, which is never killed")
     add_timeout(parser, "--check-timeout", 10, "how long to wait for a healthy cluster, and for --check")

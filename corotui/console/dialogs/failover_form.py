@@ -5,22 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, MutableMapping
 
 from corotui.cluster.model import Cluster
+from corotui.cluster.option_values import parse_seconds, parse_ticket
 from corotui.cluster.phrasing import format_list
-from corotui.console.dialogs.run_form import RunForm
+from corotui.console.dialogs.run_form import PROBE_HINTS, REPORT_HINTS, RunForm
 from corotui.console.widgets import FormFields
-from corotui.errors import UsageError
-from corotui.failover.model import ClientProbe, FailoverCase, FailoverRequest
-from corotui.failover.probe import parse_address
-from corotui.failover.report_file import check_failover_report_path
+from corotui.failover.model import FailoverCase, FailoverRequest
 
 _ALL_CASES = "all cases"
 _DEFAULT_NODES = "default nodes"  # no node can have this name
 _HINTS = {
     "cases": "cases, separated by commas",
     "nodes": "node names, separated by commas",
-    "probe": "optional; HOST:PORT of a service, to measure its outage",
-    "probe command": "optional; a command on this machine that uses the service",
-    "report": "optional; a file name that ends in .html or .md",
+    **PROBE_HINTS,
+    **REPORT_HINTS,
 }
 _TEXT = (
     'The test causes real failures. By default, "fence" resets each node in turn, and the other cases hit the node '
@@ -57,8 +54,10 @@ class FailoverForm(RunForm):
         return FailoverRequest(
             self._parse_cases(),
             self.parse_nodes(_DEFAULT_NODES),
-            self._parse_probe(),
-            report_path=self.parse_report_path(check_failover_report_path),
+            self.parse_probe(),
+            report_path=self.parse_report_path(),
+            ticket=self.parse_optional("ticket", parse_ticket) or "",
+            recovery_target=self.parse_optional("target time", parse_seconds),
         )
 
     def _parse_cases(self) -> tuple[FailoverCase, ...]:
@@ -70,15 +69,3 @@ class FailoverForm(RunForm):
         if not words or any(word not in known for word in words):
             raise self.refuse("cases", f'The cases are {format_list(known)}. Press Space for "{_ALL_CASES}".')
         return tuple(dict.fromkeys(map(FailoverCase, words)))
-
-    def _parse_probe(self) -> ClientProbe | None:
-        address = self.form.values["probe"]
-        command = self.parse_command("probe command")
-        if address and command:
-            raise self.refuse("probe command", "Enter either a probe or a probe command.")
-        if not address:
-            return ClientProbe(command=command) if command else None
-        try:
-            return parse_address(address)
-        except UsageError as error:
-            raise self.refuse("probe", str(error)) from None

@@ -6,10 +6,10 @@ from collections.abc import Callable, MutableMapping
 from typing import Final
 
 from corotui.cluster.model import Cluster
-from corotui.console.dialogs.run_form import RunForm
+from corotui.cluster.option_values import parse_seconds, parse_ticket
+from corotui.console.dialogs.run_form import PROBE_HINTS, REPORT_HINTS, RunForm
 from corotui.console.widgets import YES_OR_NO, FormFields
 from corotui.rollout.reboot.model import RebootRequest
-from corotui.rollout.reboot.report import check_reboot_report_path
 
 ALL_NODES: Final = "all nodes"
 """The value that selects all nodes. No node can have this name."""
@@ -19,7 +19,8 @@ _HINTS = {
     "check": "optional; must succeed on all nodes before each reboot",
     "if needed": "yes to reboot only the nodes that require it",
     "pause": "yes to prompt between nodes",
-    "report": "optional; a file name that ends in .md or .json",
+    **REPORT_HINTS,
+    **PROBE_HINTS,
 }
 _TEXT = (
     'With "if needed", a node reboots only if its distribution requires that. "pause" prompts between nodes. '
@@ -46,7 +47,7 @@ class RebootForm(RunForm):
         names = sorted((node.name for node in cluster.nodes), key=lambda name: name != selected)
         values = {"if needed": "no", "pause": "no", **draft, "nodes": nodes or ALL_NODES}
         choices = {"nodes": (ALL_NODES, *names), "if needed": YES_OR_NO, "pause": YES_OR_NO}
-        fields = FormFields(_HINTS, values, multiline=("command", "check"), choices=choices)
+        fields = FormFields(_HINTS, values, multiline=("command", "check", "probe command"), choices=choices)
         super().__init__("Patch and reboot nodes", _TEXT, "show the plan", fields, lambda _: start(self._parse()))
         self.cluster = cluster
         self.draft = draft
@@ -58,5 +59,8 @@ class RebootForm(RunForm):
             check=self.parse_command("check"),
             if_needed=self.is_yes("if needed"),
             pause=self.is_yes("pause"),
-            report_path=self.parse_report_path(check_reboot_report_path),
+            report_path=self.parse_report_path(),
+            ticket=self.parse_optional("ticket", parse_ticket) or "",
+            recovery_target=self.parse_optional("target time", parse_seconds),
+            probe=self.parse_probe(),
         )

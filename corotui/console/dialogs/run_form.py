@@ -1,19 +1,35 @@
-"""The fields that the forms of a reboot and of a failover test share."""
+"""The fields that the forms of a reboot, a move and a failover test share."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, MutableMapping
 from pathlib import Path
+from typing import TypeVar
 
 from corotui.cluster.commands import operator_command_fault
 from corotui.cluster.model import Cluster
 from corotui.console.dialogs.forms import Form, typed_directory
 from corotui.errors import UsageError
+from corotui.rollout.probe import probe_of
+from corotui.rollout.report.file import check_report_path
+from corotui.rollout.requests import ClientProbe
 from corotui.workflow.reboots import chosen_nodes
+
+T = TypeVar("T")
+
+PROBE_HINTS = {
+    "probe": "optional; HOST:PORT of a service, to measure its outage",
+    "probe command": "optional; a command on this machine that uses the service",
+}
+REPORT_HINTS = {
+    "report": "optional; a file name that ends in .html, .md or .json",
+    "ticket": "optional; shown in the report",
+    "target time": "optional; the longest acceptable recovery, such as 30s",
+}
 
 
 class RunForm(Form):
-    """A form with the fields "nodes" and "report", which keeps its values in a draft."""
+    """A form for a change, which keeps its values in a draft."""
 
     cluster: Cluster
     draft: MutableMapping[str, str]
@@ -42,14 +58,32 @@ class RunForm(Form):
             raise self.refuse(field, f"The {field} field {fault}.")
         return text
 
-    def parse_report_path(self, check: Callable[[Path], None]) -> str:
-        """Return the absolute path of the report, or "". Raises UsageError, as `check` does."""
+    def parse_report_path(self) -> str:
+        """Return the absolute path of the report, or "". Raises UsageError."""
         text = self.form.values["report"]
         if not text:
             return ""
         try:
             path = typed_directory(text, Path())
-            check(path)
+            check_report_path(path)
         except UsageError as error:
             raise self.refuse("report", str(error)) from None
         return str(path)
+
+    def parse_probe(self) -> ClientProbe | None:
+        address = self.form.values["probe"]
+        command = self.parse_command("probe command")
+        if address and command:
+            raise self.refuse("probe command", "Enter either a probe or a probe command.")
+        try:
+            return probe_of(address or None, command)
+        except UsageError as error:
+            raise self.refuse("probe", str(error)) from None
+
+    def parse_optional(self, field: str, parse: Callable[[str], T]) -> T | None:
+        """Return the value of a field, or None if it is empty. Raises UsageError."""
+        text = self.form.values[field]
+        try:
+            return parse(text) if text else None
+        except ValueError as error:
+            raise self.refuse(field, f"The {field} {error}.") from None

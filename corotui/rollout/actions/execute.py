@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import replace
 
 from corotui.rollout.actions.model import ActionPlan
 from corotui.rollout.actions.record import record_to_json
@@ -13,9 +15,11 @@ from corotui.rollout.change.conflicts import Intent
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
 from corotui.rollout.change.kind import as_recovered
 from corotui.rollout.change.site import Site
+from corotui.rollout.execute.waits import HaltedError, Waits
 from corotui.rollout.history.journal import RunState
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.probe import CLIENT_LIMIT, Prober, probing, with_probe_result
 from corotui.rollout.status import RolloutStatus
 
 
@@ -36,12 +40,29 @@ async def execute_action(
         steps = await change.begin(plan.title, record_to_json(plan, change.operator))
         run = ActionRun(plan, steps, site.stop)
         outcome = await run.run()
+        if prober is not None:
+            outcome = await _with_client(outcome, prober, site)
         return Ending(outcome, _final_state(run, outcome, RunState.DONE))
 
     intent = action_intent(plan.request)
-    return await run_change(
-        approved, plan_again, site, work, reason=plan.request.command, nodes=site.shells.ok, intent=intent
-    )
+    async with probing(plan.probe) as prober:
+        return await run_change(
+            approved, plan_again, site, work, reason=plan.request.command, nodes=site.shells.ok, intent=intent
+        )
+
+
+async def _with_client(outcome: Outcome, prober: Prober, site: Site) -> Outcome:
+    """Return the outcome with the probe's result. A completed move has failed if the client does not recover."""
+    obstacle = ""
+    if outcome.status is RolloutStatus.DONE:
+        waits = Waits(site.report, site.stop)
+        with suppress(HaltedError):
+            obstacle = await waits.wait("the probe to succeed", CLIENT_LIMIT, prober.wait_for_success(CLIENT_LIMIT))
+    outcome = with_probe_result(outcome, prober.result())
+    if not obstacle:
+        return outcome
+    next_step = f"Check why {obstacle}."
+    return replace(outcome, status=RolloutStatus.FAILED, ran_all_steps=True, next_step=next_step)
 
 
 async def resume_action(recovery: RecoveryPlan, change: LockedChange) -> Ending:

@@ -9,6 +9,7 @@ from corotui.pacemaker.scenario import Scenario
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.actions.requests import (
     ActionRequest,
+    MoveRequest,
 )
 from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
@@ -16,6 +17,8 @@ from corotui.rollout.expectation import Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.overrides import Refusal
+from corotui.rollout.probe import probe_sentences
+from corotui.rollout.requests import ClientProbe
 
 CHANGE = "change"
 """The name of the step that changes Pacemaker's settings, and waits until Pacemaker has reacted."""
@@ -73,7 +76,12 @@ class ActionPlan:
         """One sentence per step, or the reason why there is nothing to do. Empty if the plan has only refusals."""
         if self.is_empty:
             return (self.result,)
-        return tuple(step.what for step in self.steps)
+        return (*(step.what for step in self.steps), *probe_sentences(self.probe))
+
+    @property
+    def probe(self) -> ClientProbe | None:
+        """The probe that runs during the steps."""
+        return self.request.probe if self.steps and isinstance(self.request, MoveRequest) else None
 
     @property
     def conclusion(self) -> tuple[str, ...]:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from corotui.cluster.dataclass_json import NOT_STORED
 from corotui.cluster.phrasing import format_list
+from corotui.rollout.requests import ClientProbe
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +57,7 @@ class MoveRequest:
     """The name of the service, or the ID of one of its resources, groups, clones or bundles."""
     target: str = ""
     """The node to move to, or "" to let Pacemaker choose."""
+    probe: ClientProbe | None = field(default=None, metadata=NOT_STORED)
 
     @property
     def command(self) -> str:

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import time
+from contextlib import suppress
 
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.text import one_line
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, WorkError
+from corotui.messages.start_reasons import causal_lines
 from corotui.ring.membership import describe_membership_problem
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.run import CycleRun
@@ -26,6 +29,7 @@ _JOIN_LIMIT = 120.0
 _PEER_LIMIT = 30.0
 """Seconds to wait for a peer that Pacemaker would fence. The peer may be starting too."""
 _QUERY_LIMIT = 10.0
+_LOG_MARGIN = 2.0  # seconds until the query of the log runs on the node
 LOGIN_PAUSE = 3.0
 """Seconds after a refused login. pam_nologin refuses logins during a boot, and frequent failures can get one banned."""
 
@@ -102,9 +106,22 @@ class ReturningNode:
     async def start_corosync(self) -> None:
         """Start corosync unless the boot has started it, and wait for the membership."""
         run = self._run
-        start = service.change_corosync(self.daemons(ServiceAction.START), self._shell)
+        start = self._start_corosync()
         await run.wait(f"corosync to start on {self._node}", service.LIMIT + self._cycle.start_delay, start)
         await run.until(f"{self._node} to join the cluster", _JOIN_LIMIT, self._find_absence)
+
+    async def _start_corosync(self) -> None:
+        began = time.monotonic()
+        try:
+            await service.change_corosync(self.daemons(ServiceAction.START), self._shell)
+        except WorkError as error:
+            causes: tuple[str, ...] = ()
+            with suppress(CorotuiError):
+                causes = causal_lines(await service.recent_log(self._shell, time.monotonic() - began + _LOG_MARGIN))
+            if not causes:
+                raise
+            what = f'{error.what}. The log of corosync says: "{one_line(" | ".join(causes))}"'
+            raise WorkError(what, node=self._node, changed="") from error
 
     async def start_pacemaker(self) -> None:
         """Start Pacemaker if the node ran it. Raises WorkError instead if that would cause an unannounced fencing."""

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from corotui.cluster.phrasing import MAX_NAMES, format_list
+from corotui.conf.host import parse_address
 from corotui.errors import UsageError
 from corotui.fencing.devices import PowerDevice
 from corotui.fencing.matrix import PowerMatrix, PowerState
@@ -44,6 +45,8 @@ async def plan_addition(request: AddDevicesRequest, inputs: FencingInputs) -> Fe
         raise form_error(*problems)
     scripts = PasswordScripts(inputs.scripts, inputs.cib)
     devices, delay = _with_race_delay(family.devices(node_values(family.form, request, scripts)), request, inputs)
+    if refusals := tuple(_refuse_own_addresses(devices, family, inputs)):
+        return FencingPlan(request, failed_checks=refusals)
     drafts = [with_passwords(device, family.metadata, scripts) for device in devices]
     matrix = await query_devices(inputs.shells, inputs.nodes, drafts, inputs.state)
     if refusals := power_refusals(matrix):
@@ -171,6 +174,24 @@ def _inverse(changed: Sequence[DeviceDefinition], family: DeviceFamily) -> Fence
         tuple(device.name for device in changed if device.name not in existing),
         None if family.cib.config.is_fencing_enabled else False,
     )
+
+
+def _refuse_own_addresses(
+    devices: Sequence[DeviceDefinition], family: DeviceFamily, inputs: FencingInputs
+) -> Iterator[Refusal]:
+    """Refuse a BMC at the address of its own node. Only Intel AMT can share that address."""
+    if family.form.has_plugs:
+        return
+    by_name = {device.name: device for device in devices}
+    for node, facts in inputs.situation.inputs.facts.items():
+        device = by_name.get(family.device_name(node))
+        if device is None or device.agent.startswith("fence_amt"):
+            continue
+        host = device.parameters.get("ip") or device.parameters.get("ipaddr", "")
+        own = [item.ip for interface in facts.interfaces for item in interface.addresses if not item.ip.is_loopback]
+        if any(address in own for address in (parse_address(host), *facts.resolves.get(host, ()))):
+            what = f"{host} is the address of {node} itself. A fence device must respond while its node is down."
+            yield Refusal("fence-address", what, next_step=f"Use the address of the BMC of {node}.")
 
 
 def _refuse_absent(inputs: FencingInputs) -> Iterator[Refusal]:

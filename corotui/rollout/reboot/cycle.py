@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 
 from corotui.cluster.events import Note
@@ -19,11 +20,13 @@ from corotui.rollout.cycle.system import (
 )
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.reboot.checks import pass_check
+from corotui.rollout.reboot.job import require_log_space
 from corotui.rollout.reboot.model import RebootStep
 from corotui.rollout.reboot.patching import Patching
 from corotui.rollout.reboot.platforms import departure_for, drain_for
 from corotui.rollout.reboot.record import NodeProgress
 from corotui.rollout.reboot.run import RebootRun
+from corotui.rollout.report.model import reported_devices
 from corotui.ssh.fanout import on_each
 
 
@@ -97,12 +100,17 @@ class NodeReboot:
         async with run.step(RebootStep.CHECK, self._node) as step:
             (await on_each(run.expected_ring.nodes, run.lock.ensure)).raise_first()
             await self._system.read_state()
+            if run.request.command:
+                waiting = [cycle.node for cycle in run.record.remaining]
+                (await on_each(waiting, lambda node: require_log_space(run.shell(node)))).raise_first()
             if run.request.check:
                 await gates.wait_until_healthy(run)
                 await pass_check(run, self._node, may_wait=run.record.has_begun)
             await gates.wait_until_healthy(run, self._drain.find_obstacle)
             step.detail = "the cluster is healthy"
         run.raise_if_stopped()
+        if run.seen is not None:
+            run.record = replace(run.record, devices=reported_devices(run.seen.cib))
         if not self._progress.before.boot_id:
             run.update(self._node, before=self._system.state)
 

@@ -8,12 +8,12 @@ import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
-from pathlib import Path
 
-from corotui.cluster.events import EventSink, Note
+from corotui.cluster.events import EventSink
 from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.directory.files import LocalWriteError
-from corotui.errors import CorotuiError, RefusedError
+from corotui.directory.lock import LockHolder
+from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.ring.health import DEGRADED, HealthKind, ring_problems
 from corotui.rollout.approval import Approved, all_overrides
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
@@ -26,13 +26,15 @@ from corotui.rollout.history.journal import RunRecord, RunState
 from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import Override
 from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.probe import CLIENT_LIMIT, describe_probe, probing
 from corotui.rollout.reboot.checks import pass_check
 from corotui.rollout.reboot.cycle import NodeReboot
 from corotui.rollout.reboot.model import RebootPlan, RebootStep
 from corotui.rollout.reboot.record import RebootRecord, read_reboot
-from corotui.rollout.reboot.report import write_reboot_report
+from corotui.rollout.reboot.report import reboot_report
 from corotui.rollout.reboot.result import RebootEnd, describe_causes, describe_end
 from corotui.rollout.reboot.run import RebootRun
+from corotui.rollout.report.file import deliver_report
 from corotui.rollout.status import RolloutStatus
 from corotui.stack.consequences import IMPACT_UNKNOWN
 
@@ -46,15 +48,20 @@ async def execute_reboot(
     plan = approved.plan
     cluster = site.directory.read_cluster().name
     if not plan.cycles:
-        record = _new_record(plan, cluster, "")
+        record = _new_record(plan, cluster, LockHolder.this_process(site.directory.path).operator)
         return _with_report(Outcome(RolloutStatus.NOTHING, "No node needs a reboot."), record, site.report)
 
     async def work(change: LockedChange) -> Ending:
         record = _new_record(plan, cluster, change.operator)
+        if prober is not None:
+            record = replace(record, probe=describe_probe(plan.request.probe), probed=prober.result())
         steps = await change.begin(plan.title, record.to_json())
-        return await _run(RebootRun(plan, record, CycleContext.of(change, steps, access)))
+        run = RebootRun(plan, record, CycleContext.of(change, steps, access))
+        run.prober = prober
+        return await _run(run)
 
-    return await run_change(approved, plan_again, site, work, reason="reboot")
+    async with probing(plan.request.probe) as prober:
+        return await run_change(approved, plan_again, site, work, reason="reboot")
 
 
 async def resume_reboot(recovery: RecoveryPlan, access: NodeAccess, change: LockedChange) -> Ending:
@@ -62,7 +69,7 @@ async def resume_reboot(recovery: RecoveryPlan, access: NodeAccess, change: Lock
     plan = recovery.rest
     assert isinstance(plan, RebootPlan)
     assert change.interrupted is not None
-    record = _resumed(change.interrupted, plan)
+    record = replace(_resumed(change.interrupted, plan), recovered_by=change.operator)
     run = RebootRun(plan, record, CycleContext.of(change, await change.resume(), access))
     run.save()
     return await _run(run, is_undo=recovery.undo)
@@ -160,12 +167,22 @@ async def _reboot_nodes(run: RebootRun) -> None:
         if previous:
             await _pause(run, previous, cycle.node)
         await NodeReboot(run, cycle).run()
+        await _wait_for_client(run)
         previous = cycle.node
     if run.request.check or not previous:
         async with run.step(RebootStep.CHECK, "") as step:
             await gates.wait_until_healthy(run)
             await pass_check(run, "", may_wait=True)
             step.detail = "the cluster is healthy"
+
+
+async def _wait_for_client(run: RebootRun) -> None:
+    """Raise WorkError unless the probe succeeds again. No further node may go down while clients are failing."""
+    if run.prober is None:
+        return
+    obstacle = await run.wait("the probe to succeed", CLIENT_LIMIT, run.prober.wait_for_success(CLIENT_LIMIT))
+    if obstacle:
+        raise WorkError(f"The cluster is healthy, but {obstacle}", changed="")
 
 
 async def _pause(run: RebootRun, previous: str, node: str) -> None:
@@ -187,13 +204,4 @@ async def _undo(run: RebootRun) -> None:
 
 
 def _with_report(outcome: Outcome, record: RebootRecord, report: EventSink) -> Outcome:
-    """Write the report, if one was requested. A failure to write it does not change the result of the reboot."""
-    path = record.request.report_path
-    if path:
-        try:
-            write_reboot_report(Path(path), record, outcome)
-        except CorotuiError as error:
-            report(Note(text=f"The report was not written. {error.what}", is_warning=True))
-        else:
-            return replace(outcome, what=f"{outcome.what} The report is in {path}.")
-    return outcome
+    return deliver_report(reboot_report(record, outcome, time.time()), record.request.report_path, report)

@@ -25,6 +25,8 @@ _STACK_UNITS = ("corosync", "corosync-qdevice", "pacemaker", "sbd", "dlm")
 _UNIT_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9:_.@-]{0,200}")
 _OTHER_UNITS = (".socket", ".mount", ".timer", ".path", ".target")
 _CHUNK = 64 << 10  # bytes of output per query
+_MIN_SPACE = 1 << 20  # bytes
+_MIN_INODES = 3
 
 # A condition is used instead of a mask. The start then succeeds without an effect, so package scripts do not fail, and
 # it also works for a unit file in /etc. Everything is in /run, so a reboot ends the hold.
@@ -68,7 +70,7 @@ sh "$1" 9>&-
 code=$?
 rm -f "$1"
 umask 077
-echo $code >"$2.new" && mv "$2.new" "$2"
+echo $code 1<>"$2.new" && mv "$2.new" "$2"
 """
 
 _START = RemoteScript(
@@ -78,7 +80,9 @@ mkdir -p {LOG_FOLDER} /run/corotui || exit 1
 log={LOG_FOLDER}/$1.log status={LOG_FOLDER}/$1.exit script=/run/corotui/$1.sh
 exec 9>>"$log" || exit 1
 flock -w 2 9 || exit 0
-cat >"$script" && rm -f "$status" && echo "corotui started the command at $(date '+%F %T %Z')" >>"$log" || exit 1
+# The space for the exit code is taken now, because the command may fill the disk.
+cat >"$script" && echo >"$status.new" && rm -f "$status" || exit 1
+echo "corotui started the command at $(date '+%F %T %Z')" >>"$log" || exit 1
 export COROTUI_NODE="$2" DEBIAN_FRONTEND=noninteractive
 setsid systemd-run --quiet --scope sh -c '{_WRAPPER}' corotui-command "$script" "$status" </dev/null >>"$log" 2>&1 &
 # The end of this session must not find the process still in its process group.
@@ -102,6 +106,15 @@ echo "$state" $size "$(cat "{LOG_FOLDER}/$2.exit" 2>/dev/null)"
 [ "$from" -ge "$size" ] || tail -c +$((from + 1)) "$log" | head -c $((size - from))
 """,
     name="command-state",
+    reuse_shell=True,
+)
+
+_SPACE = RemoteScript(
+    f"""\
+cd {LOG_FOLDER} 2>/dev/null || cd /var/log || exit 1
+stat -f -c '%S %b %a %c %d' .
+""",
+    name="log-space",
     reuse_shell=True,
 )
 
@@ -153,6 +166,22 @@ async def hold_units(shell: Shell, units: Sequence[str]) -> None:
 async def release_units(shell: Shell) -> None:
     """End the hold, if there is one. Raises CommandError."""
     (await _RELEASE.run(shell)).expect()
+
+
+async def is_log_disk_full(shell: Shell) -> bool:
+    """True if a job's files are known not to fit. A file system without a limit reports a total of 0."""
+    numbers = [parse_int(word) or 0 for word in (await _SPACE.run(shell)).text.split()]
+    if len(numbers) != 5:
+        return False
+    block_size, blocks, free_blocks, inodes, free_inodes = numbers
+    return (blocks > 0 and free_blocks * block_size < _MIN_SPACE) or (inodes > 0 and free_inodes < _MIN_INODES)
+
+
+async def require_log_space(shell: Shell) -> None:
+    """Raise WorkError if the disk is too full for a job."""
+    if await is_log_disk_full(shell):
+        what = f"The command was not started, because the disk of {LOG_FOLDER} is full. Its log needs at least 1 MiB"
+        raise WorkError(what, node=shell.node, changed="")
 
 
 async def start_job(shell: Shell, job: str, line: str) -> None:

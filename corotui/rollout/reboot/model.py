@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from corotui.cluster.dataclass_json import encode
+from corotui.cluster.dataclass_json import NOT_STORED, encode
 from corotui.cluster.phrasing import FEW_NAMES, format_count, format_list
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.health import HealthProblem
@@ -15,6 +15,7 @@ from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.overrides import Refusal
+from corotui.rollout.requests import ClientProbe
 
 
 class RebootStep(StrEnum):
@@ -47,6 +48,9 @@ class RebootRequest:
     """How long the cluster may take to become healthy, and how long `check` may keep failing."""
     report_path: str = ""
     """The absolute path of the report on this machine, or ""."""
+    ticket: str = ""
+    recovery_target: float | None = None
+    probe: ClientProbe | None = field(default=None, metadata=NOT_STORED)
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,25 +2,66 @@
 
 from __future__ import annotations
 
+import time
+from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 
+from corotui.cluster.events import Note
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.text import one_line
 from corotui.conf.constants import CONF_PATH
-from corotui.errors import CommandTimeoutError, NodeUnreachableError, WorkError
+from corotui.errors import CommandError, CommandTimeoutError, CorotuiError, NodeUnreachableError, WorkError
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.system import read_packages
 from corotui.rollout.execute.run import read_sums
 from corotui.rollout.reboot import job
 from corotui.rollout.reboot.job import JobState
 from corotui.rollout.reboot.plan_text import quoted_command
+from corotui.rollout.reboot.record import NodeProgress, RebootRecord
 from corotui.rollout.reboot.run import RebootRun
 from corotui.ssh.commands import CommandReporter
+from corotui.ssh.fanout import Shells
 
 _KEPT_LINES = 20
+_SHOWN_LINES = 5
 _MAX_LINE = 300  # characters
 _PATIENCE = 1
 """Seconds for which one query waits for the end of the command."""
+
+
+async def with_last_attempt(record: RebootRecord, shells: Shells) -> tuple[RebootRecord, list[str]]:
+    """Return the record with what the command has done since corotui ended, and a plan's lines about a failure."""
+    current = record.current
+    if current is None or not current.files or current.has_run_command:
+        return record, []
+    has_ended = current.exit_code is not None
+    with suppress(CorotuiError):
+        state = await job.poll_job(shells.shell(current.node), record.job, current.log_offset)
+        current = _with_state(current, state)
+        has_ended = not state.is_running
+    lines = []
+    if has_ended and current.attempts and current.exit_code != 0:
+        lines.append(f"{_describe_last(current)} Its output is in {job.log_path(record.job)}.")
+        lines += [f"  {one_line(line)}" for line in current.attempts[-1].output[-_SHOWN_LINES:]]
+    return record.with_progress(current), lines
+
+
+def _describe_last(progress: NodeProgress) -> str:
+    return f"Attempt {len(progress.attempts)} of the command on {progress.node} {progress.attempts[-1].ending}."
+
+
+def _with_state(progress: NodeProgress, state: JobState) -> NodeProgress:
+    """Return the progress with the node's state of the latest attempt. The log grows with each start."""
+    if progress.exit_code is not None:
+        return progress
+    if state.is_running or state.exit_code == 0 or state.size != progress.log_offset:
+        return replace(progress, exit_code=state.exit_code, output=tuple(_clean_lines(state)[-_KEPT_LINES:]))
+    return replace(progress, command_began=None)  # the attempt was saved, but not started
+
+
+def _clean_lines(state: JobState) -> list[str]:
+    return [one_line(excerpt(line, _MAX_LINE)) for line in state.lines]
 
 
 class Patching:
@@ -41,19 +82,46 @@ class Patching:
         A command that an earlier process has started is awaited, and is started again only if it had already failed.
         """
         await self._prepare()
-        self._state = await job.poll_job(self._shell, self._job)
-        if not self._state.is_running and self._state.exit_code != 0:
-            await job.start_job(self._shell, self._job, self._run.request.command)
-        else:
-            self._state = JobState(is_running=True)  # read the output from its beginning
+        state = await self._catch_up()
+        if not state.is_running and state.exit_code != 0:
+            await self._start(state.size)
         await self._follow()
-        self._raise_if_failed()
+        await self._raise_if_failed()
         self._run.update(self._node, has_run_command=True)
 
     async def wait_for_end(self) -> None:
         """Wait for a command that an earlier process has started, whatever its result is."""
-        if (await job.poll_job(self._shell, self._job)).is_running:
+        if (await self._catch_up()).is_running:
             await self._follow()
+
+    async def _catch_up(self) -> JobState:
+        """Record what has become of an attempt that an earlier process has started."""
+        run = self._run
+        progress = run.record.progress_of(self._node)
+        state = await job.poll_job(self._shell, self._job, progress.log_offset)
+        run.record = run.record.with_progress(_with_state(progress, state))
+        run.save()
+        return state
+
+    async def _start(self, log_size: int) -> None:
+        run = self._run
+        await job.require_log_space(self._shell)
+        progress = run.record.progress_of(self._node)
+        if progress.attempts:
+            run.steps.report(Note(text=f"{_describe_last(progress)} corotui runs it again.", is_warning=True))
+        run.update(
+            self._node,
+            failed_attempts=progress.attempts,
+            command_began=time.time(),
+            log_offset=log_size,
+            exit_code=None,
+            output=(),
+        )
+        try:
+            await job.start_job(self._shell, self._job, run.request.command)
+        except CommandError:
+            await self._catch_up()
+            raise
 
     async def _prepare(self) -> None:
         """Record what the command may change, and hold the stack."""
@@ -69,6 +137,7 @@ class Patching:
 
     async def _follow(self) -> None:
         run = self._run
+        self._state = JobState(is_running=True, size=run.record.progress_of(self._node).log_offset)
         reporter = CommandReporter(self._node, excerpt(run.request.command, _MAX_LINE), run.steps.report)
         try:
             await run.until(f"the command on {self._node}", run.request.command_timeout, partial(self._poll, reporter))
@@ -82,18 +151,21 @@ class Patching:
             self._state = await job.poll_job(self._shell, self._job, self._state.size, _PATIENCE)
         except (NodeUnreachableError, CommandTimeoutError):  # the command may restart sshd or the network
             return "the node does not respond"
-        lines = [one_line(excerpt(line, _MAX_LINE)) for line in self._state.lines]
+        lines = _clean_lines(self._state)
         for line in lines:
             reporter.line(line)
         self._output = [*self._output, *lines][-_KEPT_LINES:]
         return "the command is still running" if self._state.is_running else ""
 
-    def _raise_if_failed(self) -> None:
+    async def _raise_if_failed(self) -> None:
         code = self._state.exit_code
         if code == 0:
             return
         ended = "ended without an exit code, for example in a reboot" if code is None else f"exited with status {code}"
         what = f"{quoted_command(self._run.request.command)} {ended}. Its output is in {job.log_path(self._job)}"
+        with suppress(CorotuiError):
+            if await job.is_log_disk_full(self._shell):
+                what += ", whose disk is full"
         raise WorkError(what, node=self._node, changed="")
 
     async def finish(self) -> None:

@@ -8,6 +8,7 @@ from corotui.cluster.phrasing import MAX_NAMES, excerpt, format_list
 from corotui.pacemaker.placement import describe_place
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
+from corotui.rollout.probe import probe_sentences
 from corotui.rollout.reboot.model import RebootRequest
 from corotui.rollout.reboot.proxmox_state import containers_of
 
@@ -73,6 +74,7 @@ def plan_sentences(request: RebootRequest, cycles: Sequence[NodeCycle], skipped:
     yield f"On each node: {format_list(list(_node_steps(request, cycles)))}."
     if request.check:
         yield f"Before each node and at the end, {quoted_command(request.check)} must succeed on all nodes."
+    yield from probe_sentences(request.probe)
     if request.pause and len(cycles) > 1:
         yield "Prompt before each further node."
 

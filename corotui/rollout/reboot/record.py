@@ -16,7 +16,9 @@ from corotui.rollout.cycle.system import BootState, PackageChange
 from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, HELD_NODES
 from corotui.rollout.outages import Availability
 from corotui.rollout.overrides import Override, Overrides
+from corotui.rollout.probe import ProbeResult
 from corotui.rollout.reboot.model import RebootRequest
+from corotui.rollout.report.model import ReportedDevice
 
 _KEY = "rolling_reboot"
 
@@ -28,6 +30,21 @@ class StepTime:
     step: str
     began: float
     ended: float
+
+
+@dataclass(frozen=True, slots=True)
+class CommandAttempt:
+    """One run of the operator's command on a node."""
+
+    began: float | None
+    exit_code: int | None
+    """None if the command is still running, or was lost."""
+    output: tuple[str, ...]
+
+    @property
+    def ending(self) -> str:
+        """A clause such as "exited with status 100"."""
+        return "has left no exit code" if self.exit_code is None else f"exited with status {self.exit_code}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +78,19 @@ class NodeProgress:
     changes: tuple[PackageChange, ...] | None = None
     """None until the packages have been compared, or if they could not be read."""
     times: tuple[StepTime, ...] = ()
+    command_began: float | None = None
+    """The start of the latest attempt, to which `exit_code` and `output` belong. Earlier releases did not store it."""
+    log_offset: int = 0
+    """The size of the node's log before that attempt."""
+    failed_attempts: tuple[CommandAttempt, ...] = ()
+    """The attempts before that one."""
+
+    @property
+    def attempts(self) -> tuple[CommandAttempt, ...]:
+        """All runs of the operator's command."""
+        if self.command_began is None and self.exit_code is None and not self.output:
+            return self.failed_attempts
+        return (*self.failed_attempts, CommandAttempt(self.command_began, self.exit_code, self.output))
 
     @property
     def is_out(self) -> bool:
@@ -98,6 +128,12 @@ class RebootRecord:
     availability: Availability = field(default_factory=Availability)
     stops: tuple[str, ...] = ()
     """The time and reason of each interruption of the change."""
+    probe: str = ""
+    """A description of the probe without secrets, or "" if there is none."""
+    probed: ProbeResult | None = None
+    devices: tuple[ReportedDevice, ...] = ()
+    recovered_by: str = ""
+    """The operator of the last recovery. A recovery runs no probe."""
 
     def progress_of(self, node: str) -> NodeProgress:
         """Return the progress of a node, which may not have begun."""

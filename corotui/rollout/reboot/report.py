@@ -1,48 +1,73 @@
-"""The record of a reboot for a change ticket, as Markdown or JSON."""
+"""The contents of a reboot's report, independent of the file format. Pure."""
 
 from __future__ import annotations
 
-import math
-import time
 from collections.abc import Iterator
-from pathlib import Path
+from dataclasses import replace
 
-from corotui import __version__
-from corotui.cluster import markdown
 from corotui.cluster.dataclass_json import encode
-from corotui.cluster.phrasing import format_clock, format_datetime, format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_clock, format_list
 from corotui.cluster.redaction import redact
-from corotui.cluster.text import outgoing_json
-from corotui.directory.files import check_writable, write_private
-from corotui.errors import UsageError
 from corotui.rollout.model import Outcome
+from corotui.rollout.probe import ProbeResult, with_probe_result
 from corotui.rollout.reboot.job import log_path
 from corotui.rollout.reboot.model import RebootStep
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord
-
-_MARKDOWN = (".md", ".markdown", ".txt")
-_JSON = ".json"
-_OUTAGE_METHOD = (
-    "Each outage is counted from the last query at which Pacemaker reported the service as working, until the first "
-    "at which it did so again. Clients can need longer to reconnect, and writes that wait for a synchronous standby "
-    "are not counted."
+from corotui.rollout.report.model import (
+    ChangeReport,
+    RecoveryTime,
+    ReportBlock,
+    ReportHeading,
+    ReportLog,
+    ReportParagraph,
+    ReportTable,
+    outage_table,
+    recovery_times,
+    with_zone,
 )
 
 
-def check_reboot_report_path(path: Path) -> None:
-    """Raise UsageError unless the name has a known extension and the file can be created."""
-    if path.suffix.lower() not in (*_MARKDOWN, _JSON):
-        raise UsageError(f"The name of the report must end in .md or .json: {path}", changed="")
-    check_writable(path)
+def reboot_report(record: RebootRecord, outcome: Outcome, now: float) -> ChangeReport:
+    request = record.request
+    outcome = replace(outcome, what=" ".join((outcome.what, *_describe_repeats(record))))
+    return ChangeReport(
+        kind="Reboot",
+        cluster=record.cluster,
+        operator=record.operator,
+        began=record.began,
+        ended=now,
+        outcome=with_probe_result(outcome, record.probed, is_complete=not record.recovered_by),
+        result=outcome.status.value,
+        ticket=request.ticket,
+        probe=record.probe,
+        recovery_target=request.recovery_target,
+        recoveries=list(_recoveries(record)),
+        devices=record.devices,
+        facts=[
+            ("Continued by", record.recovered_by),
+            ("Command", redact(request.command)),
+            ("Check", redact(request.check)),
+        ],
+        sections=list(_sections(record)),
+        details=_details(record),
+    )
 
 
-def write_reboot_report(path: Path, record: RebootRecord, outcome: Outcome) -> None:
-    """Write the report. Only its owner can read it. Raises WorkError."""
-    if path.suffix.lower() == _JSON:
-        text = outgoing_json(report_document(record, outcome, time.time()))
-    else:
-        text = render_report(record, outcome, time.time())
-    write_private(path, f"{text}\n".encode("utf-8", "replace"))
+def _describe_repeats(record: RebootRecord) -> Iterator[str]:
+    if nodes := [progress.node for progress in record.nodes if progress.failed_attempts]:
+        yield f"An earlier attempt of the command had failed on {format_list(nodes, most=MAX_NAMES)}."
+
+
+def _recoveries(record: RebootRecord) -> Iterator[RecoveryTime]:
+    probed = record.probed
+    if record.availability.services or probed is not None or not record.cycles:
+        yield RecoveryTime(0.0, 0.0)  # without an outage, the target is met
+    yield from recovery_times(record.availability.outages)
+    if probed is None:
+        return
+    yield from (RecoveryTime(until - since, until - since) for since, until in probed.outages)
+    if probed.is_failing or record.recovered_by:
+        yield RecoveryTime()
 
 
 def _result_of(progress: NodeProgress, record: RebootRecord) -> str:
@@ -58,8 +83,7 @@ def _all_nodes(record: RebootRecord) -> list[NodeProgress]:
     return [record.progress_of(name) for name in dict.fromkeys(names)]
 
 
-def report_document(record: RebootRecord, outcome: Outcome, now: float) -> dict[str, object]:
-    """Return the report as a JSON object. Times are in Unix seconds."""
+def _details(record: RebootRecord) -> dict[str, object]:
     nodes = []
     for progress in _all_nodes(record):
         after = progress.after
@@ -74,51 +98,36 @@ def report_document(record: RebootRecord, outcome: Outcome, now: float) -> dict[
                 "steps": encode(progress.times),
                 "exit_code": progress.exit_code,
                 "output": list(progress.output),
+                "attempts": encode(progress.attempts),
                 "packages": encode(progress.changes),
             }
         )
     return {
-        "cluster": record.cluster,
-        "operator": record.operator,
-        "corotui": __version__,
-        "began": record.began,
-        "ended": now,
-        "result": outcome.status.value,
-        "what": outcome.what,
         "command": redact(record.request.command),
         "check": redact(record.request.check),
         "log": log_path(record.job) if record.request.command else None,
         "nodes": nodes,
         "outages": encode(record.availability.outages),
+        "probed": encode(record.probed),
+        "recovered_by": record.recovered_by or None,
         "stops": list(record.stops),
     }
 
 
-def render_report(record: RebootRecord, outcome: Outcome, now: float) -> str:
-    """Return the report as Markdown."""
-    request = record.request
-    facts = [
-        ("Result", outcome.status.value),
-        ("Operator", record.operator),
-        ("Began", f"{format_datetime(record.began)} {time.strftime('%Z', time.localtime(record.began))}"),
-        ("Ended", f"{format_datetime(now)} {time.strftime('%Z', time.localtime(now))}"),
-        ("Command", redact(request.command)),
-        ("Check", redact(request.check)),
-        ("corotui", __version__),
-    ]
-    blocks = [
-        f"# Reboot of the cluster {markdown.escaped(record.cluster)}",
-        markdown.escaped(outcome.what),
-        markdown.bullets(f"{label}: {value}" for label, value in facts if value),
-        "## Nodes",
-        markdown.table(("Node", "Result", "Began", "Ended", "Kernel before", "Kernel after"), _node_rows(record)),
-        *_outage_blocks(record),
-    ]
+def _sections(record: RebootRecord) -> Iterator[ReportBlock]:
+    yield ReportHeading("Nodes")
+    yield ReportTable(("Node", "Result", "Began", "Ended", "Kernel before", "Kernel after"), list(_node_rows(record)))
+    availability = record.availability
+    if availability.services or availability.outages:
+        yield ReportHeading("Outages")
+        yield outage_table(availability.outages, availability.services)
+    if record.probed is not None:
+        yield from _probe_blocks(record.probed, is_complete=not record.recovered_by)
     if record.stops:
-        blocks += ["## Interruptions of the change", markdown.bullets(record.stops)]
+        yield ReportHeading("Interruptions of the change")
+        yield from map(ReportParagraph, record.stops)
     for progress in record.nodes:
-        blocks += _node_blocks(progress, record)
-    return "\n\n".join(blocks)
+        yield from _node_blocks(progress, record)
 
 
 def _node_rows(record: RebootRecord) -> Iterator[tuple[str, ...]]:
@@ -137,44 +146,43 @@ def _node_rows(record: RebootRecord) -> Iterator[tuple[str, ...]]:
         )
 
 
-def _outage_blocks(record: RebootRecord) -> Iterator[str]:
-    availability = record.availability
-    if not availability.services and not availability.ended:
-        return
+def _probe_blocks(probed: ProbeResult, *, is_complete: bool) -> Iterator[ReportBlock]:
+    yield ReportHeading("Client's outages")
+    yield ReportParagraph(f"The probe ran from {with_zone(probed.began)} until {with_zone(probed.until)}.")
+    if not is_complete:
+        yield ReportParagraph("The probe did not cover the time after that, including the recovery.", is_bad=True)
     rows = []
-    for outage in availability.outages:
-        until = "still down" if outage.until is None else format_clock(outage.until)
-        length = "" if outage.until is None else f"{math.ceil(outage.until - outage.since)} s"
-        places = (format_list(outage.sources), format_list(outage.targets))
-        rows.append((outage.service, format_clock(outage.since), until, length, *places))
-    interrupted = {outage.service for outage in availability.outages}
-    rows += [(name, "", "", "no outage", "", "") for name in availability.services if name not in interrupted]
-    yield "## Outages"
-    yield markdown.table(("Service", "From", "Until", "At most", "Before", "After"), rows)
-    yield _OUTAGE_METHOD
+    for since, until in probed.outages:
+        end = "still failing" if until == probed.until else format_clock(until)
+        rows.append((format_clock(since), end, f"{until - since:.1f} s"))
+    yield ReportTable(("From", "Until", "Length"), rows) if rows else ReportParagraph("It saw no outage while it ran.")
 
 
-def _node_blocks(progress: NodeProgress, record: RebootRecord) -> Iterator[str]:
-    yield f"## {markdown.escaped(progress.node)}"
-    boots = [f"Boot ID before: {progress.before.boot_id}"]
+def _node_blocks(progress: NodeProgress, record: RebootRecord) -> Iterator[ReportBlock]:
+    yield ReportHeading(progress.node)
+    boots = [("Boot ID before", progress.before.boot_id)]
     if progress.after is not None:
-        boots.append(f"Boot ID after: {progress.after.boot_id}")
-    yield markdown.bullets(boots)
+        boots.append(("Boot ID after", progress.after.boot_id))
+    yield ReportTable((), boots)
     steps = [(item.step, format_clock(item.began), f"{item.ended - item.began:.1f} s") for item in progress.times]
-    yield markdown.table(("Step", "Began", "Duration"), steps)
+    yield ReportTable(("Step", "Began", "Duration"), steps)
     yield from _package_blocks(progress)
-    if progress.output:
-        yield markdown.escaped(f"The last lines of {log_path(record.job)} on the node:")
-        yield markdown.code_block(progress.output)
+    for number, attempt in enumerate(progress.attempts, 1):
+        began = "" if attempt.began is None else f", begun at {format_clock(attempt.began)},"
+        yield ReportParagraph(f"Attempt {number} of the command{began} {attempt.ending}.", attempt.exit_code != 0)
+        if attempt.output:
+            yield ReportLog(attempt.output)
+    if progress.attempts:
+        yield ReportParagraph(f"The whole output is in {log_path(record.job)} on the node.")
 
 
-def _package_blocks(progress: NodeProgress) -> Iterator[str]:
+def _package_blocks(progress: NodeProgress) -> Iterator[ReportBlock]:
     if progress.after is None:
         return
     if progress.changes is None:
-        yield "The package versions could not be read."
+        yield ReportParagraph("The package versions could not be read.")
         return
     rows = [(item.name, item.before or "not installed", item.after or "removed") for item in progress.changes]
     changed = {item.name for item in progress.changes}
     rows += [(name, version, "unchanged") for name, version in progress.packages.items() if name not in changed]
-    yield markdown.table(("Package", "Before", "After"), rows)
+    yield ReportTable(("Package", "Before", "After"), rows)

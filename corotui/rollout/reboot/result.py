@@ -119,7 +119,7 @@ def _describe_cluster(end: RebootEnd) -> Iterator[str]:
 
 
 def _describe_command(progress: NodeProgress, record: RebootRecord) -> Iterator[str]:
-    has_begun = bool(progress.files) and not progress.has_run_command
+    has_begun = progress.attempts != progress.failed_attempts and not progress.has_run_command
     if has_begun and progress.exit_code is None:
         yield f"The command may still be running there, and writes to {log_path(record.job)}."
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from corotui.rollout.cycle.run import CycleContext, CycleRun
 from corotui.rollout.execute.supervision import Supervised
+from corotui.rollout.probe import Prober
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, StepTime
 from corotui.rollout.sample import Sample
@@ -24,6 +25,7 @@ class RebootRun(CycleRun):
         self.record = record
         self.uses_pacemaker = any(cycle.pacemaker_name for cycle in record.cycles)
         self.tolerated = record.tolerated
+        self.prober: Prober | None = None
 
     @property
     def request(self) -> RebootRequest:
@@ -31,6 +33,8 @@ class RebootRun(CycleRun):
 
     def save(self) -> None:
         """Write the record to the journal."""
+        if self.prober is not None:
+            self.record = replace(self.record, probed=self.prober.result())
         self.steps.journal.update_plan(self.steps.run_id, self.record.to_json())
 
     def update(self, node: str, **changes: Any) -> NodeProgress:  # Any: the fields of NodeProgress

@@ -289,6 +289,9 @@ class Queries:
             return Reply(b"ended 0\n")
         return Reply(b"running 0\n" if self._cluster.clock.now < end else b"ended 0 0\n")
 
+    def log_space(self) -> Reply:
+        return Reply(b"4096 9000 5000 900 500\n")
+
     def new_node(self, watchdog: str, _disks: str, agents: str) -> Sections:
         return {"watchdog": watchdog and "present", "disks": "", "agents": agents.replace(" ", "\n")}
 

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from corotui.errors import UsageError
-from corotui.failover.model import ClientProbe
-from corotui.failover.probe import INTERVAL, ProbeAttempt, Prober, describe_probe, outage_seconds, parse_address
+from corotui.rollout.probe import INTERVAL, ProbeAttempt, Prober, describe_probe, outage_seconds, parse_address
+from corotui.rollout.requests import ClientProbe
 from corotui.ssh.fanout import attempts
 
 
@@ -85,10 +85,29 @@ async def test_command_probe_follows_the_exit_code(tmp_path: Path) -> None:
 
 
 async def test_command_that_hangs_is_interrupted_before_it_is_killed(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr("corotui.failover.probe._COMMAND_LIMIT", 0.5)
+    monkeypatch.setattr("corotui.rollout.probe._COMMAND_LIMIT", 0.5)
     client = f"trap 'touch {tmp_path}/cancelled; exit 0' INT; sleep 60"
     prober = Prober(ClientProbe(command=f'sh -c "{client}"; true'))
     async with prober.running():
         assert await reaches(prober, works=False)
     assert (tmp_path / "cancelled").exists()
     assert all(attempt.error for attempt in prober.attempts)
+
+
+@pytest.mark.parametrize(
+    ("command", "shown"),
+    [
+        ("psql -h db -c 'INSERT INTO t VALUES (1);'", "psql -h db -c 'INSERT INTO t VALUES (1);'"),
+        ("./check-db hunter22", "./check-db …"),
+        ("X='a hunter22' psql -h db", "… psql -h db"),
+        ("X=`echo hunter22` timeout 2 psql -h db", "… psql -h db"),
+        ("echo hunter22 | psql -W # hunter22", "echo … psql -W …"),
+        ("psql -W <<E\nhunter22\nE", "psql -W …"),
+        ("psql postgres://app:hunter22@db/x", "psql postgres://app:(left out)@db/x"),
+        ("mysql \\\n -phunter22 -e 'DO 1'", "mysql -p(left out) -e 'DO 1'"),
+        ("redis-cli -h db AUTH hunter22", "redis-cli -h db …"),
+        ("curl https://db/hunter22", "curl …"),
+    ],
+)
+def test_command_is_shown_only_as_far_as_passwords_can_be_recognized(command: str, shown: str) -> None:
+    assert describe_probe(ClientProbe(command=command)) == f"`{shown}`"

@@ -1,62 +1,68 @@
-"""Writes the report of a failover test as HTML or Markdown. No text in it can become markup."""
+"""Writes a report as HTML, Markdown or JSON. No text in it can become markup."""
 
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from corotui.cluster import markdown
 from corotui.cluster.events import EventSink, Note
+from corotui.cluster.html_page import html_element, page_start
+from corotui.cluster.text import outgoing_json
 from corotui.directory.files import check_writable, write_private
-from corotui.errors import CorotuiError
-from corotui.failover.record import FailoverRecord
-from corotui.failover.report import (
+from corotui.errors import CorotuiError, UsageError
+from corotui.rollout.model import Outcome
+from corotui.rollout.report.model import (
+    ChangeReport,
     ReportBlock,
     ReportHeading,
     ReportLog,
     ReportParagraph,
     ReportTable,
-    report_blocks,
-    report_title,
 )
-from corotui.incidents.html import html_element, page_start
-from corotui.incidents.report_file import check_report_path, is_html
-from corotui.rollout.model import Outcome
 
 _STYLE = """
 body { max-width: 60em; } h2 { margin-bottom: .4em; break-after: avoid; } .bad { color: var(--red); font-weight: 600; }
 table { margin: 1em 0; break-inside: avoid; } td, th { overflow-wrap: break-word; } tr > :first-child { width: 12em; }
 pre { padding-left: 2em; text-indent: -2em; } @media print { body { font-size: 11pt; margin: 0; } }
 """
+_SUFFIXES = (".html", ".htm", ".md", ".markdown", ".txt", ".json")
 
 
-def check_failover_report_path(path: Path) -> None:
+def check_report_path(path: Path) -> None:
     """Raise UsageError unless the name has a known extension, and the file can be created."""
-    check_report_path(path)
+    if path.suffix.lower() not in _SUFFIXES:
+        raise UsageError(f"The name of the report must end in .html, .md or .json: {path}", changed="")
     check_writable(path)
 
 
 def replacement_warnings(report_path: str) -> list[str]:
-    """Return a warning if the report would replace a file, which may be the evidence of an earlier test."""
+    """Return a warning if the report would replace a file, which may be the evidence of an earlier change."""
     return [f"The report will replace the file {report_path}."] if os.path.lexists(report_path) else []
 
 
-def with_report(outcome: Outcome, record: FailoverRecord, report: EventSink) -> Outcome:
-    """Write the report, if one was requested. A failure to write it does not change the result of the test."""
-    if not record.report_path:
+def deliver_report(report: ChangeReport, path: str, sink: EventSink) -> Outcome:
+    """Write the report unless `path` is "", and return the final outcome. A failure to write is only a warning."""
+    outcome = replace(report.outcome, what=report.summary)
+    if not path:
         return outcome
-    path = Path(record.report_path)
-    render = _html if is_html(path) else _markdown
-    text = render(report_title(record), report_blocks(record, outcome, time.time()))
+    file = Path(path)
     try:
-        write_private(path, text.encode("utf-8", "replace"))
+        check_report_path(file)
+        write_private(file, _render(report, file.suffix.lower()).encode("utf-8", "replace"))
     except CorotuiError as error:
-        report(Note(text=f"The report was not written. {error.what}", is_warning=True))
+        sink(Note(text=f"The report was not written. {error.what}", is_warning=True))
         return outcome
     return replace(outcome, what=f"{outcome.what} The report is in {path}.")
+
+
+def _render(report: ChangeReport, suffix: str) -> str:
+    if suffix == ".json":
+        return f"{outgoing_json(report.to_json())}\n"
+    render = _html if suffix in (".html", ".htm") else _markdown
+    return render(report.title, report.blocks())
 
 
 def _markdown(title: str, blocks: Iterable[ReportBlock]) -> str:
