@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 from pathlib import Path
 
 from tests.support.code_structure import (
@@ -50,3 +51,17 @@ def test_package_has_no_import_cycles() -> None:
 
 def test_public_class_names_are_unique() -> None:
     assert repeated_classes(SOURCE) == {}
+
+
+def files_with(pattern: str) -> set[str]:
+    return {str(path.relative_to(SOURCE)) for path in SOURCE.rglob("*.py") if re.search(pattern, path.read_text())}
+
+
+def test_only_the_prediction_creates_an_impact() -> None:
+    assert {path for path in files_with(r"\bImpact\(") if not path.startswith("rollout/plan/")} == {"rollout/impact.py"}
+
+
+def test_only_the_engine_locks_nodes_and_begins_runs() -> None:
+    """A change of the quorum device contains rollouts, and also locks the qnetd host."""
+    expected = {"rollout/change/engine.py", "rollout/change/recorder.py", "workflow/qdevice.py"}
+    assert files_with(r"with lock_nodes\(|journal\.(begin|resume|take_over)\(") == expected

@@ -7,6 +7,7 @@ tuple of numbers is joined with spaces.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 from enum import StrEnum
@@ -16,6 +17,8 @@ from types import NoneType, UnionType
 from typing import Any, TypeVar, get_args, get_origin, get_type_hints
 
 _T = TypeVar("_T")
+_MAX_FLOAT = 1e11  # as a Unix time, still before the year 9999
+_MAX_INTEGER = 1 << 62
 
 NOT_STORED = {"is_stored": False}
 """The metadata of a field that `encode` leaves out, and that `decode` never takes from a document."""
@@ -42,7 +45,7 @@ def decode(kind: type[_T], document: object) -> _T:
     """
     try:
         decoded: _T = _decode(kind, document)
-    except (TypeError, KeyError, AttributeError) as error:
+    except (TypeError, KeyError, AttributeError, OverflowError) as error:
         raise ValueError(str(error)) from error
     return decoded
 
@@ -55,6 +58,32 @@ def _stored_names(kind: Any) -> list[str]:  # Any: a dataclass or an instance of
 def _types_of_fields(kind: type) -> dict[str, Any]:  # Any: a type hint
     hints = get_type_hints(kind)
     return {name: hints[name] for name in _stored_names(kind)}
+
+
+def load_untrusted(text: str) -> Any:  # Any: JSON
+    """Parse JSON that another machine has written. Raises ValueError."""
+    try:
+        document = json.loads(text)
+        raise_if_unbounded(document)
+    except RecursionError:
+        raise ValueError("the document is nested too deeply") from None
+    return document
+
+
+def raise_if_unbounded(document: object) -> None:
+    """Raise ValueError if a JSON value has a number or a text that could not be stored or shown."""
+    match document:
+        case dict():
+            raise_if_unbounded([*document, *document.values()])
+        case list():
+            for item in document:
+                raise_if_unbounded(item)
+        case str():
+            document.encode()  # fails for a lone surrogate
+        case float() | int():
+            limit = _MAX_FLOAT if isinstance(document, float) else _MAX_INTEGER
+            if not abs(document) < limit:  # NaN is not less than any number
+                raise ValueError("a number is out of range")
 
 
 def _decode(hint: Any, value: Any) -> Any:  # Any: a type hint and its JSON value

@@ -42,7 +42,7 @@ def open_failover(console: Session, proposal: FailoverRequest | None = None) -> 
         console.show_extra_pane(FAILOVER_VIEW)
     elif reason := _refusal(console):
         console.refuse(reason, partial(open_failover, console, proposal))
-    elif console.state.interrupted:
+    elif console.state.recoverable:
         choose_recovery(console)
     else:
         console.open_dialog(

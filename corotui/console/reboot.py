@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 def reboot_key(console: Session, selected: str) -> KeyBinding:
     """Return the key that starts a reboot, or recovers an interrupted change. `selected` is a node name, or ""."""
     action = partial(open_reboot, console, selected=selected)
-    if console.state.interrupted:
+    if console.state.recoverable:
         return KeyBinding("O", "recover", action, "continue, undo or forget the interrupted change", _refusal(console))
     about = "patch and reboot nodes, one at a time; shows the impact first"
     return KeyBinding("O", "reboot", action, about, _refusal(console))
@@ -41,7 +41,7 @@ def open_reboot(console: Session, nodes: Sequence[str] = (), *, selected: str = 
     if reason := _refusal(console):
         console.refuse(reason, partial(open_reboot, console, nodes, selected=selected))
         return
-    if console.state.interrupted:
+    if console.state.recoverable:
         choose_recovery(console)
         return
 

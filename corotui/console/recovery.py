@@ -30,6 +30,7 @@ def choose_recovery(console: Session) -> None:
     """Prompt for the kind of recovery. Each kind shows its own plan afterwards."""
     state = console.state
     reboot = state.interrupted_reboot
+    change = None if state.ring is None else state.ring.change
     explanations = _explanations(state)
     choices = {
         "c": partial(changes.recover, console),
@@ -39,13 +40,15 @@ def choose_recovery(console: Session) -> None:
 
     def render(context: RenderContext) -> list[Row]:
         rows = [row for name, text in explanations.items() for row in context.text(text, first=name.ljust(10))]
+        if change is not None and change.directory:
+            return sections(context.text(change.details), rows)
         return sections([] if reboot is None else render_interruption(reboot, context, _OUTPUT_LINES), rows)
 
     def answered(key: str) -> None:
         if key in choices:
             console.background.start(choices[key])
 
-    title = state.interrupted if reboot is None else reboot.title
+    title = state.recoverable if reboot is None else reboot.title
     keys = {key: name for key, name in _KEYS.items() if name in explanations}
     sheet = Sheet(f"{title} was interrupted", render, n="cancel", **keys)
     console.open_dialog(sheet, answered)

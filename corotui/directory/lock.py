@@ -68,6 +68,11 @@ class LockHolder:
         return self.boot == boot_id() and self.pid != os.getpid() and process_exists(self.pid)
 
     @property
+    def place(self) -> str:
+        """The holder's directory as user@host:path."""
+        return f"{self.operator}:{self.directory}"
+
+    @property
     def sentence(self) -> str:
         """A sentence, without a final period, that gives the lock holder's user, directory, start time and step."""
         operator = self.operator or "an unknown user"

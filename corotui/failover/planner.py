@@ -13,15 +13,14 @@ from corotui.failover.inputs import FailoverInputs
 from corotui.failover.model import CaseChoice, CasePlan, FailoverPlan, FailoverRequest
 from corotui.failover.power import refuse_power_problems
 from corotui.failover.text import plan_sentences
-from corotui.pacemaker.graph import Action
-from corotui.pacemaker.simulation import simulate
+from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.moves import SimulatedCycles, move_warnings, refuse_unmanaged, simulate_cycles
-from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, Rollback, ServiceEffect, ServiceImpact
+from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import known_failures
-from corotui.rollout.plan.prediction import failed_simulation
+from corotui.rollout.plan.prediction import failed_simulation, fault_impact
 from corotui.ssh.fanout import Shells
 from corotui.stack.consequences import Reset, ResetReason
 
@@ -95,23 +94,17 @@ async def _simulate_standby(cycle: NodeCycle, inputs: FailoverInputs, shells: Sh
 
 
 def _impact(cases: Sequence[CasePlan], inputs: FailoverInputs, standbys: dict[str, SimulatedCycles]) -> Impact:
-    actions: list[Action] = []
+    simulated: list[Simulation] = []
     for case in cases:
         key = failure_key(case, inputs)
         simulations = list(standbys[case.target].simulations) if case.target else []
         if key is not None and (failed := inputs.simulations.get(key)) is not None:
             simulations[:1] = [failed]
-        actions += [action for simulation in simulations for action in simulation.actions if action.resource]
-    devices = {device.name for device in inputs.sample.state.fence_devices} if inputs.sample else set()
-    return Impact(
-        QuorumImpact(QuorumEffect.KEPT),
-        layers=inputs.evidence.stack.layers,
-        resets=tuple(_resets(cases, inputs)),
-        actions=tuple(dict.fromkeys(item for item in actions if item.interrupts and item.resource not in devices)),
+        simulated += simulations
+    return replace(
+        fault_impact(inputs.evidence.stack.layers, simulated, _resets(cases, inputs)),
         services=tuple(_service_impacts(cases, inputs)),
-        is_simulated=True,
         has_exact_nodes=sum(bool(case.moves) for case in cases) < 2,
-        rollback=Rollback.FAULT,
     )
 
 

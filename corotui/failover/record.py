@@ -12,7 +12,7 @@ from corotui.directory.directory import Directory
 from corotui.failover.model import CasePlan, CaseResult, FailoverCase, SkippedCase
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.cycle.model import NodeCycle
-from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, LEFTOVERS, Journal
+from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, IS_PORTABLE, Journal
 from corotui.rollout.report.model import ReportedDevice
 
 _KEY = "failover_test"
@@ -67,7 +67,7 @@ class FailoverRecord:
             "operator": self.operator,
             ALLOWS_REPAIRS: True,
             DRAINED_NODES: [plan.target, plan.pacemaker_name] if plan and is_standby else [],
-            LEFTOVERS: list(self.leftovers),
+            IS_PORTABLE: True,
         }
 
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
+from pathlib import Path
 
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.failover.logged import add_log_evidence
@@ -11,14 +13,14 @@ from corotui.failover.record import FailoverRecord
 from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_places
-from corotui.rollout.change.kind import Interrupted
+from corotui.rollout.change.kind import CheckedRecord, Interrupted
+from corotui.rollout.change.takeover import report_after_takeover
 from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact, worst_impacts
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
-from corotui.rollout.plan.rejoin import predict_rejoin
+from corotui.rollout.plan.rejoin import predict_rejoin, unknown_rejoin
 from corotui.rollout.plan.situation import Situation
 from corotui.ssh.fanout import Shells
-from corotui.stack.unknowns import unknown_impact
 
 _INTERRUPTING = (ServiceEffect.INTERRUPTED, ServiceEffect.SWITCHES_OVER, ServiceEffect.RESTARTS)
 
@@ -51,8 +53,7 @@ async def plan_test_recovery(
 async def _predict(record: FailoverRecord, situation: Situation | None, shells: Shells) -> Impact:
     nodes = record.expected_ring.nodes
     if situation is None:
-        risk = unknown_impact("the state of the nodes could not be read", "Run `corotui doctor` to find the reason.")
-        return Impact(started=nodes, risks=(risk,))
+        return unknown_rejoin(nodes)
     with_pacemaker = [cycle.node for cycle in record.cycles if cycle.runs_pacemaker]
     # The stack starts on the nodes that respond, whether the others return or not.
     impact = await predict_rejoin(situation, shells, situation.inputs.names, with_pacemaker)
@@ -87,3 +88,17 @@ async def restore_nodes(test: FailoverRun, impact: Impact) -> None:
         await restoration.wait_until_healthy()
         step.detail = "the cluster is healthy"
     await add_log_evidence(test)
+
+
+def check_test_takeover(record: FailoverRecord, names: Collection[str], directory: Path) -> CheckedRecord:
+    """Check a record from the nodes. Raises ValueError if it is not that of a test of these nodes."""
+    planned = {cycle.node for cycle in record.cycles}
+    if planned != set(names) or planned != set(record.expected_ring.nodes):
+        raise ValueError("unknown node")
+    if record.is_open and not record.results:
+        raise ValueError("the current case is missing")
+    for case in (*record.remaining, *(result.plan for result in record.results)):
+        if not case.nodes or not planned.issuperset(case.nodes):
+            raise ValueError("unknown node")
+    report_path = report_after_takeover(record.report_path, directory, record.began)
+    return CheckedRecord(replace(record, report_path=report_path).to_json())

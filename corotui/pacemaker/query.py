@@ -11,7 +11,6 @@ from dataclasses import replace
 from corotui.cluster.events import Purpose
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line
-from corotui.directory.lock import LockHolder
 from corotui.errors import WorkError
 from corotui.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus, QueryProblem
@@ -32,8 +31,7 @@ OUTPUT_LIMIT = 64 << 20
 """The most bytes that are read from one query. The CIB of 500 resources on 32 nodes has about 13 MiB."""
 
 # Pacemaker's tools are run only while its daemon is running as root. Otherwise any local user could impersonate the
-# daemon. A node keeps Pacemaker's last 100 configurations, each with its time and author. ssh/lock.py describes
-# the lock that a change holds.
+# daemon. A node keeps Pacemaker's last 100 configurations, each with its time and author.
 SCRIPT = FramedScript(
     STATUS
     + r"""
@@ -49,11 +47,9 @@ earlier() {
     stat -c '%n:%Y' "$@"
     grep -HE '<(cib|node) |<nvpair .*name="(standby|maintenance|maintenance-mode)"' "$@"
 }
-holder() { flock -n -s /run/corotui/lock true || head -n 1 /run/corotui/holder; }
 read_status() { status=$(pacemaker_status) && printf '%s\n' "$status"; }
 pacemaker_pids=$(daemon_pids pacemakerd)
 section tools tools
-[ ! -f /run/corotui/holder ] || section holder holder
 if [ -n "$pacemaker_pids" ]; then
     section status read_status
     case $status in *"<current_dc present=\"true"*) section cib limit 15 cibadmin -Q ;; esac
@@ -111,8 +107,7 @@ async def fetch_state_and_cib(shell: Shell, purpose: Purpose = Purpose.WORK) -> 
     now = time.time()
     cib = await asyncio.to_thread(parse_cib, text_of(sections, "cib"))
     state = await asyncio.to_thread(parse_pacemaker, sections, now, cib)
-    _, _, holder = text_of(sections, "holder").partition(" ")  # the first word is the lock's token
-    return state and replace(state, asked=shell.node, lock_holder=LockHolder.parse(holder)), cib
+    return state and replace(state, asked=shell.node), cib
 
 
 def parse_pacemaker(sections: Mapping[str, OutputSection], now: float, cib: CibCopy | None = None) -> Pacemaker | None:

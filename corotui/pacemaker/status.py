@@ -8,7 +8,6 @@ from enum import StrEnum
 from functools import cached_property
 
 from corotui.cluster.phrasing import format_count, format_list
-from corotui.directory.lock import LockHolder
 from corotui.pacemaker.resource import PendingAction, Resource
 from corotui.pacemaker.services import PacemakerService, find_services
 
@@ -186,8 +185,6 @@ class Pacemaker:
     """Why the state is unknown."""
     cib_problem: QueryProblem | None = None
     """Why the CIB could not be read although the status could. Dependencies and probes are then unknown."""
-    lock_holder: LockHolder | None = None
-    """The corotui process that is changing the queried node. Only root can see it."""
     dc: str = ""
     """The name of the designated controller."""
 

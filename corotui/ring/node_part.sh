@@ -96,12 +96,13 @@ take_sample() {
     fi
 }
 
-# Signal each change of /etc/pve. This runs apart from the main loop, because a blocked mount would delay the heartbeats.
-follow_pmxcfs() {
-    known=
+# Signal each change of /etc/pve and of corotui's own record. This runs apart from the main loop, because a blocked
+# mount would delay the heartbeats.
+follow_files() {
+    known=$(change_state)
     while sleep "$beat"; do
-        current=$(pmxcfs_state)
-        [ "$current" = "$known" ] || echo pmxcfs
+        current=$(change_state; ! is_proxmox || pmxcfs_state)
+        [ "$current" = "$known" ] || echo files
         known=$current
     done
 }
@@ -115,7 +116,7 @@ watch_ring() {
     exec 7<&-
     tick </dev/null >/proc/self/fd/8 8>&- 9>&- &
     read_log </dev/null >/proc/self/fd/8 8>&- 9>&- &
-    if is_proxmox; then follow_pmxcfs </dev/null >/proc/self/fd/8 2>/dev/null 8>&- 9>&- & fi
+    follow_files </dev/null >/proc/self/fd/8 2>/dev/null 8>&- 9>&- &
     running= votes= refused=0 beats=0 silence=0
     follow_daemon
     send ready
@@ -146,7 +147,7 @@ watch_ring() {
             follow_daemon
             send changed
             ;;
-        "pmxcfs ") send changed ;;
+        "files ") send changed ;;
         "clock "*) send "clock $second" ;;
         log:*)
             case "$first $second $rest_of_line" in

@@ -13,6 +13,7 @@ from corotui.conf.constants import MAX_LINKS, MAX_NODES
 from corotui.conf.document import running_nodes
 from corotui.facts.pmxcfs import parse_pmxcfs
 from corotui.ring import tools
+from corotui.ring.change_record import SECTION, parse_node_changes
 from corotui.ring.model import DeviceView, ErrorReason, LinkView, NodeView
 from corotui.ssh.remote_script import MISSING_SECTION, OutputSection, describe_limits, text_of
 
@@ -126,7 +127,7 @@ def knet_counters(stats: Mapping[str, str]) -> KnetCounters:
 
 def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     """Return the view of a node that responded. IDs that are not in `names` are looked up in the running nodelist."""
-    queries = {name: section for name, section in report.sections.items() if name != "version"}
+    queries = {name: section for name, section in report.sections.items() if name not in ("version", SECTION)}
     hung_tools = describe_limits(queries or report.sections)[0]  # empty if the script ended early
     responded = bool(report.cmap) or report.quorum is not None or report.status is not None
     running_names = {node.nodeid: node.label for node in running_nodes(report.cmap, ()) if node.nodeid is not None}
@@ -184,6 +185,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         late_token=report.late_token,
         clock_jump=report.clock_jump,
         has_pacemaker="pacemaker" in report.sections,
+        changes=parse_node_changes(report.node, text_of(report.sections, SECTION)),
         is_outdated=report.is_outdated,
     )
 

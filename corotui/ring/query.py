@@ -47,6 +47,7 @@ fi
 section quorumtool ask corosync-quorumtool -s -i
 ! command -v pacemakerd >/dev/null || section pacemaker true
 ! is_proxmox || section pmxcfs pmxcfs_state
+section change change_state
 """,
     name="ring",
     reuse_shell=True,

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Final
 
+from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_datetime
 
@@ -30,11 +31,31 @@ _RECOVER = Remedy(
 
 
 @dataclass(frozen=True, slots=True)
+class NodeCommand:
+    """The command of `reboot --run` on one node."""
+
+    node: str
+    log: str
+    is_running: bool
+    exit_code: int | None
+
+    @property
+    def sentence(self) -> str:
+        if self.is_running:
+            state = "is still running"
+        elif self.exit_code is None:
+            state = "has ended without an exit status"
+        else:
+            state = f"has exited with status {self.exit_code}"
+        return f"Its command {state} on {self.node}; the log is {self.log}."
+
+
+@dataclass(frozen=True, slots=True)
 class UnfinishedChange:
     """A change that has begun and has not ended."""
 
     title: str
-    """The title in the journal, such as "Restart of node1". Empty for a change from another cluster directory."""
+    """The title in the journal, such as "Restart of node1". Empty if only the lock on the nodes shows the change."""
     began: float
     """When the change began, in Unix seconds."""
     operator: str
@@ -50,6 +71,29 @@ class UnfinishedChange:
     drained_nodes: tuple[str, ...] = ()
     """The nodes that the change keeps in standby."""
     allows_cleanup: bool = False
+    step: str = ""
+    """The last step that has begun."""
+    step_node: str = ""
+    """The node of that step in a reboot, which changes one node at a time."""
+    directory: str = ""
+    """The directory that has last worked on the change, as user@host:path. Empty for this directory."""
+    job: str = ""
+    """The name of a reboot's files on the nodes."""
+    command: NodeCommand | None = field(default=None, compare=False)
+
+    @property
+    def details(self) -> str:
+        """Sentences about who began the change, and how far it has come."""
+        by = f" by {self.operator}" if self.operator else ""
+        sentences = [f"It was started at {format_datetime(self.began)}{by}."]
+        if self.directory:
+            sentences.append(f"Its directory is {self.directory}.")
+        if self.step:
+            place = f" on {self.step_node}" if self.step_node else ""
+            sentences.append(f'It has reached the step "{self.step}"{place}.')
+        if self.command is not None:
+            sentences.append(self.command.sentence)
+        return " ".join(sentences)
 
     @property
     def summary(self) -> str:
@@ -59,13 +103,11 @@ class UnfinishedChange:
     @property
     def finding(self) -> Finding:
         """The finding that identifies the change."""
-        by = f" by {self.operator}" if self.operator else ""
         subject = self.title or "A corotui change"
-        start = f"It was started at {format_datetime(self.began)}{by}."
         if self.is_running:
             why = "Nodes and daemons may be down as a part of the change."
-            return Finding(Severity.INFO, CHANGE_RUNNING, f"{subject} is still running. {start}", why=why)
-        what = f"{subject} is unfinished and needs `corotui recover`. {start}"
+            return Finding(Severity.INFO, CHANGE_RUNNING, f"{subject} is still running. {self.details}", why=why)
+        what = f"{subject} is unfinished and needs `corotui recover`. {self.details}"
         why = "No other change can be applied until then."
         if self.allows_repairs:
             why = "One node may be out of service. Until then, only starts and everyday actions are possible."
@@ -75,17 +117,25 @@ class UnfinishedChange:
 
     def to_json(self) -> dict[str, object]:
         """Return the change as a JSON object."""
-        return {"title": self.title, "began": self.began, "operator": self.operator, "running": self.is_running}
+        return {
+            "title": self.title,
+            "began": self.began,
+            "operator": self.operator,
+            "running": self.is_running,
+            "step": self.step,
+            "directory": self.directory,
+            "command": encode(self.command),
+        }
 
 
-def with_change(findings: Sequence[Finding], change: UnfinishedChange | None) -> tuple[Finding, ...]:
-    """Return the findings with that of the change after the errors, and without fixes that would disturb the change."""
-    if change is None:
-        return tuple(findings)
-    adjusted = [_deferring_to(change, finding) for finding in findings]
+def with_unfinished_findings(findings: Sequence[Finding], changes: Sequence[UnfinishedChange]) -> tuple[Finding, ...]:
+    """Return the findings with those of the changes after the errors, and without fixes that would disturb a change."""
+    adjusted = list(findings)
+    for change in changes:
+        adjusted = [_deferring_to(change, finding) for finding in adjusted]
     errors = [number for number, finding in enumerate(adjusted, 1) if finding.severity is Severity.ERROR]
-    adjusted.insert(max(errors, default=0), change.finding)
-    return tuple(adjusted)
+    position = max(errors, default=0)
+    return (*adjusted[:position], *(change.finding for change in changes), *adjusted[position:])
 
 
 def _deferring_to(change: UnfinishedChange, finding: Finding) -> Finding:

@@ -466,3 +466,23 @@ file_between() {
         }
         is_inside || !has_times && is_final { print }' | tail -n 40
 }
+
+# change_state: print the record of unfinished changes, the holder of the node's lock, and the state of the command of
+# `reboot --run`. See ring/change_record.py. Starts no process unless a change is unfinished.
+change_state() {
+    if [ -f /run/corotui/holder ] && ! flock -n -s /run/corotui/lock true; then
+        printf 'holder %s\n' "$(head -n 1 /run/corotui/holder)"
+    fi
+    [ -f /var/lib/corotui-changes/record ] && read -r recorded </var/lib/corotui-changes/record || return 0
+    printf 'record %s\n' "$recorded"
+    case $recorded in *'"job":"reboot-'*) ;; *) return 0 ;; esac
+    job=${recorded#*'"job":"reboot-'}
+    job=${job%%[!0-9a-f-]*}
+    job=/var/log/corotui/reboot-$job
+    [ -f "$job.log" ] || return 0
+    if flock -n -s "$job.log" true; then
+        echo "command $job.log $(head -c 4 "$job.exit")"
+    else
+        echo "command $job.log running"
+    fi
+}

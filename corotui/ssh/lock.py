@@ -5,6 +5,8 @@ and the kernel releases it when that process exits for any reason. The process e
 exited, or sshd detected a lost connection), or after LEASE seconds without a heartbeat. The lease is needed because
 sshd does not detect a network failure on an idle connection (ClientAliveInterval is 0 by default, sshd_config(5)).
 
+The process also reads and writes the node's record of unfinished changes, so that only the lock holder can change it.
+
 The process logs when it takes and releases the lock, so that `corotui why` can attribute a restart to corotui.
 """
 
@@ -13,7 +15,8 @@ from __future__ import annotations
 import asyncio
 import secrets
 import time
-from collections.abc import AsyncIterator, Callable, Collection
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
 
@@ -36,6 +39,11 @@ holder that cannot reach the node stops before the node releases the lock.
 """
 _CLOCK: int = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 """A clock that keeps running during suspend. CLOCK_MONOTONIC stops during suspend on Linux, but not on macOS."""
+
+RECORD_FOLDER = "/var/lib/corotui-changes"
+"""The folder with the record (ring/change_record.py), and with the progress of each change in it."""
+_SAVE_PATIENCE = 1.0
+"""Seconds for which a change waits for the slower nodes, once one node has stored the record."""
 
 _FOLDER = "dir=/run/corotui; [ -d /run ] || dir=/var/run/corotui"
 
@@ -63,6 +71,14 @@ save() {{
   last=$1
   printf '%s\\n' "$1" > "$dir/holder.new" && mv -f "$dir/holder.new" "$dir/holder"
 }}
+records={RECORD_FOLDER}
+store() {{
+  [ -n "$held" ] || return
+  [ -d "$records" ] || mkdir -p "$records" || return
+  [ ! -L "$records" ] && [ -O "$records" ] || return
+  printf '%s\\n' "$2" >"$records/new" && mv -f "$records/new" "$records/$1" || return
+  (exec 9>&- >/dev/null; dd if=/dev/null of="$records/$1" conv=nocreat,notrunc,fsync &)
+}} 2>/dev/null
 while IFS= read -r -t {LEASE} line && [ -n "$line" ]; do
   case $line in
   "take "*)
@@ -74,8 +90,18 @@ while IFS= read -r -t {LEASE} line && [ -n "$line" ]; do
     fi
     held=yes
     announce begin
-    if save "${{line#* }}"; then echo held; else echo "error cannot write $dir/holder"; fi ;;
+    record=
+    [ ! -f "$records/record" ] || read -r -n 8000 record <"$records/record"
+    if save "${{line#* }}"; then printf 'held %s\\n' "$record"; else echo "error cannot write $dir/holder"; fi ;;
   "hold "*) [ -n "$held" ] && save "${{line#hold }}"; echo held ;;
+  "store "*)
+    file=${{line#store }}
+    IFS= read -r -t {LEASE} content || break
+    if store "$file" "$content"; then echo held; else echo "held unsaved"; continue; fi
+    [ "$file" != record ] || for file in "$records"/*.progress; do
+      id=${{file##*/}}
+      case ${{content%'"closed"'*}} in *"${{id%.*}}"*) ;; *) [ ! -e "$file" ] || rm -f "$file" ;; esac
+    done ;;
   esac
 done
 [ -n "$held" ] && rm -f "$dir/holder" && announce end
@@ -86,9 +112,10 @@ exit 0
 def hold_command() -> str:
     """Return the command that holds a node's lock.
 
-    The command prints "node MACHINE-ID NAME" and then reads requests. It answers "take TOKEN TEXT" with "held", or
-    prints "busy TEXT" with the other holder's text and exits. It answers "hold TOKEN TEXT" with "held". "error REASON"
-    means that locking is not possible on this node, and "unprivileged USER" that the user is not root.
+    The command prints "node MACHINE-ID NAME" and then reads requests. It answers "take TOKEN TEXT" with "held
+    RECORD", or prints "busy TEXT" with the other holder's text and exits. It answers "hold TOKEN TEXT" with "held", and
+    "store FILE" and a line of content with "held" or "held unsaved". "error REASON" means that locking is not possible
+    on this node, and "unprivileged USER" that the user is not root.
     """
     # bash and busybox support `read -t`, but dash does not.
     return f'exec "$(command -v bash || command -v sh)" {command("-c", _HOLD, "corotui-lock")}'
@@ -104,6 +131,12 @@ class NodeLock:
         """The machine ID and host name, which identify the node regardless of its name in cluster.toml."""
         self.lost = ""
         """Why the lock was lost. Empty if it is held or was never acquired."""
+        self.files: dict[str, str] = {}
+        """The content of each file in RECORD_FOLDER, as it was last read or sent."""
+        self.is_unsaved = False
+        """True if the node has failed to store a file."""
+        self.other: LockHolder | None = None
+        """The process that held the lock when `take` failed."""
         self._shell = shell
         self._token = token
         self._text = ""
@@ -132,9 +165,9 @@ class NodeLock:
         Raises LockedError, which identifies the holder, or WorkError if the node does not support locking.
         """
         self._text = holder.to_text()
-        response = await self._request("take")
+        response = await self._request(f"take {self._token} {self._text}")
         if response.startswith("busy"):
-            other = LockHolder.parse(response.partition(" ")[2])
+            other = self.other = LockHolder.parse(response.partition(" ")[2])
             who = f": {other.sentence}" if other else ""
             raise LockedError(
                 f"locked by another corotui process{who}",
@@ -142,8 +175,19 @@ class NodeLock:
                 next_step="Wait for that process to finish. "
                 f"If its connection is lost, the node releases the lock within {LEASE} s.",
             )
-        if response != "held":
+        answer, _, record = response.partition(" ")
+        if answer != "held":
             raise _lock_error(self.node, response)
+        self.files["record"] = record
+
+    async def store(self, name: str, content: str) -> None:
+        """Write one line to a file in RECORD_FOLDER. If the node does not respond, the lock is lost."""
+        try:
+            if await self._request(f"store {name}\n{content}") != "held":
+                self.is_unsaved = True
+        except (CorotuiError, TimeoutError):
+            self._end(WorkError("the node stopped responding", node=self.node))
+        self.files[name] = content
 
     def show_step(self, holder: LockHolder) -> None:
         """Set the description of the current step, which other operators can read in the node's lock file.
@@ -189,7 +233,7 @@ class NodeLock:
         """Send a heartbeat every HEARTBEAT_SECONDS seconds."""
         while not await wait_for_event(self._released, HEARTBEAT_SECONDS):
             if self._confirmed is not None:
-                await self._request("hold")
+                await self._request(f"hold {self._token} {self._text}")
 
     async def _request(self, request: str) -> str:
         """Send a request and return the response. Raises TimeoutError after HELD_FOR seconds."""
@@ -197,9 +241,9 @@ class NodeLock:
         assert session is not None
         async with self._one_at_a_time, asyncio.timeout(HELD_FOR):
             sent = time.clock_gettime(_CLOCK)
-            await session.write_line(f"{request} {self._token} {self._text}")
+            await session.write_line(request)
             response = await session.read_line()
-        if response == "held":
+        if response.partition(" ")[0] == "held":
             self._confirmed = sent
         return response
 
@@ -231,34 +275,115 @@ class ClusterLock:
         self.holder = holder
         """The description of this process that is stored in the locks."""
         self._record_step = record_step
+        self.check_record: Callable[[str], None] = lambda record: None
+        """Called with the record of each node that `ensure` locks. It raises LockedError to give the lock up."""
         self._locks: dict[str, NodeLock] = {}
+        self._turns: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._record = ""
+        self._progress: Mapping[str, str] = {}
+        self._saving: dict[NodeLock, asyncio.Task[bool]] = {}
 
-    async def take_all(self, only: Collection[str] | None = None) -> None:
+    @property
+    def holds_any(self) -> bool:
+        return any(lock.is_held for lock in self._locks.values())
+
+    @property
+    def is_saved(self) -> bool:
+        """True if a node has stored the last record."""
+        return any(lock.is_held and not lock.is_unsaved for lock in self._locks.values())
+
+    @property
+    def records(self) -> list[str]:
+        """The record of unfinished changes on each locked node."""
+        return [lock.files.get("record", "") for lock in self._locks.values()]
+
+    def is_held_by_other(self, node: str) -> bool:
+        """True if another process had the node's lock, and not a lost connection of this one."""
+        other = self._locks[node].other
+        return other is not None and (other.pid, other.since) != (self.holder.pid, self.holder.since)
+
+    async def save(self, record: str, progress: Mapping[str, str]) -> list[str]:
+        """Store the record, and the progress of changes by their IDs. Return the nodes that could not store them.
+
+        A node that is slow, or is locked later, gets the files in the background.
+        """
+        self._record = record
+        self._progress = progress
+        fresh = [task for lock in self._locks.values() if (task := self._start_saving(lock)) is not None]
+        pending = {*fresh, *(task for task in self._saving.values() if not task.done())}
+        while pending:
+            done, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
+            if any(task.result() for task in done):
+                break
+        if fresh:
+            await asyncio.wait(fresh, timeout=_SAVE_PATIENCE)
+        return [lock.node for lock in self._locks.values() if lock.is_unsaved]
+
+    def _start_saving(self, lock: NodeLock) -> asyncio.Task[bool] | None:
+        running = self._saving.get(lock)
+        if not self._record or not lock.is_held or (running is not None and not running.done()):
+            return None
+        self._saving[lock] = asyncio.create_task(self._save_on(lock))
+        return self._saving[lock]
+
+    async def _save_on(self, lock: NodeLock) -> bool:
+        while lock.is_held:
+            files = {f"{change_id}.progress": f"{lock.node} {word}" for change_id, word in self._progress.items()}
+            files["record"] = self._record  # last, because it refers to the other files
+            outdated = [name for name, content in files.items() if lock.files.get(name) != content]
+            if not outdated:
+                return not lock.is_unsaved
+            await lock.store(outdated[0], files[outdated[0]])
+        return False
+
+    async def _release(self, lock: NodeLock) -> None:
+        if lock in self._saving:
+            await asyncio.wait([self._saving[lock]])
+        await lock.release()
+
+    async def take_all(self, only: Collection[str] | None = None, *, is_optional: bool = False) -> None:
         """Acquire the locks of all nodes, or `only` of some. `ensure` can acquire the others later.
 
         The locks are acquired one at a time in order of machine ID, which is the same for all operators regardless of
         their node names. Two overlapping changes therefore cannot block each other; the first to lock a shared node
         proceeds.
 
-        Raises LockedError for the first node that is already locked, or the error of a node that cannot be locked.
+        Raises LockedError for the first node that is already locked, and unless `is_optional` the error of a node that
+        cannot be locked.
         """
         results = await on_each(self._shells.by_node if only is None else only, self._open)
-        results.raise_all()
+        if not is_optional:
+            results.raise_all()
         for lock in sorted(results.ok.values(), key=lambda lock: (lock.identity, lock.node)):
-            await self._take(lock)
+            try:
+                await self._take(lock)
+            except CorotuiError as error:
+                if isinstance(error, LockedError) or not is_optional:
+                    raise
 
     async def ensure(self, node: str) -> bool:
         """Reacquire a node's lock if it was lost. Return True if the lock had to be reacquired.
 
         Raises LockedError if another process now holds the lock, and the other errors of `take_all`.
         """
-        lock = self._locks.get(node)
-        if lock is not None and lock.is_held:
-            return False
-        if lock is not None:
-            await lock.release()
-        await self._take(await self._open(node))
-        return True
+        async with self._turns[node]:
+            lock = self._locks.get(node)
+            if lock is not None and lock.is_held:
+                return False
+            if lock is not None:
+                await self._release(lock)
+            lock = await self._open(node)
+            await self._take(lock)
+            try:
+                self.check_record(lock.files["record"])
+            except LockedError as error:
+                lock.lost = error.what
+                await lock.release()
+                raise
+            saving = self._start_saving(lock)
+            if saving is not None:
+                await asyncio.wait([saving])
+            return True
 
     def raise_if_lost(self, node: str) -> None:
         """Raise WorkError if a node's lock is no longer held."""
@@ -278,7 +403,7 @@ class ClusterLock:
 
     async def release_all(self) -> None:
         """Release all locks. Never raises."""
-        await on_each(self._locks, lambda node: self._locks[node].release())
+        await on_each(self._locks, lambda node: self._release(self._locks[node]))
 
     async def _open(self, node: str) -> NodeLock:
         lock = self._locks[node] = NodeLock(self._shells.shell(node), self.token)
@@ -299,11 +424,12 @@ async def lock_nodes(
     record_step: Callable[[str], None] = lambda step: None,
     *,
     only: Collection[str] | None = None,
+    is_optional: bool = False,
 ) -> AsyncIterator[ClusterLock]:
     """Hold the locks of all nodes in `shells` during the block. Raises the errors of `ClusterLock.take_all`."""
     lock = ClusterLock(shells, holder, record_step)
     try:
-        await lock.take_all(only)
+        await lock.take_all(only, is_optional=is_optional)
         yield lock
     finally:
         # Shielded, so that a second cancellation cannot leave the nodes locked until this process exits.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from corotui.directory.directory import Directory
@@ -21,15 +21,16 @@ from corotui.rollout.actions.requests import (
 )
 from corotui.rollout.approval import Approved
 from corotui.rollout.change.engine import run_change
-from corotui.rollout.change.kind import Interrupted, Leftovers, PlanRecovery
+from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
+from corotui.rollout.change.unfinished import refuse_unfinished
 from corotui.rollout.model import Outcome
+from corotui.rollout.overrides import NO_OVERRIDES
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation, take_situation
 from corotui.ssh.fanout import Shells
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.rollout import Rollout
-from corotui.workflow.unfinished import refuse_unfinished
 
 __all__ = [
     "ActionPlan",
@@ -56,7 +57,7 @@ class Actions(Operations):
         Raises UsageError for an unknown node or service, and the error of a member that is unreachable.
         """
         async with self.store.busy("planning the action"):
-            refusal = refuse_unfinished(self.directory, action_intent(request))
+            refusal = await refuse_unfinished(self.directory, await self.shells.open(), action_intent(request))
             if refusal is not None:
                 return ActionPlan(request, failed_checks=(refusal,))
             return await plan_action(request, *await self._take_situation())
@@ -81,6 +82,9 @@ class Actions(Operations):
 
     def read_record(self, saved: Mapping[str, object]) -> ActionRecord | None:
         return read_record(saved)
+
+    def check_takeover(self, record: ActionRecord) -> CheckedRecord:
+        return CheckedRecord(replace(record, inherited=NO_OVERRIDES).to_json())
 
     async def leftovers(self, change: Interrupted[ActionRecord]) -> Leftovers:
         return Leftovers((("Pacemaker", describe_abandoned(change.record)),))

@@ -30,7 +30,8 @@ from corotui.logs.gap_text import gap_text
 from corotui.ring import query as ring_query
 from corotui.ring.expected import names_from_conf
 from corotui.ring.history.store import latest_events
-from corotui.ring.unfinished import with_change
+from corotui.ring.unfinished import with_unfinished_findings
+from corotui.rollout.change.unfinished import find_unfinished
 from corotui.rollout.history.generations import GenerationStore, describe_changes
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.outside_changes import read_baseline
@@ -44,7 +45,6 @@ from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.qnetd_host import examine_qnetd
 from corotui.workflow.state import WorkflowState
-from corotui.workflow.unfinished import find_unfinished
 
 _VERIFY_LIMIT = 30.0  # seconds
 _NEW_SYMPTOM_LIMIT = 10.0  # seconds for which a problem that appears after a fix may be transient
@@ -189,8 +189,8 @@ class Doctor(Operations):
             if not self.directory.is_saved:  # without set-up, access to only some nodes is normal
                 members = {name for node in found.nodes for name in node.view.members}
                 findings = with_access_last(findings, self.store.unreachable_nodes, members)
-            pacemaker = next((node.pacemaker for node in found.nodes if node.pacemaker), None)
-            findings = with_change(findings, find_unfinished(self.directory, pacemaker))
+            changes = find_unfinished(self.directory, [node.view.changes for node in found.nodes])
+            findings = with_unfinished_findings(findings, changes)
             missed = missed_change_findings(self.directory)
             self.store.update(doctor=(*findings, *missed), evidence=found.nodes)
 

@@ -16,10 +16,11 @@ from corotui.failover.inputs import read_inputs
 from corotui.failover.model import CaseChoice, CaseStep, FailoverPlan, FailoverRequest
 from corotui.failover.planner import plan_failover
 from corotui.failover.record import FailoverRecord, past_results, read_failover
-from corotui.failover.recovery import plan_test_recovery
+from corotui.failover.recovery import check_test_takeover, plan_test_recovery
 from corotui.rollout.approval import Approved
 from corotui.rollout.change.engine import run_change
-from corotui.rollout.change.kind import Interrupted, Leftovers, PlanRecovery
+from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
+from corotui.rollout.change.unfinished import refuse_unfinished
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import take_situation
@@ -31,7 +32,6 @@ from corotui.workflow.reboots import chosen_nodes, node_access
 from corotui.workflow.review import running_conf
 from corotui.workflow.rollout import Rollout
 from corotui.workflow.state import FAILOVER_VIEW
-from corotui.workflow.unfinished import refuse_unfinished
 
 
 @dataclass
@@ -52,7 +52,7 @@ class FailoverTests(Operations):
             check_report_path(Path(request.report_path))
         request = replace(request, nodes=chosen_nodes(self.state.cluster, request.nodes))
         async with self.store.busy("predicting the failures"):
-            refusal = refuse_unfinished(self.directory)
+            refusal = await refuse_unfinished(self.directory, await self.shells.open())
             if refusal is not None:
                 return FailoverPlan(request, failed_checks=(refusal,))
             return await self._plan(request, ())
@@ -102,6 +102,9 @@ class FailoverTests(Operations):
 
     def read_record(self, saved: Mapping[str, object]) -> FailoverRecord | None:
         return read_failover(saved)
+
+    def check_takeover(self, record: FailoverRecord) -> CheckedRecord:
+        return check_test_takeover(record, self.state.node_names, self.directory.path)
 
     async def leftovers(self, change: Interrupted[FailoverRecord]) -> Leftovers:
         return Leftovers(change.record.leftovers)

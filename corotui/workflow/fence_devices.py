@@ -10,7 +10,8 @@ from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.rollout.approval import Approved
 from corotui.rollout.change.engine import run_change
-from corotui.rollout.change.kind import Interrupted, Leftovers, PlanRecovery
+from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
+from corotui.rollout.change.unfinished import refuse_unfinished
 from corotui.rollout.fencing.addition import plan_addition, read_family
 from corotui.rollout.fencing.agents import AgentChoices, find_agents, plan_installation
 from corotui.rollout.fencing.execute import execute_fencing, resume_fencing
@@ -30,7 +31,6 @@ from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.rollout import Rollout
 from corotui.workflow.state import Step
-from corotui.workflow.unfinished import refuse_unfinished
 
 
 @dataclass
@@ -61,7 +61,7 @@ class FenceDevices(Operations):
         Raises UsageError for an invalid request, and the error of a member that is unreachable.
         """
         async with self.store.busy("planning the change to fencing"):
-            inputs = refuse_unfinished(self.directory) or await self._read_inputs()
+            inputs = await refuse_unfinished(self.directory, await self.shells.open()) or await self._read_inputs()
             if isinstance(inputs, Refusal):
                 return FencingPlan(request, failed_checks=(inputs,))
             if isinstance(request, InstallAgentRequest):
@@ -90,6 +90,11 @@ class FenceDevices(Operations):
 
     def read_record(self, saved: Mapping[str, object]) -> FencingRecord | None:
         return read_fencing_record(saved)
+
+    def check_takeover(self, record: FencingRecord) -> CheckedRecord:
+        if not record.edits or (record.inverse is None and len(record.edits) > 1):
+            raise ValueError("the edits are neither an addition nor a removal")
+        return CheckedRecord(record.to_json())
 
     async def leftovers(self, change: Interrupted[FencingRecord]) -> Leftovers:
         states = await read_fencing_leftovers(change.record, await self.shells.open())

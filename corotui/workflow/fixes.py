@@ -27,10 +27,8 @@ from corotui.errors import (
 from corotui.remedies import run_remedies
 from corotui.rollout.approval import Approved, verify
 from corotui.rollout.change.conflicts import intent_of
-from corotui.rollout.change.engine import raise_if_interrupted
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
 from corotui.rollout.execute.rollback import UNCHANGED
-from corotui.rollout.history.journal import Journal
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.model import Outcome, Plan
 from corotui.rollout.node.snapshot import take_snapshot
@@ -232,20 +230,17 @@ class Fixes(Operations):
         plan = approved.plan
         errors: list[CorotuiError] = []
         try:
-            async with self.shells.locked("fix", self._changed_nodes(plan)) as lock:
+            async with self.shells.locked("fix", self._changed_nodes(plan)) as recorder:
                 if plan.rollout is not None:
                     raise_if_directory_changed(self.directory, plan.rollout.directory_files)
-                if plan.start is not None:
-                    with Journal(self.directory) as journal:
-                        raise_if_interrupted(
-                            journal, intent_of(plan.start)
-                        )  # otherwise it is refused after the nodes were changed
+                if plan.start is not None:  # otherwise it is refused after the nodes were changed
+                    recorder.raise_conflicts(intent_of(plan.start))
                 await verify(approved, partial(self._plan_again, plan))
-                await self._run_remedies(plan.remedies, lock, ProgressKind.FIX, "Fixing")
+                await self._run_remedies(plan.remedies, recorder.lock, ProgressKind.FIX, "Fixing")
                 if plan.kind is FixKind.SETUP and not self.store.stop_requested():
                     self._raise_remaining_errors()
                 if plan.installs and not self.store.stop_requested():
-                    await self._install(lock)
+                    await self._install(recorder.lock)
         except* CorotuiError as group:
             errors = known_errors(group)
         if plan.kind is not FixKind.SETUP:

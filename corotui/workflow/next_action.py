@@ -134,7 +134,7 @@ def _configuration(state: WorkflowState) -> NextAction:
 
 def _rollout(state: WorkflowState) -> NextAction:
     plan = state.plan
-    if state.interrupted:
+    if state.recoverable:
         label = "Recover the interrupted change" if state.reboot is None else "Continue the reboot"
         return NextAction(label, NextActionKind.RECOVER)
     if plan is None or state.conf is None:
@@ -165,7 +165,7 @@ _FENCING_ACTIONS = {
 
 
 def _fencing(state: WorkflowState) -> NextAction:
-    if state.interrupted:
+    if state.recoverable:
         return NextAction("Recover the interrupted change", NextActionKind.RECOVER)
     stage = fencing_stage(state)
     if stage is FencingStage.DISABLED and not fence_devices(state):

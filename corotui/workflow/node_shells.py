@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 from corotui.cluster.events import Connection, Event, EventSink, NodeState
 from corotui.cluster.model import Cluster, Node
@@ -17,10 +18,12 @@ from corotui.rollout.change.site import Site
 from corotui.rollout.members import MemberRegistry
 from corotui.ssh.connections import Connections, OpeningShell, ReconnectingShell
 from corotui.ssh.fanout import Shells, on_each
-from corotui.ssh.lock import ClusterLock, lock_nodes
 from corotui.ssh.prompts import Prompter
 from corotui.ssh.shell import Shell
 from corotui.workflow.state_store import StateStore
+
+if TYPE_CHECKING:
+    from corotui.rollout.change.recorder import Recorder
 
 _ERROR_CACHE_TIME = 10.0
 """Seconds for which a node's connection error is cached."""
@@ -69,16 +72,20 @@ class NodeShells:
         return Shells((await on_each(names, lambda name: self._shell(connections, name))).by_node)
 
     @asynccontextmanager
-    async def locked(self, step: str, names: Sequence[str] | None = None) -> AsyncIterator[ClusterLock]:
+    async def locked(
+        self, step: str, names: Sequence[str] | None = None, *, is_optional: bool = False
+    ) -> AsyncIterator[Recorder]:
         """Hold the locks of the directory and of the named nodes (default: all) while the block changes them.
 
         Other operators see `step` as the reason. Unreachable nodes are not locked; any work on them fails anyway.
         Raises LockedError if another process holds a lock.
         """
-        with self._directory.lock(step, self._store.report) as held:
-            shells = await self.open(names)
-            async with lock_nodes(shells.for_nodes(shells.ok), held.holder, held.show_step) as lock:
-                yield lock
+        # Imported here because the console's first screen does not need the journal.
+        from corotui.rollout.change.recorder import locked
+
+        shells = await self.open(names)
+        async with locked(self.site(shells), step, shells.ok, is_optional=is_optional) as recorder:
+            yield recorder
 
     def site(self, shells: Shells) -> Site:
         """Return the site of a change on these nodes, for the running operation."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -19,6 +19,7 @@ from corotui.ring.model import Ring
 from corotui.ring.qdevice import QdeviceReport
 from corotui.ring.query import query_ring
 from corotui.rollout.approval import Approved, all_overrides, approve, verify
+from corotui.rollout.change.recorder import Recorder
 from corotui.rollout.directory_files import raise_if_directory_changed
 from corotui.rollout.execute.device_vote import query_device, raise_if_vote_is_needed
 from corotui.rollout.execute.files import delete_abandoned_files
@@ -118,6 +119,7 @@ class Qdevice(Operations):
             self.store.update(outcome=None)
             if plan.is_done:
                 close_interrupted(self.directory)
+                await self._record_end()
                 state = "There is no quorum device" if host is None else f"The quorum device on {plan.host} is voting"
                 outcome = Outcome(RolloutStatus.NOTHING, f"{state}. Nothing was changed.", ring=self.state.ring)
             elif host is None:
@@ -127,23 +129,25 @@ class Qdevice(Operations):
             self.store.update(outcome=outcome, ring=outcome.ring)
             return outcome
 
-    async def _lock_and_verify(self, approved: Approved[QdevicePlan], locks: AsyncExitStack) -> None:
+    async def _lock_and_verify(self, approved: Approved[QdevicePlan], locks: AsyncExitStack) -> Recorder:
         """Acquire the locks, add them to the exit stack `locks`, and check that the plan is still up to date."""
-        await locks.enter_async_context(self.shells.locked("qdevice"))
+        recorder = await locks.enter_async_context(self.shells.locked("qdevice"))
+        recorder.raise_conflicts()
         if approved.plan.rollout is not None:
             raise_if_directory_changed(self.directory, approved.plan.rollout.directory_files)
         await verify(approved, partial(self.plan, approved.plan.request))
+        return recorder
 
     async def _add(self, approved: Approved[QdevicePlan], host: Node) -> Outcome:
         """Add the quorum device. On failure, the nodes are restored to their previous state."""
         plan = approved.plan
         change = DeviceChange("add", host.host, host.ssh, plan.request.algorithm or "")
         async with AsyncExitStack() as locks:
-            await self._lock_and_verify(approved, locks)
+            recorder = await self._lock_and_verify(approved, locks)
             before = self.directory.read_conf()
             async with self.shells.host(host) as qnetd:
                 found = await query_host(qnetd, plan.cluster_name)
-                async with self._journaled(change) as run:
+                async with self._journaled(change, recorder) as run:
                     try:
                         async with locks:  # released before the rollout, which takes the locks itself
                             await self._prepare_device(run, qnetd, found, plan)
@@ -157,8 +161,8 @@ class Qdevice(Operations):
     async def _remove(self, approved: Approved[QdevicePlan]) -> Outcome:
         plan = approved.plan
         async with AsyncExitStack() as locks:
-            await self._lock_and_verify(approved, locks)
-            async with self._journaled(DeviceChange("remove", plan.host)) as run:
+            recorder = await self._lock_and_verify(approved, locks)
+            async with self._journaled(DeviceChange("remove", plan.host), recorder) as run:
                 try:
                     async with locks:  # released before the rollout, which takes the locks itself
                         if plan.stops_first:
@@ -298,7 +302,7 @@ class Qdevice(Operations):
             raise WorkError(f"{outcome.what} {problems}".rstrip(), changed="")
 
     @asynccontextmanager
-    async def _journaled(self, change: DeviceChange) -> AsyncIterator[JournaledRun]:
+    async def _journaled(self, change: DeviceChange, recorder: Recorder) -> AsyncIterator[JournaledRun]:
         """Record a quorum device change in the journal while the block runs.
 
         If the block fails before it records the end of the change, the change is left unfinished for `recover`.
@@ -307,9 +311,19 @@ class Qdevice(Operations):
         shells.raise_all()
         with Journal(self.directory, RunSubject.QUORUM_DEVICE) as journal:
             run = JournaledRun(shells, journal, journal.begin(change.title, change.to_json()), self.store.report)
-            with journal.left_open_on_error(run.run_id):
-                yield run
-            journal.end(run.run_id, RunState.DONE)
+            try:
+                with journal.left_open_on_error(run.run_id):
+                    await recorder.save()
+                    yield run
+                journal.end(run.run_id, RunState.DONE)
+            finally:
+                await self._record_end()
+
+    async def _record_end(self) -> None:
+        """Update the nodes' record. This change ends without its locks, because its rollout takes them itself."""
+        with suppress(CorotuiError):
+            async with self.shells.locked("qdevice", is_optional=True) as recorder:
+                await recorder.save()
 
     async def _plan_adding(
         self, host: Node, qnetd: Shell, algorithm: Algorithm | None

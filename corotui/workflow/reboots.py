@@ -14,8 +14,9 @@ from corotui.errors import CorotuiError, UsageError
 from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.rollout.approval import Approved
 from corotui.rollout.change.engine import run_change
-from corotui.rollout.change.kind import Interrupted, Leftovers, PlanRecovery
+from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
 from corotui.rollout.change.site import Site
+from corotui.rollout.change.unfinished import refuse_unfinished
 from corotui.rollout.cycle.run import NodeAccess
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
@@ -25,7 +26,7 @@ from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.patching import with_last_attempt
 from corotui.rollout.reboot.planner import plan_reboot
 from corotui.rollout.reboot.record import RebootRecord, read_reboot
-from corotui.rollout.reboot.recovery import plan_reboot_recovery
+from corotui.rollout.reboot.recovery import check_reboot_takeover, plan_reboot_recovery
 from corotui.rollout.reboot.result import describe_leftovers
 from corotui.rollout.report.file import replacement_warnings
 from corotui.rollout.requests import PlanOptions
@@ -35,7 +36,6 @@ from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
 from corotui.workflow.reboot_status import read_reboot_status
 from corotui.workflow.rollout import Rollout
-from corotui.workflow.unfinished import refuse_unfinished
 
 _MOVES_RESOURCES = PlanOptions(move_resources=True, pause_ha=False)
 
@@ -72,7 +72,7 @@ class Reboots(Operations):
         chosen = chosen_nodes(self.state.cluster, request.nodes)
         request = replace(request, nodes=chosen)
         async with self.store.busy("planning the reboot"):
-            refusal = refuse_unfinished(self.directory)
+            refusal = await refuse_unfinished(self.directory, await self.shells.open())
             if refusal is not None:
                 return RebootPlan(request, failed_checks=(refusal,))
             situation, shells = await self._take_situation(needs_all=True)
@@ -108,6 +108,9 @@ class Reboots(Operations):
 
     def read_record(self, saved: Mapping[str, object]) -> RebootRecord | None:
         return read_reboot(saved)
+
+    def check_takeover(self, record: RebootRecord) -> CheckedRecord:
+        return check_reboot_takeover(record, self.state.node_names, self.directory.path)
 
     async def leftovers(self, change: Interrupted[RebootRecord]) -> Leftovers:
         return Leftovers(describe_leftovers(change.record))

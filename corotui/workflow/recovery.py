@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
+from corotui.ring.change_record import RecordedChange, newest_record
 from corotui.rollout.approval import Approved
-from corotui.rollout.change.kind import Interrupted, KindOfChange
+from corotui.rollout.change.interrupted import Kinds, Recoverable, next_to_recover, read_foreign, read_own
+from corotui.rollout.change.kind import KindOfChange
+from corotui.rollout.change.recorder import close_ended_elsewhere
+from corotui.rollout.change.unfinished import read_node_changes
 from corotui.rollout.execute import forget, recovery
 from corotui.rollout.execute.forget import ForgetPlan
 from corotui.rollout.execute.run import rollout_nodes
-from corotui.rollout.history.journal import Journal
+from corotui.rollout.history.journal import Journal, RunRecord
 from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.overrides import NO_OVERRIDES
+from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.qdevice.execute import interrupted_change
 from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
 from corotui.ssh.fanout import Shells
@@ -29,38 +33,65 @@ from corotui.workflow.rollout import Rollout
 
 @dataclass
 class Recovery(Operations):
-    """Recovers an interrupted rollout, action or reboot. A change of the quorum device has its own plan."""
+    """Recovers a change of one of `kinds`, or a rollout. A change of the quorum device has its own plan."""
 
     directory: Directory
     shells: NodeShells
     local: LocalState
     rollout: Rollout
-    kinds: Sequence[KindOfChange[Any]]  # Any: each kind has its own type of record
+    kinds: Kinds
 
-    def _find(self) -> tuple[KindOfChange[Any], Interrupted[Any]] | None:
+    async def catch_up(self) -> None:
+        """Close the changes of this directory that another directory has ended."""
+        record = newest_record(node.record for node in await read_node_changes(await self.shells.open()))
         with Journal(self.directory) as journal:
-            run = journal.unfinished_run()
-            for kind in self.kinds:
-                if run is not None and (record := kind.read_record(run.plan)) is not None:
-                    return kind, Interrupted(run.id, run.title, record, journal.entries(run.id))
-        return None
+            close_ended_elsewhere(journal, record, self.store.report)
+        self.store.update(**self.local.read_journal())
 
-    @property
-    def needs_all_nodes(self) -> bool:
-        return self._find() is None
+    async def needs_all_nodes(self) -> bool:
+        """True unless the interrupted change is of a kind during which a node may be down."""
+        return not isinstance(await self._find(), Recoverable)
+
+    async def _find(self) -> Recoverable | RunRecord | None:
+        """Return the change to recover. A rollout is returned as its run."""
+        shells = await self.shells.open()
+        found = await next_to_recover(self.directory, shells)
+        if isinstance(found, RecordedChange):
+            return await read_foreign(found, shells, self.kinds)
+        if found is None:
+            return None
+        return read_own(found, self.directory, self.kinds) or found
 
     async def plan(self, *, undo: bool = False) -> RecoveryPlan:
-        """Return how the interrupted rollout would be recovered. `undo` forces a rollback."""
+        """Return how the interrupted change would be recovered. `undo` forces a rollback.
+
+        Raises RefusedError if only another directory can recover it.
+        """
         async with self.store.busy("planning the recovery"):
-            if found := self._find():
-                return await found[0].plan_recovery(found[1], undo=undo)
-            return await recovery.plan_recovery(await self._open_shells(), self.directory, undo=undo)
+            found = await self._find()
+            if found is None:
+                return RecoveryPlan(undo=undo)
+            if isinstance(found, RunRecord):
+                return await recovery.plan_recovery(await self._open_shells(), self.directory, undo=undo)
+            plan = await found.kind.plan_recovery(found.change, undo=undo)
+            if found.takeover is None:
+                return plan
+            sentences = (*found.notes, *plan.sentences)
+            return replace(plan, takeover=found.takeover, inherited=NO_OVERRIDES, sentences=sentences)
+
+    def _kind_of(self, plan: RecoveryPlan) -> KindOfChange[Any] | None:
+        if plan.action is RecoveryAction.NONE:
+            return None
+        with Journal(self.directory) as journal:
+            saved = journal.run(plan.run_id).plan if plan.takeover is None else plan.takeover.plan
+        return next((kind for kind in self.kinds if kind.read_record(saved) is not None), None)
 
     async def execute(self, approved: Approved[RecoveryPlan]) -> Outcome:
         """Run an approved recovery. Raises PlanChangedError if the plan is out of date."""
         async with self.store.busy("recovering the interrupted change"):
-            if found := self._find():
-                return await found[0].recover(approved, partial(self.plan, undo=approved.plan.undo))
+            kind = self._kind_of(approved.plan)
+            if kind is not None:
+                return await kind.recover(approved, partial(self.plan, undo=approved.plan.undo))
             outcome = await self.rollout.track("Recovery", self._recover(approved, await self._open_shells()))
             await self.rollout.refresh_after(outcome)
             return outcome
@@ -87,12 +118,14 @@ class Recovery(Operations):
     async def plan_forget(self) -> ForgetPlan:
         """Return the state that each node would be left in if the interrupted rollout were abandoned."""
         async with self.store.busy("checking what the interrupted change left on the nodes"):
-            return await forget.plan_forget(await self.shells.open(), self.directory)
+            return await forget.plan_forget(await self.shells.open(), self.directory, self.kinds)
 
     async def forget(self, approved: Approved[ForgetPlan], why: str = "") -> Outcome:
         """Abandon the interrupted rollout without changing any node. Unreachable nodes are skipped."""
         async with self.store.busy("closing the interrupted change"):
-            work = forget.forget(approved, await self.shells.open(), self.directory, self.store.report, why=why)
+            work = forget.forget(
+                approved, await self.shells.open(), self.directory, self.store.report, why=why, kinds=self.kinds
+            )
             outcome = await self.rollout.track("Closing", work)
             earlier_files.settle(self.directory)
             return outcome

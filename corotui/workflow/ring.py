@@ -18,6 +18,7 @@ from corotui.pacemaker.inspection import inspect_pacemaker
 from corotui.pacemaker.resource_config import AgentAction
 from corotui.pacemaker.scheduler_output import Inspection
 from corotui.ring import query as ring_query
+from corotui.ring.change_record import newest_record
 from corotui.ring.event_kinds import EventSource
 from corotui.ring.events import ChangeTracker
 from corotui.ring.expected import ExpectedRing
@@ -29,6 +30,8 @@ from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
 from corotui.ring.resources import with_pacemaker
 from corotui.ring.service_query import query_blocked, query_errors, query_ha
 from corotui.ring.watch import watch as watch_ring
+from corotui.rollout.change.recorder import close_ended_elsewhere
+from corotui.rollout.change.unfinished import with_unfinished
 from corotui.rollout.history.journal import STEPS, Journal, JournalEntry, RunRecord, is_in_progress
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.log_events import MAX_RING_EVENTS, SHOWN_PERIOD, LiveLogEvents, LogEventReader
@@ -37,7 +40,6 @@ from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.reboot_status import read_reboot_status, reboot_status
 from corotui.workflow.state import FAILOVER_VIEW, Progress, ProgressKind, Step, WorkflowState
-from corotui.workflow.unfinished import with_unfinished
 
 _LATE_EVENT_WINDOW = 3.0  # seconds after a monitoring gap in which events may still belong to the gap
 _MAX_EXPLAINED = 4  # failed actions whose logs are read for the details
@@ -90,6 +92,11 @@ class WatchedRing(Operations):
         errors = await asyncio.gather(*(query_errors(ring, failure, connections.shell) for failure in failures))
         return replace(inspection, errors=dict(zip(failures, errors, strict=True)))
 
+    def _close_ended_elsewhere(self, ring: Ring) -> None:
+        record = newest_record(view.changes.record for view in ring.nodes if view.changes is not None)
+        with Journal(self.directory) as journal:
+            close_ended_elsewhere(journal, record, self.store.report)
+
     def _with_outside_changes(self, ring: Ring) -> Ring:
         return with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
 
@@ -116,6 +123,8 @@ class WatchedRing(Operations):
                 if isinstance(change, Ring):
                     with suppress(CorotuiError):  # a journal that cannot be read must not end the monitoring
                         change = with_unfinished(change, self.directory)
+                        if record and self.state.interrupted and change.change is None:
+                            self._close_ended_elsewhere(change)
                     self.store.update(ring=self._with_outside_changes(change))
                     if change.any_reachable:
                         # A long pause means that this machine was suspended or offline.

@@ -15,6 +15,8 @@ from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
 from corotui.errors import CorotuiError, PlanChangedError, RefusedError, known_errors
 from corotui.rollout.approval import Approved, approve, raise_if_changed, raise_new_refusals
+from corotui.rollout.change.conflicts import ANY_CHANGE, Intent, raise_conflicts
+from corotui.rollout.change.unfinished import find_unfinished, read_node_changes
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
 from corotui.rollout.execute import transaction
 from corotui.rollout.execute.run import Callbacks, steps_of
@@ -181,6 +183,12 @@ class Rollout(Operations):
     ) -> Plan:
         shells = await self.open_with_facts()
         state = self.state
+        intent = ANY_CHANGE
+        if isinstance(request, ServiceRequest) and request.verb == "start":
+            intent = Intent(is_repair=True, starts=tuple(map(state.cluster.name_of, request.nodes)) or state.node_names)
+        # Checked before the plan, which would only report the node that such a change has taken down.
+        changes = find_unfinished(self.directory, await read_node_changes(shells))
+        raise_conflicts([change for change in changes if change.directory], intent)
         match request:
             case ServiceRequest():
                 plan = await plan_service_change(shells, state.cluster, state.conf, state.facts, request, options)

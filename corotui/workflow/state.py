@@ -468,6 +468,14 @@ class WorkflowState:
         return self.reboot if self.reboot is not None and self.reboot.is_running else None
 
     @property
+    def recoverable(self) -> str:
+        """The title of the interrupted change of this directory or of another one; "" if there is none."""
+        change = None if self.ring is None else self.ring.change
+        if change is not None and change.directory and not change.is_running:
+            return self.interrupted or change.title
+        return self.interrupted
+
+    @property
     def interrupted_reboot(self) -> RebootStatus | None:
         """The reboot if it needs a recovery; otherwise None."""
         return self.reboot if self.reboot is not None and not self.reboot.is_running else None

@@ -20,6 +20,7 @@ from corotui.workflow.state_store import StateStore
 if TYPE_CHECKING:
     from corotui.cluster.finding import Finding
     from corotui.directory.directory import Directory
+    from corotui.rollout.change.interrupted import Kinds
     from corotui.ssh.fanout import Shells
     from corotui.ssh.prompts import Prompter
     from corotui.workflow.actions import Actions
@@ -195,6 +196,11 @@ class Workflow(StateStore):
 
         return Qdevice(self, self.directory, self.shells, self.local, self.rollout)
 
+    @property
+    def kinds(self) -> Kinds:
+        """The kinds of change with their own record. Any other run in the journal is a rollout."""
+        return (self.actions, self.reboots, self.fence_devices, self.failover)
+
     @cached_property
     def recovery(self) -> Recovery:
         """Recovers an interrupted change."""
@@ -206,7 +212,7 @@ class Workflow(StateStore):
             self.shells,
             self.local,
             self.rollout,
-            (self.actions, self.reboots, self.fence_devices, self.failover),
+            self.kinds,
         )
 
     async def _examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:

@@ -39,7 +39,7 @@ def explore(seed: int | str, scenario: Scenario) -> tuple[Scenario, list[str]]:
         print(f"\nseed {seed}: {run.describe()}", file=sys.stderr, flush=True)
     ran = replace(run.scenario, disturbances=tuple(run.struck))
     if len(run.workstation.invocations) == 1:
-        ran = replace(ran, recovery="none", pause=0)
+        ran = replace(ran, recovery="none", pause=0, by_colleague=False)
     return ran, sorted({violation.invariant for violation in run.violations})
 
 

@@ -2,6 +2,7 @@
 
     python -m tests.bench.reboot_series undisturbed [--runs 3]
     python -m tests.bench.reboot_series failures [--only WORD]
+    python -m tests.bench.reboot_series takeover [--only STEP]
     python -m tests.bench.reboot_series overhead [--runs 3] [--boot-delay SECONDS]
 
 Needs root, and starts its own practice cluster unless --name is given. Prints one JSON document. All evidence except
@@ -38,6 +39,7 @@ from tests.support.nodes.reboots import (
     boot_ids,
     counts,
     run_until,
+    second_directory,
     start_counting,
     watching_corosync,
 )
@@ -56,7 +58,7 @@ _POLL = 0.2
 
 
 def reboot(database: Database, *options: str, **trigger: Callable[..., object]) -> RebootResult:
-    return run_until("reboot", database.practice.directory, *ALLOWED, *options, **trigger)
+    return run_until("reboot", database.practice.directory, *options, *ALLOWED, **trigger)
 
 
 def undisturbed(database: Database) -> dict[str, object]:
@@ -149,6 +151,27 @@ def killed(database: Database) -> tuple[RebootResult, Callable[[], object]]:
     return result, lambda: None
 
 
+def taken_over(database: Database, name: str) -> dict[str, object]:
+    """Kill the reboot of the primary in a step, and finish it from a new directory."""
+    cluster = database.practice
+    node = database.primary()
+    kill = partial(_kill_after, _KILL_DELAYS[name])
+    with watching_corosync(cluster) as down, tempfile.TemporaryDirectory() as folder:
+        first = reboot(database, node, "--run", f"sleep 5; {COUNT_RUN}", when=step(name, "running"), then=kill)
+        second = run_until("recover", second_directory(cluster.directory, Path(folder, "second")), *ALLOWED)
+        again = run_until("recover", cluster.directory)
+    return {
+        "step": name,
+        "exit_codes": [first.exit_code, second.exit_code],
+        "result_in_first_directory": again.last["result"],
+        "most_nodes_down": max(map(len, down)),
+        "boots": sum(counts(cluster, "boots").values()),
+        "runs": sum(counts(cluster, "runs").values()),
+        "lost_writes": len(database.lost_writes()),
+        "message": second.last["what"],
+    }
+
+
 def _kill_after(delay: float, process: subprocess.Popen[str], event: Event) -> None:
     time.sleep(delay)
     process.kill()
@@ -218,7 +241,7 @@ def overhead(database: Database) -> dict[str, object]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("series", choices=("undisturbed", "failures", "overhead"))
+    parser.add_argument("series", choices=("undisturbed", "failures", "takeover", "overhead"))
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--only", default="", help="run only the failures whose name contains this")
     parser.add_argument("--boot-delay", type=int, default=0, help="seconds by which each boot is slowed down")
@@ -227,6 +250,8 @@ def main() -> int:
     arguments = parser.parse_args()
     if arguments.series == "failures":
         rounds = [partial(failure, name=name) for name in FAILURES if arguments.only in name]
+    elif arguments.series == "takeover":
+        rounds = [partial(taken_over, name=name) for name in _KILL_DELAYS if arguments.only in name]
     else:
         rounds = [undisturbed if arguments.series == "undisturbed" else overhead] * arguments.runs
     shape = practice.Shape(postgresql=True, release=arguments.release)

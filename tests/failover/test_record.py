@@ -67,7 +67,12 @@ async def test_another_process_finds_the_interrupted_test_and_what_it_leaves(tmp
     situation = Situation(inputs_of(stacks.PAIR, snapshots, ring=ring), ring)
     plan = await plan_test_recovery(test, situation, Shells({}), undo=False)
     assert (plan.action, plan.impact.started) == (RecoveryAction.ROLL_BACK, ("node1",))
-    assert [node for node, _ in (await plan_forget(Shells({}), directory)).left] == ["node1"]
+    assert [
+        node
+        for node, _ in (
+            await plan_forget(Shells({}), directory, Workflow(directory, prompter=NonInteractive()).kinds)
+        ).left
+    ] == ["node1"]
     with Journal(directory) as journal:
         journal.end(run_id, RunState.DONE)
     assert (has_unfinished_test(directory), past_results(directory)) == (False, [BEGUN, PASSED])

@@ -15,7 +15,15 @@ from corotui.practice import PracticeCluster, Shape
 from tests.support.nodes.cli_runner import corotui, directory, document, interrupt, refusal_codes, step
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.practice_factory import shared_cluster
-from tests.support.nodes.reboots import ALLOWED, COUNT_RUN, counts, run_until, start_counting, watching_corosync
+from tests.support.nodes.reboots import (
+    ALLOWED,
+    COUNT_RUN,
+    counts,
+    run_until,
+    second_directory,
+    start_counting,
+    watching_corosync,
+)
 from tests.support.nodes.ring_setup import conf_text, form_ring, inside
 
 pytestmark = pytest.mark.nodes
@@ -97,7 +105,9 @@ def test_reboot_changes_nothing_if_the_first_check_fails(db: Path) -> None:
     assert document(corotui("recover", db, "--json"))["result"] == "nothing"
 
 
-def test_reboot_stops_after_a_failed_command_and_survives_a_kill(db: Path, running: PracticeCluster) -> None:
+def test_reboot_stops_after_a_failed_command_and_a_colleague_finishes_it(
+    db: Path, running: PracticeCluster, tmp_path: Path
+) -> None:
     """The command starts Pacemaker as a package script would, and fails until a file exists."""
     last = place(running)
     first = other_node(running)
@@ -111,7 +121,11 @@ def test_reboot_stops_after_a_failed_command_and_survives_a_kill(db: Path, runni
         assert corotui("start", db, first, "--yes").returncode == 4
         inside(running, first, "touch /var/tmp/repaired")
         assert run_until("recover", db, when=step("rejoin", "running")).exit_code == -signal.SIGKILL
-        done = run_until("recover", db)
+        other = second_directory(db, tmp_path / "other")
+        assert document(corotui("status", other, "--json"))["change"]["step"] in ("rejoin", "resume")
+        done = run_until("recover", other, *ALLOWED)
+    assert document(corotui("recover", db, "--json"))["result"] == "nothing"
+    (report,) = other.glob("report-*.json")
     assert (done.exit_code, done.last["healthy"]) == (0, True), done.last["what"]
     assert down == {frozenset(), frozenset([first]), frozenset([last])}
     once = {node: int(node in (first, last)) for node in NODES}

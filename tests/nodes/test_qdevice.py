@@ -64,7 +64,7 @@ WIPE_DEVICE = f"""
 [ ! -d {DROP_IN} ] || {{ rm -r {DROP_IN}; systemctl daemon-reload; }}
 ! systemctl -q is-enabled corosync-qdevice || systemctl disable --now corosync-qdevice
 systemctl reset-failed corosync-qdevice 2>/dev/null || true  # the service may exit with 1 when it is stopped
-rm -rf /etc/corosync/qdevice /var/lib/corotui
+rm -rf /etc/corosync/qdevice /var/lib/corotui /var/lib/corotui-changes
 """
 
 

@@ -129,7 +129,7 @@ async def test_lock_expires_without_heartbeats(machines: Machines, monkeypatch: 
     monkeypatch.setattr("corotui.ssh.lock.HEARTBEAT_SECONDS", 60.0)
     monkeypatch.setattr("corotui.ssh.lock.HELD_FOR", 1.0)
     short = hold_command().replace(f"-t {LEASE} ", "-t 2 ")
-    assert short.count("-t 2 ") == 1
+    assert short.count("-t 2 ") == 2
     monkeypatch.setattr("corotui.ssh.lock.hold_command", lambda: short)
     async with lock_nodes(Shells({"node1": machines["node1"]}), HOLDER) as lock:
         await asyncio.sleep(1.1)

@@ -15,9 +15,9 @@ from corotui.errors import RefusedError, UsageError, WorkError
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.health import HealthKind, HealthProblem, ring_problems
 from corotui.ring.model import DeviceView
-from corotui.ring.unfinished import with_change
-from corotui.rollout.change.conflicts import Intent
-from corotui.rollout.change.engine import raise_if_interrupted
+from corotui.ring.unfinished import with_unfinished_findings
+from corotui.rollout.change.conflicts import Intent, raise_conflicts
+from corotui.rollout.change.unfinished import find_unfinished
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.cycle.moves import unannounced_moves
 from corotui.rollout.cycle.run import DeviatedError
@@ -37,7 +37,6 @@ from corotui.rollout.reboot.result import RebootEnd, describe_causes, describe_e
 from corotui.rollout.report.file import check_report_path, deliver_report
 from corotui.rollout.requests import ClientProbe
 from corotui.rollout.status import RolloutStatus
-from corotui.workflow.unfinished import find_unfinished
 from tests.support.changing_rings import healthy_ring, linked, ring
 
 NAMES = ("node1", "node2", "node3")
@@ -126,23 +125,25 @@ def test_interrupted_reboot_allows_repairs_and_stays_unfinished_after_them(tmp_p
     with Journal(Directory(tmp_path)) as journal:
         reboot = journal.begin("Reboot", RECORD.to_json())
         journal.end(reboot, RunState.OPEN)
-        raise_if_interrupted(journal, Intent(is_repair=True, starts=("node1",)))
+        raise_conflicts(find_unfinished(Directory(tmp_path)), Intent(is_repair=True, starts=("node1",)))
         journal.end(journal.begin("Cleanup", {}), RunState.DONE)
         assert journal.unfinished_run().id == reboot
         for arguments in ({}, {"is_repair": True, "starts": ["node3"]}):
             with pytest.raises(RefusedError):
-                raise_if_interrupted(journal, Intent(**arguments))
+                raise_conflicts(find_unfinished(Directory(tmp_path)), Intent(**arguments))
 
 
 def test_doctor_offers_recover_instead_of_bringing_back_a_half_patched_node(tmp_path: Path) -> None:
     directory = Directory(tmp_path)
     with Journal(directory) as journal:
         journal.end(journal.begin("Reboot", RECORD.to_json()), RunState.OPEN)
-    change = find_unfinished(directory, None)
+    (change,) = find_unfinished(directory)
     for node, is_replaced in (("node3", True), ("node1", False)):
         start = Remedy("start", node, starts_corosync=True)
         unstandby = Remedy("end", "node2", pacemaker_change=PacemakerChange.END_STANDBY, pacemaker_subject=node)
-        finding, _ = with_change([Finding(Severity.ERROR, "x", "x", remedies=(start, unstandby))], change)
+        finding, _ = with_unfinished_findings(
+            [Finding(Severity.ERROR, "x", "x", remedies=(start, unstandby))], [change]
+        )
         assert finding.remedies == (change.finding.remedies if is_replaced else (start, unstandby))
 
 
@@ -150,7 +151,7 @@ def test_interrupted_rollout_allows_no_repairs(tmp_path: Path) -> None:
     with Journal(Directory(tmp_path)) as journal:
         journal.end(journal.begin("Restart", {}), RunState.OPEN)
         with pytest.raises(RefusedError):
-            raise_if_interrupted(journal, Intent(is_repair=True))
+            raise_conflicts(find_unfinished(Directory(tmp_path)), Intent(is_repair=True))
 
 
 @pytest.mark.parametrize(

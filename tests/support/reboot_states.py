@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from corotui.cluster.events import ProgressState, Waiting
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
-from corotui.ring.unfinished import UnfinishedChange, with_change
+from corotui.ring.unfinished import UnfinishedChange, with_unfinished_findings
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.history.journal import JournalEntry, RunRecord, RunState
 from corotui.rollout.reboot.model import RebootRequest, RebootStep
@@ -68,7 +68,7 @@ def with_reboot(
     run = RunRecord(1, TITLE, record.began, None, run_state, 1, record.to_json())
     reboot = reboot_status(run, journal_of(changes), is_running=is_running)
     change = UnfinishedChange(TITLE, record.began, record.operator, is_running, allows_repairs=True)
-    ring = replace(base.ring, change=change, findings=with_change(base.ring.findings, change))
+    ring = replace(base.ring, change=change, findings=with_unfinished_findings(base.ring.findings, [change]))
     state = replace(base, ring=ring, reboot=reboot)
     if not is_running:
         return replace(state, interrupted=TITLE)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -12,19 +11,23 @@ from corotui.cluster.events import ProgressState
 from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.pacemaker.status_xml import parse_status
+from corotui.ring.change_record import NodeChanges
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.resources import with_pacemaker
+from corotui.rollout.change.unfinished import with_unfinished
 from corotui.rollout.history.journal import RESOURCES, Journal, RunState, RunSubject
-from corotui.workflow.unfinished import with_unfinished
 
 NAMES = ("node1", "node2", "node3")
 FIXTURES = Path(__file__).parent.parent / "fixtures" / "pacemaker"
 
 
 def recorded(name: str, holder: LockHolder | None = None) -> Ring:
-    views = tuple(NodeView(node, True, 0.0, running=True, members=NAMES, has_pacemaker=True) for node in NAMES)
+    views = tuple(
+        NodeView(node, True, 0.0, running=True, members=NAMES, has_pacemaker=True, changes=NodeChanges(holder=holder))
+        for node in NAMES
+    )
     state = parse_status((FIXTURES / f"{name}.xml").read_text(), 0.0)
-    return with_pacemaker(Ring(True, True, 3, NAMES, views), replace(state, lock_holder=holder))
+    return with_pacemaker(Ring(True, True, 3, NAMES, views), state)
 
 
 def has_automatic_fix(ring: Ring) -> bool:

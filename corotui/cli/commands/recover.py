@@ -26,9 +26,11 @@ async def recover(args: argparse.Namespace, out: Output) -> int:
     async def work(gate: Gate) -> Outcome:
         workflow = gate.workflow
         await workflow.nodes.connect()
+        if not args.dry_run:
+            await workflow.recovery.catch_up()
         if args.forget:
             return await gate.run(partial(_prepare_forget, workflow, args, out))
-        if workflow.recovery.needs_all_nodes:
+        if await workflow.recovery.needs_all_nodes():
             workflow.require_reachable()
         device = workflow.recovery.device_request(undo=args.undo)
         if device is None or workflow.state.interrupted:
@@ -51,7 +53,7 @@ async def _prepare_recovery(workflow: Workflow, args: argparse.Namespace, out: O
         return Change(plan, recovery.execute, "")
     is_unplanned = bool(plan.failed_checks) and plan.impact == NO_IMPACT  # refused before it had any step
     out.lines(outage_lines(out, plan.impact), plan.summary, () if is_unplanned else impact_lines(plan.impact))
-    return Change(plan, recovery.execute, PROCEED, plan.inherited, needs_yes=False)
+    return Change(plan, recovery.execute, PROCEED, plan.inherited, needs_yes=plan.takeover is not None)
 
 
 async def _prepare_device(

@@ -33,7 +33,7 @@ _NARROW_WIDTH = 70  # cells of the screen below which the title shows the number
 
 def why_not_interrupted(state: WorkflowState) -> str:
     """Return the reason why recovery is unavailable, or "" if there is an interrupted rollout to recover."""
-    return "" if state.interrupted else state.lost_journal or "No change was interrupted."
+    return "" if state.recoverable else state.lost_journal or "No change was interrupted."
 
 
 class StepPane(ConsolePart, Vertical):

@@ -66,7 +66,7 @@ class FailoverPane(StepPane):
 
     def enter_key(self) -> KeyBinding:
         console = self.console
-        if self.state.interrupted:
+        if self.state.recoverable:
             return KeyBinding("enter", "recover", partial(choose_recovery, console), disabled_reason=console.refusal())
         back = partial(console.show_extra_pane, None)
         return KeyBinding("enter", "continue", back, disabled_reason=console.refusal(changes=False))

@@ -51,8 +51,8 @@ def render_fencing(state: WorkflowState, context: RenderContext) -> list[Row]:
         return [*context.text(progress.title, style="strong"), *render_progress(progress, context)]
     stage = fencing_stage(state)
     notes = []
-    if state.interrupted:
-        notes += context.text(f"{state.interrupted} was interrupted.", first=mark("needs"))
+    if state.recoverable:
+        notes += context.text(f"{state.recoverable} was interrupted.", first=mark("needs"))
     if stage is FencingStage.DISABLED:
         notes += context.text("Fencing is disabled, so Pacemaker uses no device.", first=mark("needs"))
     if stage in _INTRODUCTIONS:
@@ -108,7 +108,7 @@ class FencingPane(StepPane):
         not_running = ""
         if fencing_stage(state) in (FencingStage.NO_PACEMAKER, FencingStage.NOT_RUNNING):
             not_running = "Pacemaker is not running."
-        interrupted = "A change was interrupted. Press Enter to recover it." if state.interrupted else ""
+        interrupted = "A change was interrupted. Press Enter to recover it." if state.recoverable else ""
         reason = self.console.refusal() or not_running or interrupted
         no_device = "" if fence_devices(state) else "The cluster has no fence device."
         no_query = self.console.refusal(changes=False) or not_running or no_device

@@ -190,7 +190,7 @@ class OverviewPane(ClusterPane):
         if state.running_test is not None:
             return (test, *actions, reboot, *others)
         others += (test,)
-        return (reboot, *actions, *others) if state.interrupted else (*actions, reboot, *others)
+        return (reboot, *actions, *others) if state.recoverable else (*actions, reboot, *others)
 
     def _fold_key(self) -> KeyBinding:
         selected = self.selected

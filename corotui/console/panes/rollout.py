@@ -49,7 +49,7 @@ def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[L
             return under_way(context)
         return context.side_by_side(under_way, partial(_render_live_log, progress, log))
     above = sections(
-        _render_interrupted(state, context) if state.interrupted else [],
+        _render_interrupted(state, context) if state.recoverable else [],
         [] if progress is None else _render_progress(progress, context),
         _render_manual_steps(state.outcome.manual_steps if state.outcome else (), context),
         _render_members(state, context),
@@ -60,7 +60,7 @@ def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[L
             text = "There is no corosync.conf yet. Create it in the Configuration step."
         elif state.busy:
             text = "Creating the plan."
-        return sections(above, [] if state.interrupted else context.text(text))
+        return sections(above, [] if state.recoverable else context.text(text))
     return sections(above, context.side_by_side(partial(render_plan, plan), partial(render_diffs, plan)))
 
 
@@ -77,7 +77,7 @@ def _render_interrupted(state: WorkflowState, context: RenderContext) -> list[Ro
         "This operation was interrupted. Enter shows the plan that completes it or rolls it back. If neither is "
         "possible, for example because a node is permanently down, F closes it and lists the state of each node."
     )
-    return [*context.text(state.interrupted, first=mark("needs")), *context.note(text, first="  ")]
+    return [*context.text(state.recoverable, first=mark("needs")), *context.note(text, first="  ")]
 
 
 def _render_manual_steps(steps: Sequence[ManualStep], context: RenderContext) -> list[Row]:
@@ -290,7 +290,7 @@ class RolloutPane(StepPane):
         undo = KeyBinding(
             "x", "undo reboot" if state.reboot else "undo rollout", roll_back, about_undo, not_interrupted
         )
-        if state.interrupted:
+        if state.recoverable:
             close = partial(self.confirm_change, partial(changes.plan_forget, self.console))
             forget = KeyBinding("F", "forget", close, about_forget, reason)
             return (undo, forget, restore, plan)

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from corotui.rollout.actions.model import ActionPlan
-from corotui.rollout.actions.record import record_to_json
+from corotui.rollout.actions.record import ActionRecord
 from corotui.rollout.actions.requests import ActionRequest, CleanupRequest
 from corotui.rollout.actions.run import ActionRun
 from corotui.rollout.approval import Approved, verify
@@ -37,7 +37,7 @@ async def execute_action(
         return Outcome(RolloutStatus.NOTHING, f"{plan.result} Nothing was changed.")
 
     async def work(change: LockedChange) -> Ending:
-        steps = await change.begin(plan.title, record_to_json(plan, change.operator))
+        steps = await change.begin(plan.title, ActionRecord.of(plan).to_json())
         run = ActionRun(plan, steps, site.stop)
         outcome = await run.run()
         if prober is not None:

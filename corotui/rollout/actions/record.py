@@ -19,7 +19,7 @@ from corotui.rollout.actions.requests import (
     StandbyRequest,
 )
 from corotui.rollout.approval import all_overrides
-from corotui.rollout.history.journal import EVERYDAY_ACTION
+from corotui.rollout.history.journal import EVERYDAY_ACTION, IS_PORTABLE
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
 
 _KINDS: Mapping[str, type[ActionRequest]] = {
@@ -41,15 +41,18 @@ class ActionRecord:
     inherited: Overrides = NO_OVERRIDES
     """The overrides that also apply to the recovery. A recovery may reset other nodes than the action would have."""
 
+    @classmethod
+    def of(cls, plan: ActionPlan) -> ActionRecord:
+        return cls(plan.request, plan.inverse, plan.moved_resource, all_overrides(plan))
 
-def record_to_json(plan: ActionPlan, operator: str) -> dict[str, object]:
-    """Return the journal's record of a plan."""
-    action = {
-        "request": _request_to_json(plan.request),
-        "inverse": plan.inverse and _request_to_json(plan.inverse),
-        "moved_resource": plan.moved_resource,
-    }
-    return {EVERYDAY_ACTION: action, "overrides": sorted(all_overrides(plan).checks), "operator": operator}
+    def to_json(self) -> dict[str, object]:
+        """Return the record for the journal."""
+        action = {
+            "request": _request_to_json(self.request),
+            "inverse": self.inverse and _request_to_json(self.inverse),
+            "moved_resource": self.moved_resource,
+        }
+        return {EVERYDAY_ACTION: action, "overrides": sorted(self.inherited.checks), IS_PORTABLE: True}
 
 
 def read_record(saved: Mapping[str, Any]) -> ActionRecord | None:  # Any: JSON
@@ -57,9 +60,9 @@ def read_record(saved: Mapping[str, Any]) -> ActionRecord | None:  # Any: JSON
     try:
         action = saved[EVERYDAY_ACTION]
         request = _request_from_json(action["request"])
-        inverse = action["inverse"] and _request_from_json(action["inverse"])
+        inverse = _request_from_json(action["inverse"]) if action["inverse"] else None
         checks = {Override.PACEMAKER} if Override.PACEMAKER in saved["overrides"] else set()
-        return ActionRecord(request, inverse, action["moved_resource"], Overrides(frozenset(checks)))
+        return ActionRecord(request, inverse, str(action["moved_resource"]), Overrides(frozenset(checks)))
     except (KeyError, TypeError, ValueError):
         return None
 

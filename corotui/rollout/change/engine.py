@@ -7,15 +7,16 @@ from dataclasses import dataclass
 
 from corotui.errors import CorotuiError
 from corotui.rollout.approval import Approved, P, raise_if_changed, verify
-from corotui.rollout.change.conflicts import ANY_CHANGE, Intent, raise_conflicts
+from corotui.rollout.change.conflicts import ANY_CHANGE, Intent
+from corotui.rollout.change.recorder import Recorder, locked
 from corotui.rollout.change.site import Site
-from corotui.rollout.change.unfinished import summarize_run
+from corotui.rollout.change.unfinished import own_runs
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import Journal, RunRecord, RunState
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.ssh.fanout import run_to_safe_point
-from corotui.ssh.lock import ClusterLock, lock_nodes
+from corotui.ssh.lock import ClusterLock
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,10 +35,14 @@ class LockedChange:
 
     site: Site
     journal: Journal
-    lock: ClusterLock
+    recorder: Recorder
     interrupted: RunRecord | None
     """The run that a recovery continues, as it was left."""
     run_id: int = 0
+
+    @property
+    def lock(self) -> ClusterLock:
+        return self.recorder.lock
 
     @property
     def operator(self) -> str:
@@ -46,7 +51,7 @@ class LockedChange:
 
     async def begin(self, title: str, record: Mapping[str, object]) -> JournaledRun:
         """Record a new run."""
-        self.run_id = self.journal.begin(title, record)
+        self.run_id = self.journal.begin(title, {**record, "operator": self.operator})
         return await self._steps()
 
     async def resume(self) -> JournaledRun:
@@ -57,7 +62,8 @@ class LockedChange:
         return await self._steps()
 
     async def _steps(self) -> JournaledRun:
-        return JournaledRun(self.site.shells, self.journal, self.run_id, self.site.report)
+        await self.recorder.save()
+        return JournaledRun(self.recorder.saving_first(self.site.shells), self.journal, self.run_id, self.site.report)
 
 
 async def run_change(
@@ -78,17 +84,28 @@ async def run_change(
     and PlanChangedError if the plan is out of date.
     """
     plan = approved.plan
-    with site.directory.lock(reason, site.report) as held, Journal(site.directory) as journal:
-        async with lock_nodes(site.shells, held.holder, held.show_step, only=nodes) as lock:
-            interrupted = None
-            if isinstance(plan, RecoveryPlan):
-                interrupted = journal.unfinished_run()
-                raise_if_changed({"the journal": plan.run_id}, {"the journal": interrupted and interrupted.id})
-            else:
-                raise_if_interrupted(journal, intent)
+    async with locked(site, reason, nodes) as recorder:
+        with Journal(site.directory) as journal:
+            if not isinstance(plan, RecoveryPlan):
+                recorder.raise_conflicts(intent)
             await verify(approved, plan_again)
-            change = LockedChange(site, journal, lock, interrupted)
+            interrupted = _claim(plan, journal, recorder) if isinstance(plan, RecoveryPlan) else None
+            change = LockedChange(site, journal, recorder, interrupted)
             return await run_to_safe_point(_run_and_close(change, work), site.stop.request)
+
+
+def _claim(plan: RecoveryPlan, journal: Journal, recorder: Recorder) -> RunRecord:
+    """Return the run that a recovery continues. Raises PlanChangedError if someone else has continued or closed it."""
+    takeover = plan.takeover
+    if takeover is None:
+        is_unfinished = any(run.id == plan.run_id for run in own_runs(journal, recorder.record))
+        raise_if_changed({"the journal": True}, {"the journal": is_unfinished})
+        return journal.run(plan.run_id)
+    raise_if_changed(
+        {"the record on the nodes": True}, {"the record on the nodes": takeover.change in recorder.foreign}
+    )
+    summary = takeover.change.summary
+    return journal.run(journal.take_over(summary.title, summary.began, takeover.plan, takeover.entries))
 
 
 async def _run_and_close(change: LockedChange, work: Callable[[LockedChange], Awaitable[Ending]]) -> Outcome:
@@ -103,10 +120,3 @@ async def _run_and_close(change: LockedChange, work: Callable[[LockedChange], Aw
     if isinstance(ending.result, CorotuiError):
         raise ending.result
     return ending.result
-
-
-def raise_if_interrupted(journal: Journal, intent: Intent = ANY_CHANGE) -> None:
-    """Raise RefusedError if an earlier change has to be recovered first."""
-    run = journal.unfinished_run()
-    if run is not None:
-        raise_conflicts([summarize_run(run, journal.entries(run.id))], intent)

@@ -38,11 +38,23 @@ class Leftovers:
     next_step: str = "Run `corotui status` to check the resources."
 
 
+@dataclass(frozen=True, slots=True)
+class CheckedRecord:
+    """A record from the nodes, without the approvals and the local paths of the operator who wrote it."""
+
+    saved: Mapping[str, object]
+    notes: tuple[str, ...] = ()
+    """What the operator must read before the takeover."""
+
+
 class KindOfChange(Protocol[R]):
     """A kind of change, whose record in the journal has the type R."""
 
     def read_record(self, saved: Mapping[str, Any]) -> R | None:  # Any: JSON
         """Return the record of a run, or None if the run is of another kind or cannot be read."""
+
+    def check_takeover(self, record: R) -> CheckedRecord:
+        """Check a record from the nodes, which is untrusted. Raises ValueError if it is invalid."""
 
     async def plan_recovery(self, change: Interrupted[R], *, undo: bool) -> RecoveryPlan:
         """Return the plan for the rest of the change or for its rollback, in today's state. Changes nothing."""

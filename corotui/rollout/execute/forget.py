@@ -2,25 +2,30 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from corotui.cluster.events import EventSink, ignore_event
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.pacemaker.status import MAINTENANCE_OFF
-from corotui.rollout.actions.record import read_record
-from corotui.rollout.actions.recovery import describe_abandoned
+from corotui.ring.change_record import RecordedChange
 from corotui.rollout.approval import Approved, Fingerprint, raise_if_changed
+from corotui.rollout.change.interrupted import Kinds, next_to_recover, read_foreign, read_own
+from corotui.rollout.change.kind import Leftovers
+from corotui.rollout.change.recorder import locked
+from corotui.rollout.change.site import Site
 from corotui.rollout.execute.recovery import describe_files
-from corotui.rollout.execute.run import is_in_maintenance
-from corotui.rollout.fencing.leftovers import read_fencing_leftovers
-from corotui.rollout.fencing.record import read_fencing_record
 from corotui.rollout.history.journal import (
     HA,
     SEE_DIFFERENCES,
     Journal,
     RunRecord,
+    RunState,
     RunSubject,
+    is_in_maintenance,
+    is_in_progress,
     nothing_interrupted,
 )
 from corotui.rollout.history.plan_json import plan_from_json
@@ -29,11 +34,8 @@ from corotui.rollout.members import REMOVED_SUFFIX
 from corotui.rollout.model import Outcome
 from corotui.rollout.node.snapshot import take_snapshot
 from corotui.rollout.overrides import Refusal
-from corotui.rollout.qdevice.execute import is_device_change_in_progress
-from corotui.rollout.reboot.record import read_reboot
-from corotui.rollout.reboot.result import describe_leftovers
 from corotui.rollout.status import RolloutStatus
-from corotui.ssh.fanout import Shells, on_each
+from corotui.ssh.fanout import Shells, StopRequest, on_each
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,12 +50,17 @@ class ForgetPlan:
     """The journal's ID of the interrupted change."""
     impact: Impact = NO_IMPACT
     failed_checks: tuple[Refusal, ...] = ()
-    next_step: str = "Run `corotui status` to check the resources."
+    next_step: str = ""
+    foreign_id: str = ""
+    """The ID of the change in the nodes' record, if it is that of another directory."""
 
     @property
     def fingerprint(self) -> Fingerprint:
         """A summary of the plan's inputs. Comparing two summaries shows whether the plan is out of date."""
-        return {"the journal": self.run_id, **{f"the state of {node}": what for node, what in self.left}}
+        return {
+            "the journal": (self.run_id, self.foreign_id),
+            **{f"the state of {node}": what for node, what in self.left},
+        }
 
     @property
     def sentences(self) -> tuple[str, ...]:
@@ -63,6 +70,8 @@ class ForgetPlan:
 
 _UNKNOWN = "the state is unknown, because another corotui version ran the rollout"
 
+
+_UNKNOWN_ELSEWHERE = "daemons may be stopped, corosync.conf and the authkey may differ, and staged files may be left"
 
 _LEAVING = (
     "the node was being removed, so corosync may be stopped and disabled, and its files may have the suffix "
@@ -82,30 +91,33 @@ _DEVICE_LEFT = (
 )
 
 
-async def plan_forget(shells: Shells, directory: Directory) -> ForgetPlan:
+async def plan_forget(shells: Shells, directory: Directory, kinds: Kinds = ()) -> ForgetPlan:
     """Return the state in which `forget` would leave each node. The plan's title is "" if nothing was interrupted.
 
     Unreachable nodes are included, as are the nodes of a plan that cannot be read.
     """
-    device_run = _interrupted_device_run(directory)
-    with Journal(directory) as journal:
-        return await _preview(shells, journal, device_run)
+    return await _preview(shells, directory, kinds, _interrupted_device_run(directory))
 
 
 def _interrupted_device_run(directory: Directory) -> RunRecord | None:
     """Call this without the directory lock, which would make a killed run look alive."""
     with Journal(directory, RunSubject.QUORUM_DEVICE) as journal:
         run = journal.unfinished_run()
-    if run is None or is_device_change_in_progress(run, directory):
+    if run is None or is_in_progress(run, directory):
         return None
     return run
 
 
-async def _preview(shells: Shells, journal: Journal, device_run: RunRecord | None) -> ForgetPlan:
+async def _preview(shells: Shells, directory: Directory, kinds: Kinds, device_run: RunRecord | None) -> ForgetPlan:
     """A change of the quorum device is a run of its own, and its rollout may be unfinished too."""
     plan = ForgetPlan("", ())
-    if record := journal.unfinished_run():
-        plan = await _preview_run(shells, record, journal)
+    found = await next_to_recover(directory, shells)
+    if isinstance(found, RecordedChange):
+        left = await _foreign_leftovers(found, shells, kinds)
+        return ForgetPlan(found.summary.title, left.states, next_step=left.next_step, foreign_id=found.id)
+    if found is not None:
+        left = await _own_leftovers(found, shells, directory, kinds)
+        plan = ForgetPlan(found.title, left.states, found.id, next_step=left.next_step)
     if device_run is None:
         return plan
     return replace(
@@ -117,23 +129,32 @@ async def _preview(shells: Shells, journal: Journal, device_run: RunRecord | Non
     )
 
 
-async def _preview_run(shells: Shells, record: RunRecord, journal: Journal) -> ForgetPlan:
-    if record.leftovers is not None:
-        return ForgetPlan(record.title, record.leftovers, record.id)
-    action = read_record(record.plan)
-    if action is not None:
-        return ForgetPlan(record.title, (("Pacemaker", describe_abandoned(action)),), record.id)
-    reboot = read_reboot(record.plan)
-    if reboot is not None:
-        return ForgetPlan(record.title, describe_leftovers(reboot), record.id)
-    fencing = read_fencing_record(record.plan)
-    if fencing is not None:
-        next_step = "Run `corotui review` to check that each node can be fenced."
-        return ForgetPlan(record.title, await read_fencing_leftovers(fencing, shells), record.id, next_step=next_step)
-    left = await _read_rollout_leftovers(shells, record, journal)
-    if is_in_maintenance(journal.entries(record.id)):
-        left.append(("Pacemaker", _MAINTENANCE_LEFT))
-    return ForgetPlan(record.title, tuple(left), record.id, next_step=SEE_DIFFERENCES)
+async def _own_leftovers(run: RunRecord, shells: Shells, directory: Directory, kinds: Kinds) -> Leftovers:
+    found = read_own(run, directory, kinds)
+    if found is not None:
+        return await found.kind.leftovers(found.change)
+    with Journal(directory) as journal:
+        left = await _read_rollout_leftovers(shells, run, journal)
+        if is_in_maintenance(journal.entries(run.id)):
+            left.append(("Pacemaker", _MAINTENANCE_LEFT))
+    return Leftovers(tuple(left), SEE_DIFFERENCES)
+
+
+async def _foreign_leftovers(change: RecordedChange, shells: Shells, kinds: Kinds) -> Leftovers:
+    with suppress(RefusedError):
+        found = await read_foreign(change, shells, kinds)
+        return await found.kind.leftovers(found.change)
+    summary = change.summary
+    left = [(format_list(list(shells.by_node), most=MAX_NAMES), _UNKNOWN_ELSEWHERE)]
+    left += [
+        (node, "its update may be incomplete, and its stack starts only after a reboot") for node in summary.held_nodes
+    ]
+    left += [(node, "it may be in standby; use `corotui unstandby`") for node in dict.fromkeys(summary.drained_nodes)]
+    if summary.holds_maintenance:
+        left.append(
+            ("Pacemaker", "maintenance mode may still be on; once all nodes run, use `corotui maintenance off`")
+        )
+    return Leftovers(tuple(left), "Run `corotui doctor`, which finds stopped daemons and differing files.")
 
 
 async def _read_rollout_leftovers(shells: Shells, record: RunRecord, journal: Journal) -> list[tuple[str, str]]:
@@ -171,21 +192,28 @@ async def forget(
     report: EventSink = ignore_event,
     *,
     why: str = "",
+    kinds: Kinds = (),
 ) -> Outcome:
     """Abandon the interrupted rollout, and record the operator, time, reason and node states in the journal.
 
-    No node is changed. The next rollout deletes the staged files. Raises LockedError if another corotui holds the
-    directory lock.
+    Only the nodes' record is changed. The next rollout deletes the staged files. Raises LockedError if another corotui
+    holds a lock.
     """
     device_run = _interrupted_device_run(directory)
-    with directory.lock("forgetting", report) as held, Journal(directory) as journal:
-        found = await _preview(shells, journal, device_run)
+    site = Site(directory, shells, report, StopRequest())
+    async with locked(site, "forgetting", shells.ok, is_optional=True) as recorder:
+        found = await _preview(shells, directory, kinds, device_run)
         if not found.title:
             return nothing_interrupted(directory)
         raise_if_changed(approved.plan.fingerprint, found.fingerprint)
-        for run in (journal.unfinished_run(), device_run):
-            if run is not None:
-                journal.forget(run.id, held.holder.operator, why, found.left)
+        if found.foreign_id:
+            recorder.close(found.foreign_id, RunState.FORGOTTEN)
+            await recorder.require_saved()
+        else:
+            with Journal(directory) as journal:
+                journal.forget(found.run_id, recorder.lock.holder.operator, why, found.left)
+                if device_run is not None:
+                    journal.forget(device_run.id, recorder.lock.holder.operator, why, found.left)
     return Outcome(
         RolloutStatus.FORGOTTEN,
         f"{found.title} was closed without being finished or rolled back. The nodes were left as they are.",

@@ -78,6 +78,7 @@ async def set_maintenance(run: RolloutRun) -> NodeResults[str]:
         return NodeResults({run.plan.names[0]: WorkError(what, changed="")})
     shell = run.shells.shell(state.asked)
     run.report_step(RESOURCES, ProgressState.RUNNING, detail="unmanaged (maintenance mode)")
+    await run.recorder.save()
     await supervisor.expect_maintenance(None)
     (await shell.run(maintenance_command(is_on=True), privileged=True, timeout=60)).expect()
     state = await _poll_until(run, "maintenance mode to take effect", _is_unmanaged)

@@ -24,7 +24,6 @@ from corotui.rollout.execute.run import (
     Callbacks,
     RolloutRun,
     finished_nodes,
-    is_in_maintenance,
     read_rolled_out,
     rollout_nodes,
 )
@@ -46,6 +45,7 @@ from corotui.rollout.history.journal import (
     Journal,
     RunRecord,
     RunState,
+    is_in_maintenance,
     nothing_interrupted,
 )
 from corotui.rollout.history.plan_json import plan_from_json
@@ -223,7 +223,7 @@ async def _resume(recovery: RecoveryPlan, callbacks: Callbacks, change: LockedCh
         report=site.report,
         plan=plan,
         generations=generations,
-        lock=change.lock,
+        recorder=change.recorder,
         stop=site.stop,
         generation=int(record.plan["generation"]),
         new_generation=bool(record.plan["new_generation"]),

@@ -10,13 +10,13 @@ from typing import TypeVar
 from corotui.cluster.events import EventSink, Note, ProgressState, StepChanged, ignore_event
 from corotui.cluster.finding import Finding
 from corotui.errors import CorotuiError, FileError, RefusedError
+from corotui.rollout.change.recorder import Recorder
 from corotui.rollout.execute.supervision import Supervisor
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import (
     COMMIT,
     LEAVE,
     PROXMOX,
-    RESOURCES,
     RING,
     SET_UP,
     STAGE,
@@ -28,6 +28,7 @@ from corotui.rollout.history.journal import (
     JournalEntry,
     RunRecord,
     RunState,
+    is_in_maintenance,
 )
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.members import LeavingNode
@@ -116,8 +117,7 @@ class RolloutRun(JournaledRun):
     plan: Plan
     generations: GenerationStore
     """Every configuration that was rolled out from the directory."""
-    lock: ClusterLock
-    """The node locks that this run holds."""
+    recorder: Recorder
     supervisor: Supervisor
     """Watches the cluster. `shells` must be its shells."""
     callbacks: Callbacks = NO_CALLBACKS
@@ -152,6 +152,11 @@ class RolloutRun(JournaledRun):
     """The failures of pmxcfs that stopped the run before it took a node down."""
     start_began: float = 0.0
     """The time.monotonic() value when corosync was first started, restarted or reloaded, or 0 until then."""
+
+    @property
+    def lock(self) -> ClusterLock:
+        """The node locks that this run holds."""
+        return self.recorder.lock
 
     async def shell(self, name: str) -> Shell:
         """Return the connection to a locked node, or raise the node's connection error.
@@ -275,12 +280,6 @@ class RolloutRun(JournaledRun):
             return await operation(by_name[name], await self.shell(name))
 
         return await on_each(by_name, on_node)
-
-
-def is_in_maintenance(entries: Iterable[JournalEntry]) -> bool:
-    """True if these journal entries show that a run set Pacemaker's maintenance mode and has not ended it."""
-    states = [entry.state for entry in entries if entry.step == RESOURCES]
-    return bool(states) and states[-1] is not ProgressState.DONE
 
 
 def finished_nodes(entries: Iterable[JournalEntry], step: str) -> frozenset[str]:

@@ -427,7 +427,7 @@ async def apply(
                 report=report,
                 plan=part,
                 generations=generations,
-                lock=change.lock,
+                recorder=change.recorder,
                 stop=part_stop,
                 generation=number,
                 new_generation=is_new,

@@ -12,7 +12,7 @@ from corotui.rollout.change.engine import Ending, LockedChange, run_change
 from corotui.rollout.change.kind import as_recovered
 from corotui.rollout.change.site import Site
 from corotui.rollout.fencing.model import INSTALL, FencingPlan
-from corotui.rollout.fencing.record import fencing_record_json
+from corotui.rollout.fencing.record import FencingRecord
 from corotui.rollout.fencing.requests import InstallAgentRequest
 from corotui.rollout.fencing.run import FencingRun
 from corotui.rollout.history.journal import RunState
@@ -35,7 +35,7 @@ async def execute_fencing(
     async def work(change: LockedChange) -> Ending:
         if isinstance(plan.request, InstallAgentRequest):  # it can simply be repeated, so it needs no journal
             return Ending(await _install(plan, plan.request.agent, site.shells, site.report))
-        steps = await change.begin(plan.title, fencing_record_json(plan, change.operator))
+        steps = await change.begin(plan.title, FencingRecord.of(plan).to_json())
         run = FencingRun(plan, steps, site.stop)
         outcome = await run.run()
         return Ending(outcome, run.ends_as)

@@ -10,6 +10,7 @@ from corotui.cluster.dataclass_json import decode, encode
 from corotui.pacemaker.fence_edit import FenceEdit
 from corotui.rollout.fencing.model import FencingPlan
 from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, RemoveDevicesRequest
+from corotui.rollout.history.journal import IS_PORTABLE
 
 _KEY = "fencing"
 
@@ -31,12 +32,14 @@ class FencingRecord:
             return AddDevicesRequest(self.agent)
         return RemoveDevicesRequest(tuple(name for edit in self.edits for name in edit.removes))
 
+    @classmethod
+    def of(cls, plan: FencingPlan) -> FencingRecord:
+        agent = plan.request.agent if isinstance(plan.request, AddDevicesRequest) else ""
+        return cls(agent, tuple(step.edit for step in plan.steps), plan.inverse, plan.result)
 
-def fencing_record_json(plan: FencingPlan, operator: str) -> dict[str, object]:
-    """Return the journal's record of a plan."""
-    agent = plan.request.agent if isinstance(plan.request, AddDevicesRequest) else ""
-    record = FencingRecord(agent, tuple(step.edit for step in plan.steps), plan.inverse, plan.result)
-    return {_KEY: encode(record), "operator": operator}
+    def to_json(self) -> dict[str, object]:
+        """Return the record for the journal."""
+        return {_KEY: encode(self), IS_PORTABLE: True}
 
 
 def read_fencing_record(saved: Mapping[str, Any]) -> FencingRecord | None:  # Any: JSON

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from enum import StrEnum
@@ -17,6 +17,7 @@ from corotui.cluster.phrasing import format_datetime
 from corotui.directory.database import StateDatabase, newest_corrupt_database
 from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
+from corotui.directory.lock import LockHolder
 from corotui.errors import known_errors
 from corotui.rollout.model import Outcome
 from corotui.rollout.status import RolloutStatus
@@ -25,7 +26,8 @@ EVERYDAY_ACTION: Final = "everyday_action"
 ALLOWS_REPAIRS: Final = "allows_repairs"
 HELD_NODES: Final = "held_nodes"
 DRAINED_NODES: Final = "drained_nodes"
-LEFTOVERS: Final = "leftovers"
+IS_PORTABLE: Final = "is_portable"
+JOB: Final = "job"
 """Keys of a stored plan. See the properties of `RunRecord` with the same names."""
 
 
@@ -68,6 +70,12 @@ class RunRecord:
     plan: Mapping[str, Any]  # Any: JSON
     """The data needed to finish or roll back the run, such as the result of `RolloutRun.to_json`. Empty if another
     corotui version stored it in an unknown format."""
+    subject: RunSubject = RunSubject.ROLLOUT
+
+    @property
+    def change_id(self) -> str:
+        """What identifies the change on the nodes and in other journals. A takeover keeps the time of its start."""
+        return f"{self.began * 1e6:.0f}"
 
     @property
     def operator(self) -> str:
@@ -95,10 +103,14 @@ class RunRecord:
         return tuple(self.plan.get(DRAINED_NODES, ()))
 
     @property
-    def leftovers(self) -> tuple[tuple[str, str], ...] | None:
-        """Each node with its state if the run is abandoned, or None if the run does not record that."""
-        left = self.plan.get(LEFTOVERS)
-        return None if left is None else tuple((node, state) for node, state in left)
+    def is_portable(self) -> bool:
+        """True if the record has all that a recovery needs and no secret, so that the nodes may keep a copy."""
+        return self.plan.get(IS_PORTABLE) is True
+
+    @property
+    def job(self) -> str:
+        """The name of a reboot's files on the nodes, or "" for any other change."""
+        return str(self.plan.get(JOB, ""))
 
     @property
     def is_unfinished(self) -> bool:
@@ -129,7 +141,8 @@ The first corotui releases ignore this value and would misread a new format. A n
 script in `STATE_TABLES`, which makes those releases refuse the whole file."""
 
 
-_SELECT_RUN = "SELECT id, title, began, ended, state, pid, plan FROM run"
+_INSERT_STEP = "INSERT INTO step (run, step, node, state, detail, at) VALUES (?, ?, ?, ?, ?, ?)"
+_SELECT_RUN = "SELECT id, title, began, ended, state, pid, plan, subject FROM run"
 
 
 class Journal:
@@ -153,18 +166,41 @@ class Journal:
     def begin(self, title: str, plan: Mapping[str, object]) -> int:
         """Record the start of a run and return its ID."""
         with self.database:
-            cursor = self.database.execute(
-                "INSERT INTO run (title, began, state, pid, plan, subject) VALUES (?, ?, ?, ?, ?, ?)",
-                (title, time.time(), RunState.RUNNING, os.getpid(), _saved(plan), self._subject),
-            )
+            run_id = self._insert(title, time.time(), plan)
         self._has_open_run = True
-        assert cursor.lastrowid is not None
-        return cursor.lastrowid
+        return run_id
 
     def resume(self, run_id: int) -> None:
         """Record that this process has resumed an interrupted run."""
         self._has_open_run = True
         self._update(run_id, state=RunState.RUNNING, pid=os.getpid(), ended=None)
+
+    def take_over(self, title: str, began: float, plan: Mapping[str, object], entries: Sequence[JournalEntry]) -> int:
+        """Record an unfinished run of another directory as the newest run, in place of any earlier copy of it."""
+        earlier = self.run_begun_at(began)
+        rows = [(entry.step, entry.node, entry.state, entry.detail, entry.at) for entry in entries]
+        rows.append((TAKEOVER, "", ProgressState.DONE, "", time.time()))
+        with self.database:
+            if earlier is not None:
+                self.database.execute(
+                    "UPDATE run SET state = ?, plan = ? WHERE id = ?", (RunState.FORGOTTEN, _saved({}), earlier.id)
+                )
+            run_id = self._insert(title, began, plan)
+            self.database.executemany(_INSERT_STEP, [(run_id, *row) for row in rows])
+        return run_id
+
+    def _insert(self, title: str, began: float, plan: Mapping[str, object]) -> int:
+        cursor = self.database.execute(
+            "INSERT INTO run (title, began, state, pid, plan, subject) VALUES (?, ?, ?, ?, ?, ?)",
+            (title, began, RunState.RUNNING, os.getpid(), _saved(plan), self._subject),
+        )
+        assert cursor.lastrowid is not None
+        return cursor.lastrowid
+
+    @property
+    def data_version(self) -> int:
+        """A number that changes whenever another connection has written to the journal."""
+        return int(self.database.execute("PRAGMA data_version").fetchone()[0])
 
     def update_plan(self, run_id: int, plan: Mapping[str, object]) -> None:
         self._update(run_id, plan=_saved(plan))
@@ -216,7 +252,7 @@ class Journal:
         has_ended = state in (ProgressState.DONE, ProgressState.SKIPPED)
         with self.database.unsynced_transaction() if has_ended else self.database:
             self.database.executemany(
-                "INSERT INTO step (run, step, node, state, detail, at) VALUES (?, ?, ?, ?, ?, ?)",
+                _INSERT_STEP,
                 [(run_id, step, node, state, detail, now) for node in nodes],
             )
 
@@ -246,19 +282,24 @@ class Journal:
         (state,) = self.database.execute("SELECT state FROM run WHERE id = ?", (run_id,)).fetchone()
         return RunState(state)
 
-    def unfinished_run(self) -> RunRecord | None:
-        """Return the newest run if it is unfinished, or else an unfinished run that has allowed later repairs.
+    def run_begun_at(self, began: float) -> RunRecord | None:
+        """Return the newest run of any subject that began at this time."""
+        row = self.database.execute(f"{_SELECT_RUN} WHERE began = ? ORDER BY id DESC", (began,)).fetchall()
+        return _run_from_row(row[0]) if row else None
 
-        Use `is_in_progress` to tell whether it was interrupted.
+    def unfinished_run(self) -> RunRecord | None:
+        """Return the newest unfinished run. Use `is_in_progress` to tell whether it was interrupted."""
+        return next((run for run in self.unfinished_runs() if run.subject is self._subject), None)
+
+    def unfinished_runs(self) -> list[RunRecord]:
+        """Return the unfinished runs of all subjects, newest first.
+
+        A run that is followed by a later one counts only if it has allowed that one as a repair.
         """
-        run = self.last_run()
-        if run is None or run.is_unfinished:
-            return run
-        rows = self.database.execute(
-            f"{_SELECT_RUN} WHERE subject = ? AND state IN (?, ?) ORDER BY id DESC",
-            (self._subject, RunState.RUNNING, RunState.OPEN),
-        )
-        return next((earlier for earlier in map(_run_from_row, rows) if earlier.allows_cleanup), None)
+        query = f"{_SELECT_RUN} WHERE state IN (?, ?) ORDER BY id DESC"
+        rows = self.database.execute(query, (RunState.RUNNING, RunState.OPEN)).fetchall()
+        newest = {run_id for (run_id,) in self.database.execute("SELECT max(id) FROM run GROUP BY subject")}
+        return [run for run in map(_run_from_row, rows) if run.id in newest or run.allows_cleanup]
 
     def entries(self, run_id: int, after: int = 0) -> tuple[JournalEntry, ...]:
         """Return the entries of a run in order, starting after the entry ID `after`."""
@@ -289,9 +330,9 @@ def _point_to_recover(failure: BaseException) -> None:
             )
 
 
-def _run_from_row(row: tuple[int, str, float, float | None, str, int, str]) -> RunRecord:
-    number, title, began, ended, state, pid, plan = row
-    return RunRecord(number, title, began, ended, RunState(state), pid, _plan_from_text(plan))
+def _run_from_row(row: tuple[int, str, float, float | None, str, int, str, str]) -> RunRecord:
+    number, title, began, ended, state, pid, plan, subject = row
+    return RunRecord(number, title, began, ended, RunState(state), pid, _plan_from_text(plan), RunSubject(subject))
 
 
 def _saved(plan: Mapping[str, object]) -> Mapping[str, object]:
@@ -321,6 +362,8 @@ HA = "ha"
 """The name of the step that pauses or resumes Proxmox VE HA."""
 PROXMOX = "proxmox"
 """The name of the step that lasts until /etc/pve has the final file and Proxmox VE HA is resumed."""
+TAKEOVER = "takeover"
+"""The entry that shows that a directory has taken the change over from another one."""
 UNDO = "undo"
 """The step that rolls back files and daemons after a failure, or for `recover --undo`."""
 
@@ -335,6 +378,9 @@ def is_in_progress(run: RunRecord, directory: Directory) -> bool:
 
     An OPEN run can be in progress too: its process waits for the nodes before it ends Pacemaker's maintenance mode.
     """
+    if run.subject is RunSubject.QUORUM_DEVICE:  # no lock is held between some of its steps
+        owner = LockHolder("", str(directory.path), run.pid, run.began, boot=run.plan.get("boot", ""))
+        return run.state is RunState.RUNNING and (directory.is_locked or owner.is_other_local_process)
     if not run.is_unfinished or not directory.is_locked:
         return False
     holder = directory.lock_holder
@@ -399,3 +445,9 @@ def describe_lost_journal(directory: Directory) -> str:
 def nothing_interrupted(directory: Directory) -> Outcome:
     """Return the outcome of a recovery when the journal has no interrupted rollout."""
     return Outcome(RolloutStatus.NOTHING, describe_lost_journal(directory) or "No change was interrupted.")
+
+
+def is_in_maintenance(entries: Iterable[JournalEntry]) -> bool:
+    """True if these journal entries show that a run set Pacemaker's maintenance mode and has not ended it."""
+    states = [entry.state for entry in entries if entry.step == RESOURCES]
+    return bool(states) and states[-1] is not ProgressState.DONE

@@ -5,7 +5,7 @@ A change that does not stop or start Pacemaker and does not affect its quorum ne
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -24,7 +24,16 @@ from corotui.pacemaker.scenario import UNFENCED, Scenario
 from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.pacemaker.values import PROMOTION_SCORE
 from corotui.rollout.expectation import Expectation, placements_of
-from corotui.rollout.impact import BlockedShutdown, Impact, QuorumEffect, ServiceEffect, ServiceImpact, worst_impacts
+from corotui.rollout.impact import (
+    BlockedShutdown,
+    Impact,
+    QuorumEffect,
+    QuorumImpact,
+    Rollback,
+    ServiceEffect,
+    ServiceImpact,
+    worst_impacts,
+)
 from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import Plan
 from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY
@@ -42,7 +51,7 @@ from corotui.rollout.plan.takeovers import (
 )
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
-from corotui.stack.consequences import Reset, ResetReason, StackRisk
+from corotui.stack.consequences import Layer, Reset, ResetReason, StackRisk
 from corotui.stack.unknowns import unknown_impact
 
 
@@ -411,3 +420,20 @@ async def with_prediction(plan: Plan, shells: Shells, context: ChangeContext) ->
     warnings = (*plan.warnings, *prediction.warnings)
     assumed = assumptions_of(impact, context)
     return replace(plan, impact=impact, expectation=prediction.expectation, assumed=assumed, warnings=warnings)
+
+
+def fault_impact(layers: tuple[Layer, ...], simulations: Iterable[Simulation], resets: Iterable[Reset]) -> Impact:
+    """Return the impact of deliberate faults that keep quorum, from the simulation of each."""
+    actions: list[Action] = []
+    for simulation in simulations:
+        devices = {device.name for device in simulation.before.fence_devices}
+        interrupting = [action for action in simulation.actions if action.resource and action.interrupts]
+        actions += [action for action in interrupting if action.resource not in devices]
+    return Impact(
+        QuorumImpact(QuorumEffect.KEPT),
+        layers=layers,
+        resets=tuple(resets),
+        actions=tuple(dict.fromkeys(actions)),
+        is_simulated=True,
+        rollback=Rollback.FAULT,
+    )

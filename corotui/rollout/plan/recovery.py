@@ -13,6 +13,7 @@ from corotui.ring.model import Ring
 from corotui.ring.quorum import forecast_stop, loses_majority
 from corotui.rollout.approval import ChangePlan, Fingerprint, gate_json
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.rollout.change.takeover import Takeover
 from corotui.rollout.expectation import Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import ABSENT, STARTS, STOPS, NodePlan, Plan, ServiceAction
@@ -78,6 +79,8 @@ class RecoveryPlan:
     """The state that the cluster is compared with during the recovery."""
     rest: ChangePlan | None = None
     """The plan of the change's own kind that the recovery runs, if that kind has one."""
+    takeover: Takeover | None = None
+    """The change as the nodes have it, if another directory has last worked on it."""
     sentences: tuple[str, ...] = ()
     """What the recovery will do. Empty for a rollout, whose summary follows from the other fields."""
 

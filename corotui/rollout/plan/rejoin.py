@@ -5,14 +5,16 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
+from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.plan.prediction import Predictor
 from corotui.rollout.plan.resets import plan_context, stack_of, with_resets
 from corotui.rollout.plan.services import make_service_plan
+from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.votes import is_quorate_with
 from corotui.rollout.requests import ServiceRequest
 from corotui.ssh.fanout import Shells
+from corotui.stack.unknowns import unknown_impact
 
 
 async def predict_rejoin(
@@ -34,3 +36,21 @@ async def predict_rejoin(
     impact = with_resets(Impact(QuorumImpact(effect), started=started), context)
     predictor = Predictor(impact, context, start.node_names)
     return predictor.impact_with(await predictor.predict(shells))
+
+
+def unknown_rejoin(names: Sequence[str]) -> Impact:
+    """Return the impact of starting what is stopped on nodes whose state could not be read."""
+    risk = unknown_impact("the state of the nodes could not be read", "Run `corotui doctor` to find the reason.")
+    return Impact(started=tuple(names), risks=(risk,))
+
+
+def predict_remaining_restarts(
+    situation: Situation, started: Sequence[str], restarted: Sequence[str], rollback: Rollback
+) -> Impact:
+    """Return the quorum and the resets of the rest of a rolling change. `predict_rejoin` covers the started nodes."""
+    is_quorate = situation.current.quorate
+    quorum = QuorumImpact(QuorumEffect.KEPT if is_quorate else QuorumEffect.ABSENT)
+    impact = Impact(quorum, tuple(started), tuple(restarted), rollback=rollback)
+    if not restarted or not is_quorate or rollback is Rollback.NONE:
+        return impact  # the run stops no node
+    return with_resets(impact, settings_predictor(situation).context)

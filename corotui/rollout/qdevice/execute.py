@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 from typing import Literal
 
 from corotui.cluster.commands import command
@@ -27,7 +28,7 @@ from corotui.ring.qnetd import parse_clients
 from corotui.ring.query import query_ring
 from corotui.rollout.execute.device_vote import VOTE_LIMIT, missing_votes
 from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.history.journal import UNDO, Journal, RunRecord, RunState, RunSubject
+from corotui.rollout.history.journal import UNDO, Journal, RunState, RunSubject, is_in_progress
 from corotui.rollout.node.inventory import DEVICE_DATABASE
 from corotui.rollout.qdevice.plan import (
     CERTIFICATES,
@@ -408,13 +409,8 @@ class DeviceChange:
             "ssh": encode(self.ssh),
             "algorithm": self.algorithm,
             "boot": boot_id(),
+            "operator": LockHolder.this_process(Path()).operator,
         }
-
-
-def is_device_change_in_progress(run: RunRecord, directory: Directory) -> bool:
-    """True if a process is still working on the run. Checks the PID, as no lock is held between some steps."""
-    holder = LockHolder("", str(directory.path), run.pid, run.began, boot=run.plan.get("boot", ""))
-    return run.state is RunState.RUNNING and (directory.is_locked or holder.is_other_local_process)
 
 
 def interrupted_change(directory: Directory) -> DeviceChange | None:
@@ -423,7 +419,7 @@ def interrupted_change(directory: Directory) -> DeviceChange | None:
         return None
     with Journal(directory, RunSubject.QUORUM_DEVICE) as journal:
         run = journal.unfinished_run()
-        if run is None or is_device_change_in_progress(run, directory):
+        if run is None or is_in_progress(run, directory):
             return None
         if not run.plan:
             raise RefusedError(

@@ -10,10 +10,11 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from corotui.cluster.dataclass_json import decode, encode
+from corotui.cluster.redaction import password_spans
 from corotui.ring.health import HealthProblem
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.cycle.system import BootState, PackageChange
-from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, HELD_NODES
+from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, HELD_NODES, IS_PORTABLE, JOB
 from corotui.rollout.outages import Availability
 from corotui.rollout.overrides import Override, Overrides
 from corotui.rollout.probe import ProbeResult
@@ -187,6 +188,8 @@ class RebootRecord:
             _KEY: encode(self),
             "operator": self.operator,
             ALLOWS_REPAIRS: True,
+            IS_PORTABLE: not password_spans(self.request.command) and not password_spans(self.request.check),
+            JOB: self.job,
             HELD_NODES: held,
             DRAINED_NODES: [name for cycle in drained for name in (cycle.node, cycle.pacemaker_name) if name],
         }

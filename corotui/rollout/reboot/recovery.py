@@ -6,23 +6,26 @@ how that node's resources will come back. Otherwise the remaining nodes are plan
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import re
+from collections.abc import Collection, Iterator
 from dataclasses import replace
+from pathlib import Path
 
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.redaction import password_spans
+from corotui.cluster.text import visible_line
 from corotui.errors import CorotuiError
 from corotui.pacemaker.scenario import Scenario
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.health import HealthKind, HealthProblem, pacemaker_problems, ring_problems
-from corotui.rollout.change.kind import Interrupted
+from corotui.rollout.change.kind import CheckedRecord, Interrupted
+from corotui.rollout.change.takeover import report_after_takeover
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.moves import moves_of, unannounced_moves
 from corotui.rollout.cycle.system import read_boot_state
 from corotui.rollout.execute.settling import observe_first
 from corotui.rollout.impact import (
     Impact,
-    QuorumEffect,
-    QuorumImpact,
     Rollback,
     ServiceEffect,
     ServiceImpact,
@@ -31,8 +34,8 @@ from corotui.rollout.impact import (
 from corotui.rollout.overrides import Override, Overrides, Refusal
 from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
-from corotui.rollout.plan.rejoin import predict_rejoin
-from corotui.rollout.plan.resets import stack_of, with_resets
+from corotui.rollout.plan.rejoin import predict_rejoin, predict_remaining_restarts
+from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot.model import RebootPlan
@@ -44,6 +47,7 @@ from corotui.rollout.reboot.refusals import NO_SUCCESSOR, refuse_impact, refuse_
 from corotui.ssh.fanout import Shells
 from corotui.stack.consequences import ResetReason
 
+_FILE_NAME = re.compile(r"\w[\w:.@-]*", re.ASCII)
 _END_INSTEAD = "To end the reboot instead, run `corotui recover --undo`."
 _AVOID_FENCING = (
     "To start all nodes together instead, run `corotui recover --forget`. Follow its steps, but run `corotui start` "
@@ -147,16 +151,9 @@ async def _plan_rest(
             restarted = (*out, *restarted)
     names = tuple(cycle.node for cycle in cycles)
     stays = set(out).isdisjoint((*started, *restarted))
-    impact = Impact(
-        QuorumImpact(QuorumEffect.KEPT if situation.current.quorate else QuorumEffect.ABSENT),
-        started=started,
-        restarted=restarted,
-        services=tuple(_service_impacts(cycles)),
-        rollback=Rollback.NONE if undo else Rollback.STOP,
-    )
-    if restarted and situation.current.quorate and not undo:  # otherwise the run stops no node
-        impact = with_resets(impact, predictor.context)
-        checks += refuse_impact(impact)
+    impact = predict_remaining_restarts(situation, started, restarted, Rollback.NONE if undo else Rollback.STOP)
+    impact = replace(impact, services=tuple(_service_impacts(cycles)))
+    checks += refuse_impact(impact)
     if current is not None:
         impact = await _with_rejoin(impact, cycles[0], current, situation, shells)
     outages = [] if undo else _new_outages(record, situation)
@@ -310,3 +307,25 @@ def _remaining_steps(
         yield "end its maintenance mode, so that HA moves its guests back"
     if cycle.returning:
         yield describe_moves(cycle.returning)
+
+
+def check_reboot_takeover(record: RebootRecord, names: Collection[str], directory: Path) -> CheckedRecord:
+    """Check a record from the nodes. Raises ValueError if it is not that of a reboot of these nodes."""
+    planned = [cycle.node for cycle in record.cycles]
+    if not {*planned, *record.request.nodes, *(progress.node for progress in record.nodes)} <= set(names):
+        raise ValueError("unknown node")
+    if record.current is not None and [cycle.node for cycle in record.remaining[:1]] != [record.current.node]:
+        raise ValueError("the node that is out of service is not the next one")
+    for name in (record.job, *(unit for cycle in record.cycles for unit in cycle.held_units)):
+        if not _FILE_NAME.fullmatch(name):
+            raise ValueError("invalid file name")
+    request = record.request
+    notes = []
+    for flag, line in (("--run", request.command), ("--check", request.check)):
+        if password_spans(line):  # redaction would hide a part of the command from the operator
+            raise ValueError("such a command is never stored on the nodes")
+        if line:
+            notes.append(f"The command of {flag} was read from the nodes, and runs as root: {visible_line(line)}")
+    request = replace(request, report_path=report_after_takeover(request.report_path, directory, record.began))
+    record = replace(record, request=request, allows_moves=False, allowed_findings=())
+    return CheckedRecord(record.to_json(), tuple(notes))

@@ -147,7 +147,10 @@ class DatabaseTestbed:
             practice_clusters.heal(name=self._name)
             if set(on_all(self.practice, _FILES).values()) != {self._files}:
                 return False
-            on_all(self.practice, "nft flush ruleset; rm -rf /etc/corosync/*.corotui-* /run/corotui")
+            on_all(
+                self.practice,
+                "nft flush ruleset; rm -rf /etc/corosync/*.corotui-* /run/corotui /var/lib/corotui-changes",
+            )
             for node in self.database.nodes:
                 output_of(self.practice, node, _CLEAR_SETTINGS)
             self.database.restore(limit=_RESTORE_LIMIT)

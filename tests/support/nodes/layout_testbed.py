@@ -60,7 +60,7 @@ done
 _CLEAR_NODE = """\
 nft flush ruleset
 systemctl stop 'corotui-*'
-rm -rf /run/corotui /etc/corosync/*.corotui-* /run/systemd/system/corosync.service.d/*corotui*
+rm -rf /run/corotui /var/lib/corotui-changes /etc/corosync/*.corotui-* /run/systemd/system/corosync.service.d/*corotui*
 systemctl reset-failed
 """
 _WAIT = "timeout 90 crm_resource --wait"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 import sys
 import threading
@@ -72,17 +73,26 @@ def boot_ids(practice: PracticeCluster) -> dict[str, str]:
     return on_all(practice, "cat /proc/sys/kernel/random/boot_id")
 
 
+def second_directory(first: Path, path: Path) -> Path:
+    """Create a colleague's directory for the same nodes. It has no journal."""
+    return Path(shutil.copytree(first, path, ignore=shutil.ignore_patterns("*.db*", "generations", "lock")))
+
+
 def run_until(
     *words: str | Path,
     when: Callable[[Event], bool] = lambda event: False,
     then: Callable[[subprocess.Popen[str], Event], object] = lambda process, event: process.kill(),
+    checkout: Path | None = None,
 ) -> RebootResult:
-    """Run a command with --json, and call `then` at the first event that satisfies `when`."""
+    """Run a command with --json, and call `then` at the first event that satisfies `when`.
+
+    `checkout` is the source of another version of corotui, which then runs the command.
+    """
     line = [sys.executable, "-m", "corotui", *map(str, words), "--json"]
     events = []
     is_pending = True
     with subprocess.Popen(
-        line, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, stdin=subprocess.DEVNULL, text=True
+        line, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, stdin=subprocess.DEVNULL, text=True, cwd=checkout
     ) as process:
         assert process.stdout is not None
         for text in process.stdout:

@@ -20,6 +20,7 @@ from corotui.conf.summary import summarize
 from corotui.errors import NodeUnreachableError
 from corotui.ring.model import NodeView, Ring
 from corotui.ssh.local import LocalShell
+from corotui.ssh.lock import RECORD_FOLDER
 from corotui.ssh.shell import LineSession
 from tests.support.fake_shell import FakeShell, Reply, Request, local_processes
 from tests.support.isolation import isolated_path, redirected
@@ -134,10 +135,12 @@ class Machine(FakeShell):
         return self.root / "etc" / "corosync"
 
     def files(self) -> dict[str, bytes]:
-        """Return all files and directories that a rollout could touch."""
+        """Return all files and directories that a rollout could touch, without the record of changes."""
         content = {}
         for top in ("etc", "var"):
             for path in sorted((self.root / top).rglob("*")):
+                if path.is_relative_to(self.root / RECORD_FOLDER[1:]):
+                    continue
                 content[str(path.relative_to(self.root))] = path.read_bytes() if path.is_file() else b"folder"
         return content
 

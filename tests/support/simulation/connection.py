@@ -57,13 +57,19 @@ def _framed(sections: Sections, mark: str) -> Reply:
 
 
 class _Lock(FreeLock):
-    def __init__(self, shell: SimulatedShell) -> None:
+    def __init__(self, shell: SimulatedShell, records: dict[str, str]) -> None:
         super().__init__(shell.node)
+        self._records = records
         self._shell = shell
 
     async def write_line(self, line: str) -> None:
-        self._shell.lock_token = line.split()[1]
-        await super().write_line(line)
+        await self._shell.raise_if_lost()
+        request, argument, content = line.split(maxsplit=2)
+        if request == "store":
+            self._records[argument] = content
+        else:
+            self._shell.lock_token = argument
+        self._answers.append(f"held {self._records.get('record', '')}" if request == "take" else "held")
 
     async def read_line(self) -> str:
         await self._shell.raise_if_lost()
@@ -99,7 +105,7 @@ class SimulatedShell(FakeShell):
     async def session(self, command: str, *, privileged: bool = False) -> AsyncIterator[_Lock]:
         await self.raise_if_lost()
         try:
-            yield _Lock(self)
+            yield _Lock(self, self._machine.records)
         finally:
             self.lock_token = ""
 
@@ -109,6 +115,8 @@ class SimulatedShell(FakeShell):
         await self.raise_if_lost()
         name, *arguments = words_of(request.command, request.stdin)
         query = getattr(Queries(self._cluster, self._machine, request.stdin), name.replace("-", "_"), None)
+        if name == "change-state":  # no point, because the locks read the record again
+            return self._answer(query(), request, fails=False)
         self._workstation.pass_point(self._machine.name, name)
         await self.raise_if_lost()
         fails = self._workstation.request_fails(is_query=query is not None)

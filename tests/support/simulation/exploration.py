@@ -6,7 +6,7 @@ import bisect
 import random
 import tempfile
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
@@ -71,7 +71,10 @@ def every_scenario(pair: tuple[str, str], course: Course) -> Iterator[Scenario]:
         for node in LAYOUTS[pair[0]].names if kind in WITH_NODE else ("",):
             for point in course.agent_points.get(kind, range(1, course.points + 1)):
                 for recovery in ("recover", "undo"):
-                    yield Scenario(*pair, (Disturbance(kind, node, str(point)),), recovery)
+                    scenario = Scenario(*pair, (Disturbance(kind, node, str(point)),), recovery)
+                    yield scenario
+                    if kind == "killed":
+                        yield replace(scenario, by_colleague=True)
 
 
 def scenario_of(seed: int, changes: tuple[tuple[str, str], ...], find_course: Callable = course_of) -> Scenario:
@@ -100,4 +103,4 @@ def scenario_of(seed: int, changes: tuple[tuple[str, str], ...], find_course: Ca
     if shape > 0.65:
         found.append(disturbance(course.kinds, int(found[0].moment) + chance.randint(0, 30)))
     recovery = chance.choices(("recover", "undo", "forget"), (5, 3, 1))[0]
-    return Scenario(*pair, tuple(dict.fromkeys(found)), recovery, chance.choice((2, 30)))
+    return Scenario(*pair, tuple(dict.fromkeys(found)), recovery, chance.choice((2, 30)), chance.random() < 0.4)

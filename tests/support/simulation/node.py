@@ -40,6 +40,8 @@ class SimulatedNode:
     is_quorate: bool = False
     had_quorum: bool = False
     blocked_ports: frozenset[int] = frozenset()
+    records: dict[str, str] = field(default_factory=dict)
+    """The files in which corotui records unfinished changes, by name."""
     stored_cib: str = ""
     command_ends_at: float | None = None
     """When the command of `reboot --run` ends, or None if it has not been started."""

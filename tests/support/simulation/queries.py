@@ -160,7 +160,15 @@ class Queries:
         sections = {"version": "Corosync Cluster Engine, version '3.1.7'", **self.map(), "quorumtool": self._quorum()}
         if not without_links:
             sections["stats"] = self._links()
-        return sections | ({"pacemaker": ""} if self._cluster.services else {})
+        return sections | self.change_state() | ({"pacemaker": ""} if self._cluster.services else {})
+
+    def change_state(self) -> Sections:
+        record = self._node.records.get("record")
+        return {"change": f"record {record}" if record else ""}
+
+    def change_progress(self, change_id: str) -> Reply:
+        content = self._node.records.get(f"{change_id}.progress")
+        return Reply(exit_code=1) if content is None else Reply(content.encode())
 
     def _links(self) -> str | tuple[int, str]:
         node = self._node

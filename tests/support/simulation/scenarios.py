@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import tempfile
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,7 +17,7 @@ from tests.support.simulation.disturbances import OF_COROTUI, OF_NODES, disturb,
 from tests.support.simulation.invariants import Violation
 from tests.support.simulation.layouts import LAYOUTS, start_cluster
 from tests.support.simulation.leftovers import PACEMAKER_SETTINGS, Leftover, find_leftovers
-from tests.support.simulation.workstation import Invocation
+from tests.support.simulation.workstation import COLLEAGUE, Invocation
 
 BETWEEN = "between"
 RECOVERIES = {"recover": (), "undo": ("--undo",), "forget": ("--forget",)}
@@ -42,21 +43,24 @@ class Scenario:
     recovery: str = "recover"
     pause: int = 30
     """The seconds before the recovery."""
+    by_colleague: bool = False
+    """True if the recovery is first tried from another directory."""
 
     def __str__(self) -> str:
-        return f"{self.layout}/{self.change}/{','.join(map(str, self.disturbances))}/{self.recovery}+{self.pause}"
+        name = f"{self.layout}/{self.change}/{','.join(map(str, self.disturbances))}/{self.recovery}+{self.pause}"
+        return f"{name}/colleague" if self.by_colleague else name
 
     @classmethod
     def parse(cls, name: str) -> Scenario:
         """Parse a name such as "pair/move/node-dies:node2@20,killed@25/undo+30". The last parts are optional."""
-        layout, change, listed, ending, *_ = [*name.split("/"), "", ""]
+        layout, change, listed, ending, who, *_ = [*name.split("/"), "", "", ""]
         disturbances = []
         for text in filter(None, listed.split(",")):
             what, _, moment = text.partition("@")
             kind, _, node = what.partition(":")
             disturbances.append(Disturbance(kind, node, moment))
         recovery, _, pause = ending.partition("+")
-        return cls(layout, change, tuple(disturbances), recovery or "recover", int(pause or 30))
+        return cls(layout, change, tuple(disturbances), recovery or "recover", int(pause or 30), who == "colleague")
 
 
 class ScenarioRun:
@@ -84,6 +88,9 @@ class ScenarioRun:
                 if disturbance.moment == BETWEEN:
                     self._disturb(disturbance)
                     self.cluster.clock.advance(30)
+            if self.scenario.by_colleague:
+                self._hand_over()
+        if self._is_unfinished():
             self._recover(self.scenario.recovery)
         if self._is_unfinished():
             self.workstation.on_point = lambda node, name: None
@@ -93,6 +100,32 @@ class ScenarioRun:
                     self._recover(recovery)
         if self._is_unfinished():
             self.violations.append(Violation("endless change", "no recovery has closed it"))
+        elif self.recorded_changes() and not self._victims() and not self._may_have_lost_nodes():
+            self.violations.append(Violation("leftover record", "the nodes show a change that is closed"))
+
+    def _may_have_lost_nodes(self) -> bool:
+        return any(item.kind.startswith("ssh-") for item in self.struck)
+
+    def recorded_changes(self) -> list[dict]:
+        """Return the unfinished changes in the newest record on any node."""
+        records = [json.loads(node.records["record"]) for node in self.cluster.nodes.values() if node.records]
+        return max(records, key=lambda record: record["revision"])["changes"] if records else []
+
+    def _hand_over(self) -> None:
+        """Let a colleague recover the change. If that closes it, the first directory must not run it again."""
+        workstation = self.workstation
+        if not self.recorded_changes():
+            if workstation.invocations[-1].interventions:
+                self.violations.append(Violation("invisible change", "no node has a record of it"))
+            return
+        with workstation.colleague():
+            self._recover(self.scenario.recovery)
+        if not self.recorded_changes():
+            workstation.on_point = lambda node, name: None
+            workstation.cut_off_until.clear()
+            again = workstation.run("recover", "--yes", accepts=True)
+            if again.interventions or again.crash:
+                self.violations.append(Violation("repeated change", again.crash or again.interventions[0].text))
 
     def _recover(self, recovery: str) -> None:
         self._invoke("recover", *RECOVERIES[recovery])
@@ -111,6 +144,8 @@ class ScenarioRun:
         self.violations += invariants.unannounced_harms(self.cluster, invocation)
 
     def _is_unfinished(self) -> bool:
+        if self.workstation.directory.name == COLLEAGUE:
+            return bool(self.recorded_changes())
         for subject in RunSubject:
             with Journal(Directory(self.workstation.directory), subject) as journal:
                 if journal.unfinished_run() is not None:

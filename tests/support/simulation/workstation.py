@@ -9,8 +9,8 @@ import secrets
 import shutil
 import time
 import traceback
-from collections.abc import Callable, Coroutine
-from contextlib import redirect_stderr, redirect_stdout
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -29,6 +29,7 @@ from tests.support.simulation.cluster import SimulatedCluster
 from tests.support.simulation.connection import SimulatedConnections
 from tests.support.simulation.shortcuts import take_shortcuts
 
+COLLEAGUE = "colleague"
 TIME_LIMIT = 900.0
 """The seconds after which a command counts as endless. No operation of a simulated cluster has a timeout above 60 s."""
 
@@ -109,6 +110,18 @@ class Workstation:
         if affects_daemons:
             change = Intervention(self.cluster.clock.now, text, before, self.cluster.frozen())
             self.invocations[-1].interventions.append(change)
+
+    @contextmanager
+    def colleague(self) -> Iterator[None]:
+        """Run the commands of the block in a second directory, which begins without a journal."""
+        first = self.directory
+        self.directory = first.with_name(COLLEAGUE)
+        if not self.directory.exists():
+            shutil.copytree(first, self.directory, ignore=shutil.ignore_patterns(".corotui"))
+        try:
+            yield
+        finally:
+            self.directory = first
 
     def kill(self) -> None:
         """End the command like `kill -9`. Whatever it still writes while its tasks unwind is discarded."""

@@ -1,0 +1,103 @@
+"""The record of unfinished changes that each node keeps, so that any corotui can see them. No I/O.
+
+Whoever holds the node locks writes the record (ssh/lock.py). A node that was down has an older revision, so the record
+stays on the nodes when it has become empty, and the highest revision counts. Its content is untrusted input.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Final
+
+from corotui.cluster.dataclass_json import decode, encode, load_untrusted, raise_if_unbounded
+from corotui.cluster.text import lines_of, one_line, parse_int
+from corotui.directory.lock import LockHolder
+from corotui.ring.unfinished import NodeCommand, UnfinishedChange
+
+SECTION: Final = "change"
+"""The name of the script section that has the output of the shell function `change_state`."""
+_MAX_RECORD = 8000  # characters; the lock's channel cuts longer lines
+
+
+@dataclass(frozen=True, slots=True)
+class RecordedChange:
+    """An unfinished change in the record."""
+
+    id: str
+    """A number, which is also the name of the file with its progress."""
+    summary: UnfinishedChange
+    takeovers: int = 0
+    """How often another directory has taken the change over."""
+    entries: int = 0
+    """The number of its journal entries. With `takeovers`, it shows whether a journal is behind the nodes."""
+    data_revision: int = 0
+    """The revision in which its progress was last saved, or 0 if only its own directory can recover it."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClosedChange:
+    """A closed change that the journal of another directory may still have as unfinished."""
+
+    id: str
+    state: str
+    operator: str
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeRecord:
+    """The unfinished changes of a cluster, newest first."""
+
+    revision: int = 0
+    changes: tuple[RecordedChange, ...] = ()
+    closed: tuple[ClosedChange, ...] = ()
+
+    @classmethod
+    def parse(cls, line: str) -> ChangeRecord:
+        """Parse the result of `to_text`. A damaged record counts as empty, so that the other nodes' copies decide."""
+        try:
+            record = decode(cls, load_untrusted(line[:_MAX_RECORD]))
+            raise_if_unbounded(encode(record))
+        except ValueError:
+            return cls()
+        if any(parse_int(change.id) is None or not change.summary.directory for change in record.changes):
+            return cls()
+        return record
+
+    def to_text(self) -> str:
+        """Return the record as one line. `change_state` in ssh/functions.sh depends on these separators."""
+        return json.dumps(encode(self), separators=(",", ":"))
+
+    def closing_of(self, change_id: str) -> ClosedChange | None:
+        return next((closed for closed in self.closed if closed.id == change_id), None)
+
+
+def newest_record(records: Iterable[ChangeRecord]) -> ChangeRecord:
+    return max(records, key=lambda record: record.revision, default=ChangeRecord())
+
+
+@dataclass(frozen=True, slots=True)
+class NodeChanges:
+    """What one node knows about changes."""
+
+    record: ChangeRecord = ChangeRecord()
+    holder: LockHolder | None = None
+    """The process that holds the node's lock."""
+    command: NodeCommand | None = None
+
+
+def parse_node_changes(node: str, text: str) -> NodeChanges | None:
+    """Parse the output of `change_state`. None if there is none."""
+    if not text.strip():
+        return None
+    values = {}
+    for line in lines_of(text):
+        key, _, value = line.partition(" ")
+        values[key] = value
+    command = None
+    if "command" in values:
+        log, _, state = values["command"].partition(" ")
+        command = NodeCommand(node, one_line(log, limit=200), state == "running", parse_int(state))
+    _, _, holder = values.get("holder", "").partition(" ")  # the first word is the lock's token
+    return NodeChanges(ChangeRecord.parse(values.get("record", "")), LockHolder.parse(holder), command)

@@ -1,0 +1,139 @@
+"""A colleague sees and recovers a change from another directory."""
+
+from __future__ import annotations
+
+import json
+import random
+from dataclasses import replace
+
+import pytest
+
+from corotui.rollout.change.progress import SavedProgress
+from tests.support.simulation.driver import KILLED, Start
+from tests.support.simulation.scenarios import run_safely
+
+pytestmark = pytest.mark.nodes
+
+
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        "promotable/patch-node2/killed@command-state#2/recover",
+        "promotable/patch-node2/killed@after-crm_attribute#1/undo",
+        "group/test-fence/killed@60/recover",
+        "unfenced/fencing-add/killed@74/undo",
+        "pair/move/killed@after-cibadmin#1/recover",
+        "promotable/restart/killed@after-stop-pacemaker#1/forget",
+    ],
+)
+def test_colleague_closes_the_change_for_both_directories(scenario: str) -> None:
+    *_, killed, colleague, first = run_safely(f"{scenario}/colleague").workstation.invocations
+    assert (killed.code, colleague.code, first.outcome["result"]) == (None, 0, "nothing")
+
+
+def test_rollout_is_left_to_its_own_directory() -> None:
+    run = run_safely("promotable/restart/killed@after-stop-pacemaker#1/recover/colleague")
+    assert [invocation.code for invocation in run.workstation.invocations] == [None, 4, 0]
+
+
+def interrupted_patching(start: Start, options: str = ""):
+    driver = start("promotable")
+    driver.at("killed", request="after-hold")
+    driver.accept(f"reboot node3 --run update {options}", code=KILLED)
+    driver.settle()
+    return driver
+
+
+def test_colleague_is_refused_what_conflicts_but_may_repair(start: Start) -> None:
+    driver = interrupted_patching(start)
+    with driver.workstation.colleague():
+        (status,) = driver.workstation.run("status").documents
+        assert (status["change"]["title"], status["change"]["running"]) == ("Reboot of node3", False)
+        for line in ("start node3", "start", "restart node2", "reboot node2", "failover-test"):
+            assert "Reboot of node3" in driver.accept(line, code=4)["what"]
+        assert driver.workstation.run("recover", accepts=True).code == 4  # a takeover needs --yes
+        driver.accept("maintenance on node2")
+        driver.accept("maintenance off node2")
+        driver.accept("recover")
+    assert driver.cluster.nodes["node3"].boots == 1
+
+
+def test_first_directory_continues_from_where_the_colleague_was_killed(start: Start) -> None:
+    driver = interrupted_patching(start)
+    driver.at("killed", request="after-crm_attribute")
+    with driver.workstation.colleague():
+        driver.accept("recover", code=KILLED)
+    driver.accept("recover")
+    with driver.workstation.colleague():
+        assert driver.accept("recover")["result"] == "nothing"
+    assert (driver.cluster.nodes["node3"].boots, driver.standbys, driver.is_interrupted) == (1, [], False)
+
+
+def test_takeover_writes_the_report_into_its_own_directory(start: Start, tmp_path) -> None:
+    driver = interrupted_patching(start, f"-o {tmp_path}/first.md")
+    (tmp_path / "first.md").write_text("another file")
+    with driver.workstation.colleague():
+        driver.accept("recover")
+        assert len(list(driver.workstation.directory.glob("report-*.md"))) == 1
+    assert (tmp_path / "first.md").read_text() == "another file"
+
+
+def test_command_with_a_password_is_not_stored_on_the_nodes(start: Start) -> None:
+    driver = interrupted_patching(start, "--run PGPASSWORD=hunter2")
+    records = driver.cluster.nodes["node1"].records
+    assert list(records) == ["record"]
+    assert "hunter2" not in records["record"]
+
+
+def edit_progress(driver, edit) -> None:
+    ((name, line),) = (item for item in driver.cluster.nodes["node1"].records.items() if item[0] != "record")
+    progress = SavedProgress.unpack(line.split()[1])
+    plan = json.loads(progress.plan)
+    edit(plan)
+    for node in driver.cluster.nodes.values():
+        node.records[name] = f"{node.name} {replace(progress, plan=json.dumps(plan)).pack()}"
+
+
+@pytest.mark.parametrize(
+    "values", [{"job": "../../etc/x"}, {"cycles": []}, {"nodes": [{"node": "db9"}]}, {"began": "nan"}]
+)
+def test_invalid_progress_is_refused_and_can_be_closed(start: Start, values: dict) -> None:
+    driver = interrupted_patching(start)
+    edit_progress(driver, lambda plan: plan["rolling_reboot"].update(values))
+    with driver.workstation.colleague():
+        driver.accept("recover", code=4)
+        assert "node3" in driver.accept("recover --forget")["missing"]
+
+
+def places(value):
+    for key in list(value) if isinstance(value, dict) else range(len(value)):
+        yield value, key
+        if isinstance(value[key], dict | list):
+            yield from places(value[key])
+
+
+@pytest.mark.parametrize(
+    ("line", "moment"),
+    [
+        ("reboot node3 --run update", "after-hold"),
+        ("move db node2", "after-cibadmin"),
+        ("failover-test --case switchover", "after-fault"),
+    ],
+)
+def test_damaged_progress_never_ends_in_an_internal_error(start: Start, line: str, moment: str) -> None:
+    driver = start("promotable")
+    driver.at("killed", request=moment)
+    driver.accept(line, code=KILLED)
+    driver.settle()
+    intact = dict(driver.cluster.nodes["node1"].records)
+    chance = random.Random(line)
+
+    def damage(plan: dict) -> None:
+        parent, key = chance.choice(list(places(plan)))
+        parent[key] = chance.choice([None, "", "node2", -1, True, [], {}, type(parent[key])()])
+
+    for _ in range(30):
+        driver.cluster.nodes["node1"].records = dict(intact)
+        edit_progress(driver, damage)
+        with driver.workstation.colleague():
+            assert driver.workstation.run("recover", "--dry-run").crash == ""
