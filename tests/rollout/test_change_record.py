@@ -78,7 +78,7 @@ async def test_other_directory_sees_the_change_while_it_runs_and_after_it(direct
         "node2",
     )
     assert change.directory.endswith(str(directory.path))
-    progress = await read_progress(Shells(machines), await next_to_recover(other, Shells(machines)))
+    progress, _, _ = await read_progress(Shells(machines), await next_to_recover(other, Shells(machines)))
     assert json.loads(progress.plan) == PLAN
     assert {path.stat().st_mode & 0o777 for path in folder(machines, "node1").iterdir()} == {0o600}
 

@@ -85,12 +85,12 @@ def test_command_with_a_password_is_not_stored_on_the_nodes(start: Start) -> Non
     assert "hunter2" not in records["record"]
 
 
-def edit_progress(driver, edit) -> None:
+def edit_progress(driver, edit, nodes=("node1", "node2", "node3")) -> None:
     ((name, line),) = (item for item in driver.cluster.nodes["node1"].records.items() if item[0] != "record")
     progress = SavedProgress.unpack(line.split()[1])
     plan = json.loads(progress.plan)
     edit(plan)
-    for node in driver.cluster.nodes.values():
+    for node in map(driver.cluster.nodes.get, nodes):
         node.records[name] = f"{node.name} {replace(progress, plan=json.dumps(plan)).pack()}"
 
 
@@ -103,6 +103,13 @@ def test_invalid_progress_is_refused_and_can_be_closed(start: Start, values: dic
     with driver.workstation.colleague():
         driver.accept("recover", code=4)
         assert "node3" in driver.accept("recover --forget")["missing"]
+
+
+def test_command_that_only_one_node_has_is_refused(start: Start) -> None:
+    driver = interrupted_patching(start)
+    edit_progress(driver, lambda plan: plan["rolling_reboot"]["request"].update(command="other"), ["node1"])
+    with driver.workstation.colleague():
+        driver.accept("recover", code=4)
 
 
 def places(value):

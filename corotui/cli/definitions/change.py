@@ -505,6 +505,9 @@ An interrupted `qdevice add` is finished, or reverted with --undo. An interrupte
 An interrupted standby, maintenance or move is finished, or reverted with --undo. A move's constraint is removed.
 An interrupted `reboot` continues. With --undo, its current node is brought back and no further node is rebooted.
 
+A change from another cluster directory is taken over from its record on the nodes, and needs a new approval. Rollouts
+and changes of the quorum device need their own directory; from another one, they can only be closed with --forget.
+
 On a terminal, the command shows its plan and prompts for confirmation. Without a terminal it runs without --yes. The
 --allow-* flags of the interrupted change still apply. Any further loss of quorum, or any further move or stop of
 Pacemaker resources, requires confirmation or the matching flag.
@@ -523,5 +526,5 @@ def recover(parser: Parser) -> None:
     add_flag(mode, "--undo", help="roll back the change even if it could be finished")
     add_flag(mode, "--forget", help="close the change and leave the nodes as they are")
     parser.add_argument("--why", default="", metavar="TEXT", help="with --forget, the reason to record in the journal")
-    add_confirmation_options(parser, "do not prompt for confirmation; without a terminal, only --forget requires this")
+    add_confirmation_options(parser, "do not prompt for confirmation; required only for --forget and for a takeover")
     add_impact_overrides(parser)

@@ -8,11 +8,12 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from corotui.cluster.dataclass_json import load_untrusted, raise_if_unbounded
+from corotui.cluster.text import visible_line
 from corotui.directory.directory import Directory
 from corotui.ring.change_record import RecordedChange, newest_record
 from corotui.rollout.change.conflicts import raise_conflicts
-from corotui.rollout.change.kind import Interrupted, KindOfChange
-from corotui.rollout.change.progress import read_progress
+from corotui.rollout.change.kind import CheckedRecord, Interrupted, KindOfChange
+from corotui.rollout.change.progress import SavedProgress, read_progress
 from corotui.rollout.change.takeover import Takeover, refuse_takeover
 from corotui.rollout.change.unfinished import find_unfinished, foreign_changes, own_runs, read_node_changes
 from corotui.rollout.history.journal import Journal, RunRecord, RunSubject
@@ -65,19 +66,34 @@ async def read_foreign(change: RecordedChange, shells: Shells, kinds: Kinds) -> 
     """Return the change of another directory with its kind. Raises RefusedError if it cannot be taken over."""
     summary = change.summary
     try:
-        progress = await read_progress(shells, change)
+        progress, *others = await read_progress(shells, change)
     except ValueError as error:
         raise refuse_takeover(summary, str(error)) from None
+    found = _check(progress, kinds)
+    if found is None:
+        raise refuse_takeover(summary, "its record on the nodes is damaged, or is that of a newer corotui")
+    kind, checked = found
+    # One compromised node must not be able to run a command on the others.
+    if checked.commands and len(shells.by_node) > 1:
+        witnesses = filter(None, (_check(other, kinds) for other in others))
+        if not any(record.commands == checked.commands for _, record in witnesses):
+            raise refuse_takeover(summary, "two nodes must confirm its commands, and only one does at present")
+    plan = {**checked.saved, "operator": summary.operator}
+    interrupted = Interrupted(0, summary.title, kind.read_record(plan), progress.entries)
+    notes = [summary.details, "This directory will take it over."]
+    notes += [
+        f"This command was read from the nodes, and runs as root: {visible_line(line)}" for line in checked.commands
+    ]
+    return Recoverable(kind, interrupted, Takeover(change, plan, progress.entries), tuple(notes))
+
+
+def _check(progress: SavedProgress, kinds: Kinds) -> tuple[KindOfChange[Any], CheckedRecord] | None:
     with suppress(ValueError, TypeError):
         saved = load_untrusted(progress.plan)
         for kind in kinds:
             record = kind.read_record(saved)
-            if record is None:
-                continue
-            checked = kind.check_takeover(record)
-            plan = {**checked.saved, "operator": summary.operator}
-            raise_if_unbounded(plan)
-            interrupted = Interrupted(0, summary.title, kind.read_record(plan), progress.entries)
-            notes = (summary.details, "This directory will take it over.", *checked.notes)
-            return Recoverable(kind, interrupted, Takeover(change, plan, progress.entries), notes)
-    raise refuse_takeover(summary, "its record on the nodes is damaged, or is that of a newer corotui")
+            if record is not None:
+                checked = kind.check_takeover(record)
+                raise_if_unbounded(checked.saved)
+                return kind, checked
+    return None

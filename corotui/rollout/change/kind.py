@@ -43,8 +43,8 @@ class CheckedRecord:
     """A record from the nodes, without the approvals and the local paths of the operator who wrote it."""
 
     saved: Mapping[str, object]
-    notes: tuple[str, ...] = ()
-    """What the operator must read before the takeover."""
+    commands: tuple[str, ...] = ()
+    """The shell commands in the record, which the recovery will run on the nodes."""
 
 
 class KindOfChange(Protocol[R]):

@@ -50,8 +50,8 @@ class SavedProgress:
         return progress if reader.eof else None
 
 
-async def read_progress(shells: Shells, change: RecordedChange) -> SavedProgress:
-    """Return the current progress of a change. Raises ValueError, with a clause, if this directory cannot use it."""
+async def read_progress(shells: Shells, change: RecordedChange) -> list[SavedProgress]:
+    """Return each node's copy, the current one first. Raises ValueError, with a clause, if they cannot be used here."""
     if not change.data_revision:
         raise ValueError("its recovery needs data that only that directory has")
 
@@ -62,12 +62,13 @@ async def read_progress(shells: Shells, change: RecordedChange) -> SavedProgress
     for node, line in (await on_nodes(shells, read)).ok.items():
         name, _, word = line.rpartition(" ")
         progress = SavedProgress.unpack(word)
-        if progress is None or progress.revision < change.data_revision:
+        if progress is None:
             continue
         if name != node or set(progress.nodes) != set(shells.by_node):
             names = format_list(progress.nodes, most=MAX_NAMES)
             raise ValueError(f"the cluster.toml of that directory names the nodes differently ({names})")
         copies.append(progress)
-    if not copies:
+    copies.sort(key=lambda progress: -progress.revision)
+    if not copies or copies[0].revision < change.data_revision:
         raise ValueError("no reachable node has its current progress")
-    return max(copies, key=lambda progress: progress.revision)
+    return copies

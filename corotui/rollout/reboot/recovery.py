@@ -13,7 +13,6 @@ from pathlib import Path
 
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.redaction import password_spans
-from corotui.cluster.text import visible_line
 from corotui.errors import CorotuiError
 from corotui.pacemaker.scenario import Scenario
 from corotui.ring.expected import ExpectedRing
@@ -320,12 +319,9 @@ def check_reboot_takeover(record: RebootRecord, names: Collection[str], director
         if not _FILE_NAME.fullmatch(name):
             raise ValueError("invalid file name")
     request = record.request
-    notes = []
-    for flag, line in (("--run", request.command), ("--check", request.check)):
-        if password_spans(line):  # redaction would hide a part of the command from the operator
-            raise ValueError("such a command is never stored on the nodes")
-        if line:
-            notes.append(f"The command of {flag} was read from the nodes, and runs as root: {visible_line(line)}")
+    commands = tuple(filter(None, (request.command, request.check)))
+    if any(password_spans(line) for line in commands):  # redaction would hide a part of it from the operator
+        raise ValueError("such a command is never stored on the nodes")
     request = replace(request, report_path=report_after_takeover(request.report_path, directory, record.began))
     record = replace(record, request=request, allows_moves=False, allowed_findings=())
-    return CheckedRecord(record.to_json(), tuple(notes))
+    return CheckedRecord(record.to_json(), commands)
