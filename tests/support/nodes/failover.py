@@ -21,11 +21,15 @@ cibadmin --query | grep 'name="standby"'
 """
 
 
-def add_bmcs(practice: PracticeCluster) -> None:
-    """Fence each node through its BMC."""
+def bmc_arguments(practice: PracticeCluster) -> tuple[str, ...]:
+    """Return the arguments of `fencing add` that fence each node through its BMC."""
     addresses = [f"{node.name}:ip={node.bmc}" for node in practice.nodes]
     login = ("username=admin", "lanplus=1", "--password-file", str(practice.bmc_password_file))
-    done = corotui("fencing", "add", practice.directory, "fence_ipmilan", *addresses, *login, "--yes")
+    return ("fence_ipmilan", *addresses, *login, "--yes")
+
+
+def add_bmcs(practice: PracticeCluster) -> None:
+    done = corotui("fencing", "add", practice.directory, *bmc_arguments(practice))
     assert done.returncode == 0, done.stderr
 
 
