@@ -41,7 +41,8 @@ from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError
 from corotui.practice.lifecycle import load_running
 from corotui.practice.model import BMC_USER, PracticeCluster
-from corotui.ring.overview.model import TroubleKind, make_overview
+from corotui.ring.health import HealthKind
+from corotui.ring.overview.model import make_overview
 from corotui.rollout.reboot.model import RebootStep
 from corotui.workflow.clusters import ClusterOverview
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
@@ -241,7 +242,7 @@ def _reached(state: WorkflowState, step: str) -> bool:
     return progress is not None and any(cell.since for cell in progress.cells.get(step, {}).values())
 
 
-def _troubles(state: WorkflowState) -> set[TroubleKind] | None:
+def _troubles(state: WorkflowState) -> set[HealthKind] | None:
     return None if state.ring is None else {trouble.kind for trouble in make_overview(state.ring).troubles}
 
 
@@ -255,7 +256,7 @@ async def take_overview(camera: Camera, database: Database) -> None:
     await camera.take("details")
     await camera.press("escape")
     practice.inject("security-group", database.primary(), name=database.practice.name)
-    await camera.until(lambda state: TroubleKind.NO_PRIMARY in (_troubles(state) or ()))
+    await camera.until(lambda state: HealthKind.NO_PRIMARY in (_troubles(state) or ()))
     await camera.take_still("overview-failover")
 
 

@@ -12,19 +12,30 @@ from corotui.cluster.phrasing import format_count
 from corotui.doctor.causes.services import DISABLED
 from corotui.doctor.diagnose import CAUSE_COUNT
 from corotui.errors import UsageError
+from corotui.ring.health import Health, HealthState, describe_problems
 
 
 def print_diagnosis(
-    findings: Sequence[Finding], seconds: float, out: Output, *, source: str = "", limits: Sequence[str] = ()
+    findings: Sequence[Finding],
+    seconds: float,
+    out: Output,
+    *,
+    source: str = "",
+    limits: Sequence[str] = (),
+    health: Health | None = None,
 ) -> None:
     """Print the findings, errors first. `source` describes the files that were examined, or is "" for live nodes."""
     errors = [finding for finding in findings if finding.severity is Severity.ERROR]
     less_urgent = [finding for finding in findings if finding.severity is not Severity.ERROR]
     counts = {"looked_at": CAUSE_COUNT, "seconds": round(seconds, 1)}
     is_complete = not any(finding.code == "pacemaker-unknown" for finding in findings)
-    out.document({"healthy": is_complete and not errors, **counts, "findings": findings, "limits": list(limits)})
+    is_healthy = is_complete and not errors and (health is None or health.is_working)
+    out.document({"healthy": is_healthy, "health": health, **counts, "findings": findings, "limits": list(limits)})
     summary = f"Checked {source or format_count(CAUSE_COUNT, 'possible cause')} in {seconds:.1f} s."
-    if all(finding.code in (DISABLED, PEERS_NOT_CHECKED) and finding.severity is Severity.INFO for finding in findings):
+    has_only_notes = all(finding.severity is Severity.INFO for finding in findings)
+    if has_only_notes and health is not None and health.state is not HealthState.HEALTHY:
+        out.data(f"{out.mark('warning')} The cluster is not healthy: {describe_problems(health.problems)}.")
+    elif has_only_notes and all(finding.code in (DISABLED, PEERS_NOT_CHECKED) for finding in findings):
         out.data(f"{out.mark('ok')} No problems found. {summary}")
         out.findings(findings, title="")
         return

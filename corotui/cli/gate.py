@@ -14,7 +14,7 @@ from typing import Generic
 from corotui.cli import exit_codes
 from corotui.cli.output import Output, has_terminal
 from corotui.cli.prompts import confirm, confirm_outage
-from corotui.cli.session import exit_code, open_workflow, print_outcome, report_steps, stop_on_signals
+from corotui.cli.session import exit_code, open_workflow, print_outcome, query_health, report_steps, stop_on_signals
 from corotui.cluster.commands import command
 from corotui.errors import CorotuiError, PlanChangedError, RefusedError, is_known_error, known_errors
 from corotui.rollout.approval import Approved, P, all_overrides, approve, raise_refusals, refusals_of
@@ -161,7 +161,8 @@ async def run_command(args: argparse.Namespace, out: Output, work: Callable[[Gat
             workflow.edit.set_plan_options(options_from(args))
             with closing(Gate(workflow, args, out)) as gate, report_steps(workflow, args, out, prints_waits=True):
                 outcome = await work(gate)
-            print_outcome(out, outcome)
+                health = await query_health(workflow) if out.json and not gate.interrupted else None
+            print_outcome(out, outcome, health)
             if workflow.state.interrupted and args.directory not in (".", None):
                 out.important(f"Name the directory: `{command('corotui', 'recover', str(args.directory))}`.")
             return exit_codes.INTERRUPTED if gate.interrupted else exit_code(outcome)

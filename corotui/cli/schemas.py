@@ -12,6 +12,7 @@ from corotui.failover.model import CaseProblem, CaseTimes, LoggedEvidence, NodeB
 from corotui.fencing.matrix import PowerCell
 from corotui.incidents.json_form import schema_definitions
 from corotui.review.model import PredictedFencing
+from corotui.ring.health import HealthProblem, HealthState
 from corotui.ring.json_form import json_schema
 from corotui.ring.model import DeviceView, NodeView, event_schema
 
@@ -38,6 +39,12 @@ def load_schemas() -> dict[str, Any]:  # Any: JSON
     known: dict[str, Any] = json.loads(Path(__file__).with_name("schemas.json").read_text(encoding="utf-8"))
     for kind in _DERIVED:
         known["$defs"][kind.__name__] = json_schema(kind)
+    known["$defs"]["Health"] = {
+        "description": "The health of the cluster, and its reasons, most urgent first.",
+        "type": "object",
+        "properties": {"state": json_schema(HealthState), "reasons": json_schema(tuple[HealthProblem, ...])},
+        "required": ["state", "reasons"],
+    }
     known["$defs"]["RingEvent"] = event_schema()
     known["$defs"].update(schema_definitions())
     known["documents"]["change"] = _change_document()

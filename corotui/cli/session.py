@@ -6,7 +6,7 @@ import argparse
 import asyncio
 import signal
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager, nullcontext
+from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 
@@ -17,9 +17,13 @@ from corotui.cli.prompts import TerminalPrompter
 from corotui.cli.steps import StepReporter
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
+from corotui.errors import CorotuiError
+from corotui.ring.health import Health, cluster_health
 from corotui.rollout.model import Outcome
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.workflow import Workflow
+
+_HEALTH_TIMEOUT = 30.0  # seconds
 
 
 @asynccontextmanager
@@ -82,7 +86,15 @@ def take_directory(args: argparse.Namespace, words: Sequence[str]) -> tuple[str,
     return tuple(words)
 
 
-def print_outcome(out: Output, outcome: Outcome) -> None:
+async def query_health(workflow: Workflow) -> Health | None:
+    """Return the health of the cluster after a change; None if the query fails or is slow."""
+    with suppress(CorotuiError, TimeoutError):
+        async with asyncio.timeout(_HEALTH_TIMEOUT):
+            return cluster_health(await workflow.ring.query())
+    return None
+
+
+def print_outcome(out: Output, outcome: Outcome, health: Health | None = None) -> None:
     """Print the result, each node's problem and log lines, and the next step on stderr.
 
     Unless --quiet is set, also print an outage that was longer than planned and the command that reverts the change.
@@ -102,7 +114,10 @@ def print_outcome(out: Output, outcome: Outcome) -> None:
         out.info(outcome.overrun)
     if outcome.revert:
         out.info(outcome.revert)
-    out.document({"event": "done", **outcome.to_json(), "exit_code": exit_code(outcome)})
+    code = exit_code(outcome)
+    is_verified = outcome.healthy or code == exit_codes.DONE  # scripts rely on false after other failures
+    is_healthy = is_verified and health is not None and health.is_working
+    out.document({"event": "done", **outcome.to_json(), "healthy": is_healthy, "health": health, "exit_code": code})
 
 
 def exit_code(outcome: Outcome) -> int:

@@ -30,6 +30,7 @@ from corotui.doctor.causes import (
     failover_test,
     files,
     general_checks,
+    health,
     host_network,
     latency,
     logged_errors,
@@ -249,6 +250,7 @@ _CAUSES: tuple[KnownCause, ...] = (
     # While qnetd withholds its decision, a new membership cannot form.
     KnownCause(qnetd.name_clash, explains_everywhere=(*qnetd.SYMPTOMS, *TRANSIENT_CODES)),
     KnownCause(quorum.qdevice_faults),
+    KnownCause(health.missing_votes),
     KnownCause(quorum.unhealthy_without_cause),
     KnownCause(quorum.forced_quorum),
     KnownCause(quorum.membership_forming),
@@ -328,7 +330,7 @@ def _rank(finding: Finding) -> tuple[object, ...]:
         finding.code not in (SPLIT_BRAIN, SEPARATE_RINGS),
         finding.severity is not Severity.ERROR,
         finding.severity is Severity.INFO,
-        finding.code in (quorum.RECENTLY_LOST, "fencing-off"),  # a past event and a setting, not current faults
+        finding.code in (quorum.RECENTLY_LOST, "fencing-off", "resource-no-monitor"),  # not current faults
         not finding.certain and finding.code != "silent-drop",  # the loss is proven, although its location is not
         finding.severity.rank,
         finding.code == files.NOT_APPLIED,

@@ -5,6 +5,7 @@ A simulation assumes that promotion scores stay as they are. Some agents change 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -122,6 +123,11 @@ _AGENTS = {
 }
 """The traits by agent type. Distributions install the same agents under different providers."""
 _UNKNOWN = AgentTraits()
+_DATA_AGENTS = re.compile(
+    r"Filesystem|LVM|LVM-activate|Raid1|mdraid|ZFS|drbd|iSCSILogicalUnit|VirtualDomain|Xen|SAPDatabase|db2|oracle"
+    r"|pgsql|(postgresql|mysqld?|mariadb|redis(-server)?)(-[\d.]+)?(@.+)?(\.service)?"
+)
+"""The agents and systemd units of storage, virtual machines and databases."""
 
 PING_AGENTS = ("ocf:pacemaker:ping", "ocf:heartbeat:pingd")
 AGENT_PARAMETERS = frozenset({"AUTOMATED_REGISTER", "rep_mode", "adjust_master_score"})
@@ -131,6 +137,13 @@ AGENT_PARAMETERS = frozenset({"AUTOMATED_REGISTER", "rep_mode", "adjust_master_s
 def traits_of(agent: str) -> AgentTraits:
     """Return the traits of an agent such as "ocf:heartbeat:pgsql"."""
     return _AGENTS.get(agent.rpartition(":")[2], _UNKNOWN) if agent.startswith("ocf:") else _UNKNOWN
+
+
+def holds_data(agent: str, *, is_promotable: bool) -> bool:
+    """True if a resource is known to write data that a second, uncoordinated instance would damage."""
+    if is_promotable:
+        return traits_of(agent).has_data
+    return _DATA_AGENTS.fullmatch(agent.rpartition(":")[2]) is not None
 
 
 def is_agent_state(attribute: str, agents: Mapping[str, str]) -> bool:

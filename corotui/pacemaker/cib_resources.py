@@ -14,7 +14,7 @@ from corotui.pacemaker.agents import AGENT_PARAMETERS
 from corotui.pacemaker.cib import FenceDevice
 from corotui.pacemaker.cib_sets import PairSets
 from corotui.pacemaker.resource_config import Dependency, DependencyKind, ResourceConfig, Setting
-from corotui.pacemaker.values import attribute_of, parse_boolean, parse_seconds
+from corotui.pacemaker.values import PROMOTED_ROLES, attribute_of, parse_boolean, parse_seconds
 
 _META = re.compile(
     r"target-role|is-managed|maintenance|migration-threshold|multiple-active|allow-unhealthy-nodes|requires|provides"
@@ -125,6 +125,7 @@ def _config(
         {name: parse_int(value) or 0 for name, value in _values(sets, sources, "utilization").items()},
         {one_line(action.get("name", "")): one_line(action["on-fail"]) for action in actions if "on-fail" in action},
         is_monitored=bool(monitors),
+        is_primary_monitored=any(monitor.get("role", "").lower() in PROMOTED_ROLES for monitor in monitors),
         detection_seconds=min(map(_detection_seconds, monitors), default=0.0),
         monitor_interval=max(map(_interval, monitors), default=0.0),
     )

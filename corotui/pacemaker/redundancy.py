@@ -1,4 +1,4 @@
-"""Finds the running resources that lack an instance or a successor, from the status and the CIB alone. Pure.
+"""Finds the running resources that lack an instance, a successor or a monitor, from the status and the CIB. Pure.
 
 Only what is certain counts: offline nodes, standby, bans, fail counts and promotion scores. Capacity and colocations
 need a simulation, which the review and the doctor run.
@@ -18,7 +18,7 @@ from corotui.pacemaker.status import Ban, Pacemaker, PacemakerNode
 from corotui.pacemaker.values import INFINITY, is_true
 
 
-class _Fitness(Enum):
+class Fitness(Enum):
     """What an agent reports about an unpromoted instance."""
 
     PROMOTABLE = auto()
@@ -29,7 +29,7 @@ class _Fitness(Enum):
 
 
 def with_redundancy(state: Pacemaker, cib: Cib | None) -> Pacemaker:
-    """Return the state with `lacks_instance`, `lacks_successor` and `unfit_on` set."""
+    """Return the state with `lacks_instance`, `lacks_successor`, `unfit_on` and `is_monitored` set."""
     placement = _Placement(state, cib or Cib())
     resources = []
     for resource in state.resources:
@@ -41,7 +41,12 @@ def with_redundancy(state: Pacemaker, cib: Cib | None) -> Pacemaker:
                 marked = replace(resource, unfit_on=placement.unfit_standbys(resource))
             else:
                 lacks_successor = not resource.is_clone and placement.lacks_node(resource)
-            marked = replace(marked, lacks_instance=lacks_instance, lacks_successor=lacks_successor)
+            marked = replace(
+                marked,
+                lacks_instance=lacks_instance,
+                lacks_successor=lacks_successor,
+                is_monitored=placement.is_monitored(resource),
+            )
         resources.append(marked)
     return replace(state, resources=tuple(resources))
 
@@ -55,6 +60,21 @@ def promotable_standbys(state: Pacemaker, cib: Cib) -> dict[str, tuple[str, ...]
     """Return the nodes whose unpromoted instance could be promoted now, for each promotable resource."""
     placement = _Placement(state, cib)
     return {item.name: placement.promotable_standbys(item) for item in state.resources if item.needs_promotion}
+
+
+def standby_fitness(cib: Cib, resource: Resource, node: str) -> Fitness:
+    """Return whether the agent would let the instance on this node take over from a working primary."""
+    traits = traits_of(resource.agent)
+    parameters = cib.config(resource.name).parameters
+    attributes = cib.attributes.get(node, {})
+    score = cib.promotion_score(resource.name, node)
+    if traits.is_electable(resource.name, parameters, attributes):
+        return Fitness.PROMOTABLE
+    if score is not None and score >= 0 and traits.is_safe_score(score, parameters):
+        return Fitness.PROMOTABLE
+    if traits.is_replicating(resource.name, attributes):
+        return Fitness.RESERVE
+    return Fitness.UNSCORED if score is None else Fitness.UNFIT
 
 
 class _Placement:
@@ -78,6 +98,13 @@ class _Placement:
         if not resource.is_clone or not resource.stopped_instances:
             return False
         return self._is_in_container(resource) or bool(self._intended(resource))
+
+    def is_monitored(self, resource: Resource) -> bool:
+        """False if no monitor action checks the resource or its primary. A broken connection is noticed without one."""
+        config = self._cib.config(resource.name)
+        if resource.promoted:
+            return config.is_primary_monitored
+        return config.is_monitored or is_connection(resource)
 
     def lacks_node(self, resource: Resource) -> bool:
         """True if other nodes are meant to run the resource, and none of them can."""
@@ -139,33 +166,23 @@ class _Placement:
         """True if the instance on this node could be promoted."""
         if any(ban.node == node for ban in self._bans_of(resource)):
             return False
-        fitness = self._fitness(resource, node)
-        if fitness is _Fitness.UNSCORED:
+        fitness = standby_fitness(self._cib, resource, node)
+        if fitness is Fitness.UNSCORED:
             return self._may_have_other_score(resource)
-        return fitness is _Fitness.PROMOTABLE
+        return fitness is Fitness.PROMOTABLE
 
     def _is_unfit(self, resource: Resource, node: str) -> bool:
         """True if the agent rejects the instance on this node. A ban is an operator's decision, and not a fault."""
-        fitness = self._fitness(resource, node)
-        if fitness is not _Fitness.UNSCORED:
-            return fitness is _Fitness.UNFIT
+        fitness = standby_fitness(self._cib, resource, node)
+        if fitness is not Fitness.UNSCORED:
+            return fitness is Fitness.UNFIT
         if all(self._cib.promotion_score(resource.name, other) is None for other in resource.working):
             return False  # the agent sets no scores on these nodes
-        # The known agents give each healthy standby a score.
-        return traits_of(resource.agent).is_known or not self._may_have_other_score(resource)
-
-    def _fitness(self, resource: Resource, node: str) -> _Fitness:
         traits = traits_of(resource.agent)
-        parameters = self._cib.config(resource.name).parameters
-        attributes = self._cib.attributes.get(node, {})
-        score = self._cib.promotion_score(resource.name, node)
-        if traits.is_electable(resource.name, parameters, attributes):
-            return _Fitness.PROMOTABLE
-        if score is not None and score >= 0 and traits.is_safe_score(score, parameters):
-            return _Fitness.PROMOTABLE
-        if traits.is_replicating(resource.name, attributes):
-            return _Fitness.RESERVE
-        return _Fitness.UNSCORED if score is None else _Fitness.UNFIT
+        if not traits.has_data and any(location.for_promotion for location in self._locations_of(resource)):
+            return False
+        # The known agents give each healthy standby a score.
+        return traits.is_known or not self._may_have_other_score(resource)
 
     def _may_have_other_score(self, resource: Resource) -> bool:
         """True if a score can come from a constraint, another member of the group, or the host of a container."""

@@ -147,6 +147,8 @@ class ResourceConfig:
     """Such as "ocf:heartbeat:pgsql". Empty in older reports."""
     monitor_interval: float = 0.0
     """The longest interval of the monitor actions, in seconds."""
+    is_primary_monitored: bool = True
+    """True if a monitor action has the promoted role. No other monitor runs on a promoted instance."""
 
     @property
     def unit(self) -> str:

@@ -8,6 +8,7 @@ from enum import StrEnum
 from functools import cached_property
 
 from corotui.cluster.phrasing import format_count, format_list
+from corotui.pacemaker.agents import holds_data
 from corotui.pacemaker.resource import PendingAction, Resource
 from corotui.pacemaker.services import PacemakerService, find_services
 
@@ -220,6 +221,31 @@ class Pacemaker:
     def fence_devices(self) -> tuple[Resource, ...]:
         """The resources that are fence devices."""
         return tuple(resource for resource in self.resources if resource.is_fence_device)
+
+    @property
+    def failed_devices(self) -> list[Resource]:
+        """The fence devices that have failed and have not recovered; empty if fencing is disabled."""
+        if not self.fences:
+            return []
+        failed = {failure.resource for failure in self.failures}
+        return [
+            item
+            for item in self.fence_devices
+            if item.failed or item.blocked or (item.name in failed and item.is_missing)
+        ]
+
+    @property
+    def unfenced_data(self) -> list[str]:
+        """The names of the resources whose data two nodes could write simultaneously, because fencing is disabled."""
+        if self.fences or len(self.nodes) < 2:
+            return []
+        wanted = [item for item in self.needed_resources if item.is_wanted]
+        return [item.name for item in wanted if holds_data(item.agent, is_promotable=item.needs_promotion)]
+
+    @property
+    def unmonitored(self) -> list[str]:
+        """The names of the running resources that lack a monitor action."""
+        return [item.name for item in self.needed_resources if item.is_serving and not item.is_monitored]
 
     @property
     def may_use_watchdog(self) -> bool:

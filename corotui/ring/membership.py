@@ -98,6 +98,7 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
         unheard=unheard,
         pmxcfs_severity=next((item.severity for item in pmxcfs if item.severity is not Severity.INFO), Severity.OK),
         unchecked=unchecked,
+        expected=expected_ring,
     )
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.facts.pmxcfs import Pmxcfs
-from corotui.pacemaker.services import PacemakerService, ServiceState
+from corotui.pacemaker.services import PacemakerService
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.change_record import NodeChanges
 from corotui.ring.event_kinds import EventFields, EventKind, EventSource, Wording
@@ -21,6 +21,7 @@ from corotui.ring.unfinished import UnfinishedChange
 if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.pacemaker.cib import Cib
     from corotui.pacemaker.scheduler_output import SchedulerOutput
+    from corotui.ring.expected import ExpectedRing
     from corotui.ring.proxmox_ha import HaStatus
 
 LinkEnds = tuple[int, str, str]
@@ -209,7 +210,7 @@ class Ring:
     """The cluster state, merged from the views of all nodes."""
 
     healthy: bool
-    """Whether corosync is fully operational.
+    """Whether corosync is fully operational. For the whole cluster, see `cluster_health`.
 
     All nodes except `unchecked` respond, have quorum, and report the same ring ID and exactly the expected members and
     votes (including those of a quorum device). Every link is connected at both ends.
@@ -242,6 +243,8 @@ class Ring:
     """The guests of Proxmox VE's HA manager; None if they were not queried."""
     unchecked: tuple[str, ...] = ()
     """The members that are unreachable over SSH without that being a fault. See `ExpectedRing.ssh_optional`."""
+    expected: ExpectedRing | None = field(default=None, compare=False, repr=False)
+    """What the views were compared with."""
 
     @property
     def unreachable(self) -> tuple[str, ...]:
@@ -266,28 +269,9 @@ class Ring:
         return self.healthy and self.pmxcfs_severity is Severity.OK
 
     @property
-    def is_fully_read(self) -> bool:
-        """False if the state of Pacemaker's resources could not be read."""
-        return self.pacemaker is None or not self.pacemaker.is_unread
-
-    @property
     def services(self) -> tuple[PacemakerService, ...]:
         """Pacemaker's services; empty if they are not known."""
         return self.pacemaker.services if self.pacemaker else ()
-
-    def services_in(self, state: ServiceState) -> list[str]:
-        """Return the names of the services that are in a state."""
-        return [service.name for service in self.services if service.state is state]
-
-    @property
-    def endangered_services(self) -> list[str]:
-        """The names of the services that work, but have a failed instance or no node that could take over."""
-        return [
-            service.name
-            for service in self.services
-            if service.is_working
-            and any(item.lacks_successor or item.failed or item.blocked for item in service.resources)
-        ]
 
     def may_be_member(self, name: str) -> bool:
         """True unless a response shows that the node is outside the quorate partition."""
@@ -318,30 +302,6 @@ class Ring:
         return offline
 
     @property
-    def is_critical(self) -> bool:
-        """True if quorum is lost, a service that needs a primary is down, or Pacemaker or /etc/pve has an error."""
-        has_error = Severity.ERROR in (self.pacemaker_severity, self.pmxcfs_severity)
-        return not self.quorate or has_error or any(service.lacks_primary for service in self.services)
-
-    @property
-    def has_fault(self) -> bool:
-        """True if corosync, Pacemaker or a service is known not to work, or a change is unfinished."""
-        if not self.is_operational or self.pacemaker_severity is Severity.ERROR or self.change is not None:
-            return True
-        return bool(self.services_in(ServiceState.DOWN) or self.members_without_pacemaker)
-
-    @property
-    def is_known_healthy(self) -> bool:
-        """True if the cluster has no fault, and the state of every service is known."""
-        return not self.has_fault and self.is_fully_read and not self.services_in(ServiceState.UNKNOWN)
-
-    @property
-    def is_healthy_for_programs(self) -> bool:
-        """The value of `healthy` in JSON and metrics. Scripts read it directly after a start, before the election."""
-        is_electing = self.pacemaker is not None and self.pacemaker.standing is PacemakerStatus.STARTING
-        return self.is_known_healthy or (is_electing and not self.has_fault)
-
-    @property
     def links(self) -> tuple[LinkSummary, ...]:
         """One summary per link number."""
         return tuple(_summarise_links(self.nodes))
@@ -368,19 +328,6 @@ class Ring:
         """The size of the quorate or else the largest partition, such as "2 of 3". Includes a member being added."""
         count = len(self.members) or max((len(view.members) for view in self.nodes if view.is_responding), default=0)
         return f"{count} of {max(self.expected_count, count)}"
-
-    def to_json(self) -> dict[str, object]:
-        """Return the cluster state as a JSON object."""
-        return {
-            "healthy": self.is_healthy_for_programs,
-            "quorate": self.quorate,
-            "expected": self.expected_count,
-            "members": list(self.members),
-            "nodes": [node.to_json() for node in self.nodes],
-            "pacemaker": self.pacemaker.to_json() if self.pacemaker else None,
-            "change": self.change.to_json() if self.change else None,
-            "findings": [finding.to_json() for finding in self.findings],
-        }
 
 
 @dataclass(frozen=True, slots=True)

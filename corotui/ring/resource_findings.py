@@ -11,7 +11,10 @@ from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.commands import cleanup_remedy
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import Failure, Pacemaker
+from corotui.ring.health import HealthKind, pacemaker_problems
 
+STANDBY_UNFIT = "resource-standby-unfit"
+INSTANCE_MISSING = "resource-instance-missing"
 _UNMANAGED = "The resource is unmanaged, so Pacemaker takes no action on it."
 
 
@@ -27,7 +30,9 @@ def resource_findings(state: Pacemaker) -> Iterator[Finding]:
     findings = (_finding(state, resource, severity, resource.name in missing) for resource in resources)
     yield from [finding for finding in findings if finding is not None][:MAX_LISTED]
     yield from _without_successor(state)
+    yield from _instance_findings(state)
     yield from _unmanaged(state)
+    yield from monitor_findings(state.unmonitored)
     yield from _tickets(state)
     yield from _fence_devices(state)
 
@@ -78,7 +83,7 @@ def _finding(state: Pacemaker, resource: Resource, severity: Severity, is_missin
             evidence=failure_evidence(failures),
             remedies=(_retry_remedy(state, resource, failures),),
         )
-    outcome = "but is running again" if resource.state == "running" else "earlier"
+    outcome = "but is running again" if resource.state == "running" and resource.managed else "earlier"
     return Finding(
         Severity.INFO,
         "resource-failed-once",
@@ -185,6 +190,49 @@ def _without_successor(state: Pacemaker) -> Iterator[Finding]:
     yield Finding(Severity.WARNING, "resource-no-failover", what, why=why)
 
 
+def _instance_findings(state: Pacemaker) -> list[Finding]:
+    """Return a finding for each unfit standby, and for each instance that is missing without having failed."""
+    failed = {(failure.resource, failure.node) for failure in state.failures}
+    findings = []
+    for problem in pacemaker_problems(state):
+        name = problem.subject
+        node = problem.node
+        if problem.kind is HealthKind.STANDBY_UNFIT:
+            what = f"The standby of {name} on {node} cannot be promoted."
+            why = "The standby may not be replicating. Run `corotui doctor` to see its score and its last error."
+            findings.append(Finding(Severity.WARNING, STANDBY_UNFIT, what, node, place=name, why=why))
+        elif problem.kind is HealthKind.INSTANCE_MISSING and (name, node) not in failed:
+            what = f"{name} is not running on {node}."
+            why = "If that lasts, run `corotui doctor` to see the reason."
+            findings.append(Finding(Severity.WARNING, INSTANCE_MISSING, what, node, place=name, why=why))
+    return findings[:MAX_LISTED]
+
+
+def monitor_findings(names: Sequence[str]) -> Iterator[Finding]:
+    """Yield one finding for the resources that lack a monitor action, if there are any."""
+    if not names:
+        return
+    manual = "Add a monitor action with pcs or crmsh. A promotable resource needs a second one with role=Promoted."
+    yield Finding(
+        Severity.WARNING,
+        "resource-no-monitor",
+        f"Pacemaker would not notice a failure of {format_list(names, most=3)}.",
+        why="A monitor action is missing or disabled, so the resource is shown as running even after it has died.",
+        remedies=(Remedy("monitor the resource", manual=manual),),
+    )
+
+
+def unfenced_finding(state: Pacemaker) -> Finding:
+    """Return the finding for `Pacemaker.unfenced_data`."""
+    return Finding(
+        Severity.WARNING,
+        "fencing-off",
+        f"Fencing is disabled, which endangers the data of {format_list(state.unfenced_data, most=3)}.",
+        why="Pacemaker assumes that a lost node is off. If the node is still running, two nodes write simultaneously.",
+        remedies=(Remedy("enable fencing", manual="Run `corotui fencing add`, or configure SBD."),),
+    )
+
+
 def _unmanaged(state: Pacemaker) -> Iterator[Finding]:
     """Yield a finding for the unmanaged resources that the maintenance mode of the cluster or a node does not cover."""
     if state.maintenance:
@@ -231,18 +279,17 @@ def _fence_devices(state: Pacemaker) -> Iterator[Finding]:
     if not state.fences:
         return
     devices = state.fence_devices
-    for device in devices[:MAX_LISTED]:
+    for device in state.failed_devices[:MAX_LISTED]:
         failures = failures_of(state, device.name)
-        if device.failed or device.blocked or (failures and device.is_missing):
-            where = format_list(_failed_nodes(failures) or device.nodes, most=3)
-            yield Finding(
-                Severity.WARNING,
-                "fence-device-down",
-                f"The fence device {device.name} has failed{f' on {where}' if where else ''}.",
-                why=_fencing_risk(state, device),
-                evidence=failure_evidence(failures),
-                remedies=(_retry_remedy(state, device, failures),),
-            )
+        where = format_list(_failed_nodes(failures) or device.nodes, most=3)
+        yield Finding(
+            Severity.WARNING,
+            "fence-device-down",
+            f"The fence device {device.name} has failed{f' on {where}' if where else ''}.",
+            why=_fencing_risk(state, device),
+            evidence=failure_evidence(failures),
+            remedies=(_retry_remedy(state, device, failures),),
+        )
     if devices and all(device.is_off for device in devices):
         names = format_list([device.name for device in devices], most=3)
         yield Finding(

@@ -13,7 +13,7 @@ from corotui.pacemaker.commands import command_remedy
 from corotui.pacemaker.query import OUTPUT_LIMIT
 from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus, QueryProblem
 from corotui.ring.model import NodeView, Ring
-from corotui.ring.resource_findings import failure_evidence, failures_of, resource_findings
+from corotui.ring.resource_findings import failure_evidence, failures_of, resource_findings, unfenced_finding
 from corotui.ring.unfinished import MAINTENANCE
 
 STOPPED = "pacemaker-stopped"
@@ -157,7 +157,9 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
             why="`stop-all-resources` is set.",
             remedies=(command_remedy("enable the resources", PacemakerChange.ENABLE_RESOURCES, state),),
         )
-    if len(state.members) == 2 and not state.fences:
+    if state.unfenced_data:
+        yield unfenced_finding(state)
+    elif len(state.members) == 2 and not state.fences:
         yield Finding(
             Severity.INFO,
             "fencing-off",

@@ -14,6 +14,7 @@ from corotui.conf.semantic_diff import CRYPTO_OPTIONS
 from corotui.conf.version import Version, version_or_none
 from corotui.pacemaker.graph import Action
 from corotui.ring.expected import ExpectedRing, ring_from_conf
+from corotui.ring.health import ring_document
 from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.deviations import Deviation
@@ -579,14 +580,13 @@ class Outcome:
 
     @property
     def healthy(self) -> bool:
-        """True if the cluster was queried and is healthy."""
+        """True if the change has verified corosync. `cluster_health` also covers the services."""
         return self.ring is not None and self.ring.healthy
 
     def to_json(self) -> dict[str, object]:
         return {
             "result": self.status.value,
             "what": self.what,
-            "healthy": self.healthy,
             "missing": dict(self.problems),
             "said": {node: list(lines) for node, lines in self.recent_logs.items()},
             "generation": self.generation,
@@ -599,5 +599,5 @@ class Outcome:
             "prevented_actions": encode(self.prevented_actions),
             "deviations": encode(self.deviations),
             "down_services": [{"name": outage.name, "since": outage.since} for outage in self.down_services],
-            "ring": self.ring.to_json() if self.ring else None,
+            "ring": ring_document(self.ring) if self.ring else None,
         }

@@ -17,8 +17,9 @@ from corotui.directory.files import read_optional, write_atomic
 from corotui.directory.hosts import LOCALHOST
 from corotui.directory.known_clusters import remember_cluster
 from corotui.errors import CorotuiError, RefusedError, known_errors
-from corotui.ring.health_text import describe_health
+from corotui.ring.health import HealthState, cluster_health, ring_document
 from corotui.ring.model import Ring
+from corotui.ring.overview.text import describe_health
 from corotui.ring.ready import Need, ring_need
 from corotui.rollout.plan.refusals import format_nodes_by_value
 from corotui.source.versions import UpgradeOffer, query_upgrade_offer
@@ -55,9 +56,10 @@ class ClusterOverview:
             return Severity.ERROR
         if self.ring is None:
             return Severity.INFO
-        if self.ring.is_critical:
+        state = cluster_health(self.ring).state
+        if state is HealthState.CRITICAL:
             return Severity.ERROR
-        return self.ring.pacemaker_severity if self.ring.is_known_healthy else Severity.WARNING
+        return Severity.OK if state is HealthState.HEALTHY else Severity.WARNING
 
     @property
     def need(self) -> Need | None:
@@ -96,7 +98,7 @@ class ClusterOverview:
             "summary": self.summary,
             "need": self.need,
             "on_disk": self.on_disk,
-            "ring": self.ring.to_json() if self.ring is not None else None,
+            "ring": ring_document(self.ring) if self.ring is not None else None,
             "error": self.error.to_json() if self.error is not None else None,
         }
 

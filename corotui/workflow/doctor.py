@@ -29,9 +29,11 @@ from corotui.incidents.model import Incident, IncidentReport, LoggedChange
 from corotui.logs.gap_text import gap_text
 from corotui.ring import query as ring_query
 from corotui.ring.expected import names_from_conf
+from corotui.ring.health import Health, cluster_health
 from corotui.ring.history.store import latest_events
+from corotui.ring.resources import with_pacemaker
 from corotui.ring.unfinished import with_unfinished_findings
-from corotui.rollout.change.unfinished import find_unfinished
+from corotui.rollout.change.unfinished import find_unfinished, with_unfinished
 from corotui.rollout.history.generations import GenerationStore, describe_changes
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.outside_changes import read_baseline
@@ -80,6 +82,8 @@ class Doctor(Operations):
     """The incidents that the last complete diagnosis found in the nodes' logs."""
     changes: tuple[LoggedChange, ...] = field(default=(), init=False)
     """The changes that it found there."""
+    health: Health | None = field(default=None, init=False)
+    """The health of the cluster in the last complete diagnosis."""
     offers_failed_fixes: bool = field(default=False, init=False)
     """True if the operator has asked for a fix by name, so that an earlier failure does not withdraw it."""
     _preliminary: str = field(default="", init=False)
@@ -215,6 +219,10 @@ class Doctor(Operations):
         )
         self.local.follow_nodes(found.conf)
         show(found)
+        if found.context is not None:
+            pacemaker = next((node.pacemaker for node in found.nodes if node.pacemaker), None)
+            ring = with_pacemaker(found.context.ring, pacemaker)
+            self.health = cluster_health(with_unfinished(ring, self.directory))
         return found
 
     async def _explain_past(self, at: float) -> None:

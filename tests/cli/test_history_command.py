@@ -105,7 +105,7 @@ def test_at_option_shows_a_past_state_with_its_age(watched: tuple[str, float], r
     text = run("history", watched[0], "--at", "150m").out
     assert " ago" in text.splitlines()[0]
     assert "not monitored" not in text
-    assert "db: not healthy, 2 of 3" in text
+    assert "db: not healthy (corosync is stopped on node3), 2 of 3" in text
     assert "Findings" in text
 
 

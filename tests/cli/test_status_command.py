@@ -87,7 +87,7 @@ def test_status_prints_a_summary_and_the_link_matrix_within_80_columns(
 
 def test_status_check_prints_the_expected_line_for_a_healthy_cluster() -> None:
     assert check_line("db", HEALTHY) == (
-        "COROSYNC OK - db: 3 of 3 nodes in the cluster, quorate"
+        "COROSYNC OK - db: healthy, 3 of 3 nodes in the cluster, quorate"
         " | nodes=3;3:;;0;3 votes=3;3:;2:;0;3 links_down=0;0;;0;6 latency=0.210ms;;;0"
     )
 

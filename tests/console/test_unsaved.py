@@ -16,7 +16,6 @@ from corotui.console.dialogs.node_form import NodeForm
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.main_screen import MainScreen
 from corotui.console.render.findings import identity
-from corotui.console.render.ring import shows_fault
 from corotui.console.session import Session
 from corotui.console.style import StyleContext
 from corotui.console.terminal.app import ConsoleApp
@@ -91,12 +90,6 @@ async def test_fault_does_not_change_the_screen() -> None:
         await ui.until(lambda: ui.session.background._watches["opening"].done())
         await ui.settle()
         assert ui.pane.heading == "Overview"
-
-
-def test_members_without_ssh_access_are_no_fault() -> None:
-    ring = replace(console_states.ring().ring, findings=(Finding(Severity.ERROR, NODE_UNREACHABLE, "x"),))
-    assert not shows_fault(ring)
-    assert shows_fault(replace(ring, members=ring.members[1:]))
 
 
 async def test_space_switches_the_sudo_field_back_and_forth() -> None:

@@ -14,6 +14,7 @@ from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.scenario import Scenario, with_scenario
 from corotui.workflow.fix_impact import scenario_of
 from corotui.workflow.fix_result import new_symptoms, still_present
+from tests.support.cibs import monitored
 from tests.support.pacemaker_replay import about, diagnose, load, replay
 from tests.support.recorded_evidence import findings, recorded_nodes
 
@@ -73,8 +74,14 @@ def test_stored_configuration_has_no_password_and_can_be_read_again() -> None:
 
 
 async def test_healthy_cluster_has_only_a_note_about_its_disabled_group() -> None:
-    found = await diagnose("healthy")
+    recorded = load("healthy")["cib"]
+    found = await diagnose("healthy", (recorded, monitored(recorded)))
     assert [(finding.code, finding.severity) for finding in found] == [("resource-disabled", Severity.INFO)]
+
+
+async def test_resources_without_a_monitor_action_are_a_warning() -> None:
+    first = (await diagnose("healthy"))[0]
+    assert (first.code, first.severity) == ("resource-no-monitor", Severity.WARNING)
 
 
 async def test_node_missing_from_the_host_list_is_reported_before_it_fails() -> None:

@@ -25,6 +25,7 @@ from tests.support.cibs import (
     cib,
     edited,
     element,
+    monitored,
     pairs,
     prefer,
     primitive,
@@ -187,5 +188,5 @@ async def test_error_for_an_invalid_cib_has_the_reason(tools: Tools) -> None:
 
 def test_removed_resource_is_reported_before_it_stops(tools: Tools, run: CommandLine) -> None:
     text = without(tools.started(cib(primitive("db") + primitive("web"))), ".//primitive[@id='web']")
-    findings = run.json("doctor", "--from", saved(tools, text))["findings"]
+    findings = run.json("doctor", "--from", saved(tools, monitored(text)))["findings"]
     assert [(finding["code"], finding["place"]) for finding in findings] == [("resource-unmanaged", "web")]

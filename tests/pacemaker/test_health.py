@@ -6,6 +6,7 @@ import pytest
 
 from corotui.cli.commands.ring import CheckState, check_line, check_state, ring_exit_code
 from corotui.cluster.finding import PacemakerChange, Severity
+from corotui.ring.health import HealthKind, cluster_health, ring_document
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.resources import with_pacemaker
 from tests.support.cibs import (
@@ -15,6 +16,7 @@ from tests.support.cibs import (
     ban,
     cib,
     edited,
+    monitored,
     primitive,
     promotable,
     scores,
@@ -35,19 +37,19 @@ def database(tools: Tools, standby_score: int = 1000, constraints: str = "") -> 
 
 async def status(tools: Tools, text: str) -> Ring:
     views = tuple(NodeView(name, True, 0.0, running=True, members=NODES, has_pacemaker=True) for name in NODES)
-    return with_pacemaker(Ring(True, True, 3, NODES, views), (await tools.load(text)).state)
+    return with_pacemaker(Ring(True, True, 3, NODES, views), (await tools.load(monitored(text))).state)
 
 
 @pytest.mark.parametrize(("score", "state"), [(1000, CheckState.OK), (-1000, CheckState.WARNING)])
 async def test_check_warns_if_no_standby_could_take_over(tools: Tools, score: int, state: CheckState) -> None:
     ring = await status(tools, database(tools, score))
     assert (check_state(ring), ring_exit_code(ring)) == (state, 0)
-    assert ring.endangered_services == (["db"] if score < 0 else [])
+    assert cluster_health(ring).has(HealthKind.NO_SUCCESSOR) == (score < 0)
 
 
 async def test_one_stopped_service_makes_the_cluster_unhealthy(tools: Tools) -> None:
     ring = await status(tools, database(tools, constraints=ban("web", *NODES)))
-    assert (ring.to_json()["healthy"], ring_exit_code(ring), check_state(ring)) == (False, 1, CheckState.WARNING)
+    assert (ring_document(ring)["healthy"], ring_exit_code(ring), check_state(ring)) == (False, 1, CheckState.WARNING)
 
 
 @pytest.mark.parametrize(("code", "maintenance"), [(9, "false"), (9, "true"), (7, "true")])
@@ -55,7 +57,7 @@ async def test_failed_primary_is_critical_and_the_first_error(tools: Tools, code
     text = edited(database(tools), ".//nvpair[@name='maintenance-mode']", value=maintenance)
     text = with_result(text, "db", "node1", "monitor", code)
     ring = await status(tools, text)
-    assert (ring.to_json()["healthy"], ring_exit_code(ring), check_state(ring)) == (False, 1, CheckState.CRITICAL)
+    assert (ring_document(ring)["healthy"], ring_exit_code(ring), check_state(ring)) == (False, 1, CheckState.CRITICAL)
     assert " db " in check_line("shop", ring)
     first, *_ = await tools.diagnose(text)
     assert (first.severity, first.place) == (Severity.ERROR, "db")

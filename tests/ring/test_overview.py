@@ -19,9 +19,10 @@ from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.pacemaker.status_inference import with_probe_states
 from corotui.pacemaker.status_xml import parse_status
+from corotui.ring.health import HealthKind, cluster_health
 from corotui.ring.overview.details import node_details, service_details
 from corotui.ring.overview.grid import GridCell, InstanceState, RowKind
-from corotui.ring.overview.model import OverviewBuilder, TroubleKind, make_overview
+from corotui.ring.overview.model import OverviewBuilder, make_overview
 from corotui.ring.overview.nodes import NodeCondition
 from corotui.ring.overview.text import describe_trouble
 from corotui.ring.proxmox_ha import parse_ha
@@ -52,12 +53,12 @@ def test_standbys_with_negative_scores_cannot_take_over() -> None:
     (row,) = make_overview(ring).rows
     assert row.successors == ()
     assert row.cells["node1"].is_unfit
-    assert kinds(ring) == [TroubleKind.NO_FAILOVER]
+    assert kinds(ring) == [HealthKind.NO_SUCCESSOR]
 
 
 def test_missing_primary_is_worse_than_the_lost_node() -> None:
     overview = make_overview(overviews.failover().ring)
-    assert [trouble.kind for trouble in overview.troubles] == [TroubleKind.NO_PRIMARY, TroubleKind.NODE_FAILED]
+    assert [trouble.kind for trouble in overview.troubles] == [HealthKind.NO_PRIMARY, HealthKind.MEMBERSHIP]
     assert overview.troubles[0].severity is Severity.ERROR
     assert overview.rows[0].cells["node1"].state is InstanceState.PROMOTING
     assert overview.nodes[2].condition is NodeCondition.LOST
@@ -92,7 +93,7 @@ def test_unread_pacemaker_is_not_healthy(standing: PacemakerStatus | None) -> No
     ring = console_states.ring().ring
     assert kinds(ring) == []
     ring = replace(ring, nodes=tuple(replace(view, has_pacemaker=True) for view in ring.nodes))
-    assert kinds(replace(ring, pacemaker=standing and Pacemaker(standing))) == [TroubleKind.SERVICES_UNREAD]
+    assert kinds(replace(ring, pacemaker=standing and Pacemaker(standing))) == [HealthKind.NOT_READ]
 
 
 def test_node_is_matched_with_pacemaker_by_its_id() -> None:
@@ -117,8 +118,8 @@ def test_every_recorded_state_has_troubles_unless_it_works_and_details_without_s
         state = parse_status(outputs[name], NOW, cib)
         ring = replace(with_pacemaker(console_states.ring().ring, state), cib=cib.config)
         overview = make_overview(ring)
-        assert overview.troubles or ring.is_known_healthy, name
-        assert all(describe_trouble(trouble, ring) for trouble in overview.troubles)
+        assert overview.troubles or not cluster_health(ring).problems, name
+        assert all(describe_trouble(trouble) for trouble in overview.troubles)
         inspection = make_inspection(cib, SchedulerOutput(), NOW)
         details = [service_details(row, overview, state, ring.cib, inspection) for row in overview.rows]
         details += [node_details(node, overview, state, ring.cib, inspection) for node in overview.nodes]
@@ -168,7 +169,7 @@ def test_proxmox_guests_are_up_only_while_the_manager_is_active(text, code, now,
     ha = parse_ha({"now": OutputSection(str(now), 0), "manager": OutputSection(text, code)}, NOW)
     ring = replace(overviews.proxmox().ring, ha=ha)
     assert [row.state for row in make_overview(ring).rows] == (states or [])
-    assert (TroubleKind.SERVICES_UNREAD in kinds(ring)) is (states in (None, [ServiceState.UNKNOWN]))
+    assert (HealthKind.NOT_READ in kinds(ring)) is (states in (None, [ServiceState.UNKNOWN]))
 
 
 def test_standby_in_maintenance_cannot_take_over() -> None:

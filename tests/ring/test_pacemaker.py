@@ -13,6 +13,7 @@ from corotui.pacemaker.query import parse_pacemaker
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.pacemaker.status_xml import parse_status
 from corotui.ring.event_kinds import EventKind
+from corotui.ring.health import ring_document
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.resource_events import ResourceTracker
 from corotui.ring.resources import with_pacemaker
@@ -246,4 +247,4 @@ def test_member_without_pacemaker_is_a_fault_only_if_it_is_installed_there(is_in
     (offline,) = (node.name for node in state.members if not node.online)
     ring = ring_of(*NAMES)
     views = tuple(replace(view, has_pacemaker=is_installed or view.name != offline) for view in ring.nodes)
-    assert with_pacemaker(replace(ring, nodes=views), state).to_json()["healthy"] != is_installed
+    assert ring_document(with_pacemaker(replace(ring, nodes=views), state))["healthy"] != is_installed

@@ -11,6 +11,7 @@ from corotui.cli.exporter.series import ring_metrics
 from corotui.errors import AuthenticationError, NodeUnreachableError
 from corotui.facts.pmxcfs import parse_pmxcfs
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.health import ring_document
 from corotui.ring.json_form import from_json_form
 from corotui.ring.membership import merge_views
 from corotui.ring.model import NodeView, Ring
@@ -52,7 +53,7 @@ def test_pmxcfs_fault_has_one_finding_and_makes_the_cluster_unhealthy(
 ) -> None:
     ring = ring_of(others, third)
     assert codes(ring) == [found]
-    assert ring.to_json()["healthy"] is False
+    assert ring_document(ring)["healthy"] is False
     assert ring_exit_code(ring) == 1
     assert check_state(ring) is CheckState.CRITICAL
 

@@ -22,6 +22,7 @@ from corotui.ring.model import Ring, RingEvent
 from corotui.ring.resource_events import ResourceTracker
 from corotui.ring.resources import pacemaker_findings
 from corotui.ssh.remote_script import OutputSection
+from tests.support.cibs import monitored
 from tests.support.recorders.resource_states import CIBS, DB, MAINTENANCE, NODES, RECORDINGS, cib
 
 NOW = 1_800_000_000.0
@@ -35,7 +36,7 @@ Load = Callable[..., Pacemaker]
 @pytest.fixture(params=OUTPUTS)
 def load(request: pytest.FixtureRequest) -> Load:
     def parse(name: str, *, with_cib: bool = True) -> Pacemaker:
-        state = parse_status(OUTPUTS[request.param][name], NOW, parse_cib(CIBS[name]) if with_cib else None)
+        state = parse_status(OUTPUTS[request.param][name], NOW, parse_cib(monitored(CIBS[name])) if with_cib else None)
         assert state is not None
         return state
 

@@ -15,6 +15,7 @@ from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus
 from corotui.review.model import FencingMethod
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.health import HealthState, cluster_health, ring_document
 from corotui.ring.membership import merge_views
 from corotui.ring.model import DeviceView, NodeView, Ring
 from corotui.ring.overview.model import make_overview
@@ -47,7 +48,7 @@ def pacemaker_nodes(*, offline: int = 0) -> tuple[PacemakerNode, ...]:
 def test_healthy_cluster_is_healthy_with_a_note() -> None:
     ring = seen_from(node_view("node1"))
     assert [(finding.code, finding.severity) for finding in ring.findings] == [(NOTE, Severity.INFO)]
-    assert (ring.to_json()["healthy"], ring_exit_code(ring), check_state(ring)) == (True, 0, CheckState.OK)
+    assert (ring_document(ring)["healthy"], ring_exit_code(ring), check_state(ring)) == (True, 0, CheckState.OK)
     assert make_overview(ring).troubles == ()
 
 
@@ -68,7 +69,7 @@ def test_unreachable_member_is_a_fault_if_ssh_is_expected() -> None:
 def test_fault_that_the_node_sees_is_reported(local: NodeView, code: str) -> None:
     ring = seen_from(local)
     assert ring.findings[0].code == code
-    assert not ring.is_healthy_for_programs
+    assert not cluster_health(ring).is_working
     assert ring_exit_code(ring) != 0
     assert check_state(ring) is not CheckState.OK
 
@@ -94,7 +95,7 @@ def test_peer_without_the_vote_of_the_quorum_device_is_a_fault(silent: tuple[str
 
 def test_failed_login_does_not_suggest_a_fault_of_pmxcfs() -> None:
     local = replace(node_view("node1"), pmxcfs=Pmxcfs(PmxcfsState.OK, online=EXPECTED.nodes))
-    assert seen_from(local).is_known_healthy
+    assert cluster_health(seen_from(local)).state is HealthState.HEALTHY
     assert seen_from(local, replace(EXPECTED, ssh_optional=())).pmxcfs_severity is Severity.WARNING
 
 

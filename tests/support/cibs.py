@@ -161,6 +161,17 @@ def without(text: str, path: str) -> str:
     return ET.tostring(root, encoding="unicode")
 
 
+def monitored(text: str) -> str:
+    """Return the CIB with monitor actions for the resources that have no actions, as pcs would add them."""
+    root = ET.fromstring(text)
+    for item in root.findall(".//primitive"):
+        if item.find("operations") is None and item.get("class") != "stonith":
+            usual = element("op", name="monitor", interval=30)
+            promoted = element("op", name="monitor", interval=29, role="Promoted")
+            item.append(ET.fromstring(f"<operations>{usual}{promoted}</operations>"))
+    return ET.tostring(root, encoding="unicode")
+
+
 def with_result(text: str, resource: str, node: str, task: str, code: int, call: int = 1000, **more: str) -> str:
     """Return the CIB with the result of a later action. `code` is the exit code of the agent."""
     root = ET.fromstring(text)
@@ -205,7 +216,7 @@ class Tools:
         return await review_file(local_shell(), await self.load(text), ignore_event)
 
     async def diagnose(self, text: str) -> tuple[Finding, ...]:
-        return await diagnose_cib(local_shell(), await self.load(text))
+        return await diagnose_cib(local_shell(), await self.load(monitored(text)))
 
 
 @dataclass(frozen=True)
@@ -219,7 +230,7 @@ class Diagnosis:
 
 async def examine(tools: Tools, text: str) -> Diagnosis:
     """Return what the doctor finds in a CIB. Fails if a finding is uncertain."""
-    cluster = await tools.load(text)
+    cluster = await tools.load(monitored(text))
     findings = await diagnose_cib(local_shell(), cluster)
     assert all(finding.certain for finding in findings)
     scheduler = await analyze(local_shell(), cluster.state, cluster.cib)

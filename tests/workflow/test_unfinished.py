@@ -12,6 +12,7 @@ from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.pacemaker.status_xml import parse_status
 from corotui.ring.change_record import NodeChanges
+from corotui.ring.health import HealthState, cluster_health, ring_document
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.resources import with_pacemaker
 from corotui.rollout.change.unfinished import with_unfinished
@@ -44,9 +45,13 @@ def test_cluster_is_not_healthy_until_its_change_has_ended(directory: Directory,
         journal.end(run, RunState.DONE)
     for ring, code in ((running, "change-running"), (interrupted, "change-interrupted")):
         assert [finding.code for finding in ring.findings] == [code]
-        assert (ring.to_json()["healthy"], ring_exit_code(ring), check_state(ring)) == (False, 1, CheckState.WARNING)
+        assert (ring_document(ring)["healthy"], ring_exit_code(ring), check_state(ring)) == (
+            False,
+            1,
+            CheckState.WARNING,
+        )
         assert (ring.change.title, ring.change.is_running) == ("Restart", ring is running)
-    assert with_unfinished(recorded("healthy"), directory).is_known_healthy
+    assert cluster_health(with_unfinished(recorded("healthy"), directory)).state is HealthState.HEALTHY
 
 
 @pytest.mark.parametrize("has_set_mode", [True, False])

@@ -60,7 +60,7 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         if not findings:
             out.data(f"The recorded history and the nodes' logs show no problem at {format_datetime(at)}.")
         return exit_codes.DONE
-    print_diagnosis(findings, time.monotonic() - began, out)
+    print_diagnosis(findings, time.monotonic() - began, out, health=workflow.doctor.health)
     if interrupted:
         return exit_codes.INTERRUPTED
     return diagnosis_exit_code(findings) or (exit_codes.FAILED if failed else exit_codes.DONE)

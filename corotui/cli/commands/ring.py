@@ -21,25 +21,25 @@ from corotui.cli import exit_codes
 from corotui.cli.host import open_cluster, reject_login_options
 from corotui.cli.output import Output, print_note
 from corotui.cli.session import open_workflow
-from corotui.cluster.finding import SEPARATE_RINGS, SPLIT_BRAIN, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_count, format_datetime
 from corotui.cluster.redaction import redact, redact_json
 from corotui.cluster.text import lines_of
 from corotui.console.render.grid import render_grid
 from corotui.console.render.layout import RenderContext, plain_text, sections
 from corotui.console.render.overview import render_nodes
-from corotui.console.render.ring import render_ring, shows_fault
+from corotui.console.render.ring import render_ring
 from corotui.directory.directory import Directory
 from corotui.directory.hosts import is_destination
 from corotui.directory.known_clusters import known_clusters
 from corotui.errors import UsageError, WorkError
 from corotui.logs.past_times import parse_past
 from corotui.ring.event_kinds import EventFields, EventKind
-from corotui.ring.health_text import describe_health, describe_problems
+from corotui.ring.health import HealthKind, HealthState, cluster_health, ring_document
 from corotui.ring.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history
 from corotui.ring.hooks import hooked, read_hooks
 from corotui.ring.model import Ring, RingEvent
 from corotui.ring.overview.model import make_overview
+from corotui.ring.overview.text import describe_health
 from corotui.rollout.history.journal import Journal
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.clusters import ClusterOverview, survey
@@ -56,10 +56,10 @@ async def status(args: argparse.Namespace, out: Output) -> int:
         cluster = workflow.state.cluster.name
     if args.check:
         state = check_state(ring)
-        out.document({"state": state.name, **ring.to_json()})
+        out.document({"state": state.name, **ring_document(ring)})
         out.data(check_line(cluster, ring))
         return state
-    out.document(ring.to_json())
+    out.document(ring_document(ring))
     print_ring(out, cluster, ring, now=time.time())
     out.findings(ring.findings, title="")
     return ring_exit_code(ring)
@@ -98,7 +98,7 @@ def ring_exit_code(ring: Ring) -> int:
     """Return the exit code for a cluster state. An unreachable node takes precedence over all other problems."""
     if ring.unreachable:
         return exit_codes.UNREACHABLE
-    return exit_codes.FAILED if ring.has_fault else exit_codes.DONE
+    return exit_codes.FAILED if cluster_health(ring).has_fault else exit_codes.DONE
 
 
 _MAX_TEXT = 300  # characters before the performance data; some alerts are sent by SMS
@@ -119,20 +119,20 @@ def check_state(ring: Ring) -> CheckState:
     A loss of quorum, a second quorate partition and a missing primary are CRITICAL. The state is UNKNOWN while
     nodes that may have quorum are unreachable.
     """
-    if not ring.any_reachable or ring.unheard:
+    health = cluster_health(ring)
+    if health.has(HealthKind.NO_RESPONSE, HealthKind.QUORUM_UNKNOWN):
         return CheckState.UNKNOWN
-    is_split = any(finding.code in (SEPARATE_RINGS, SPLIT_BRAIN) for finding in ring.findings)
-    if ring.is_critical or is_split:
+    if health.state is HealthState.CRITICAL:
         return CheckState.CRITICAL
-    return CheckState.OK if ring.is_known_healthy and ring.pacemaker_severity is Severity.OK else CheckState.WARNING
+    return CheckState.OK if health.state is HealthState.HEALTHY else CheckState.WARNING
 
 
 def check_line(cluster: str, ring: Ring) -> str:
     """Return the output line of `status --check` for a monitoring system.
 
-    It contains the outages, the membership, the most severe finding, the number of others, and performance data.
+    It contains the health, the membership, the most severe finding, the number of others, and performance data.
     """
-    text = f"{cluster}: {', '.join([*describe_problems(ring), membership_summary(ring)])}"
+    text = f"{cluster}: {_summary(ring)}"
     if ring.findings:
         text += f". {ring.findings[0].what}"
         if len(ring.findings) > 1:
@@ -196,7 +196,7 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
                 async for change in changes:
                     if isinstance(change, Ring):
                         if last is None or _significant_fields(last) != _significant_fields(change):
-                            out.document({"event": "ring", **change.to_json()})
+                            out.document({"event": "ring", **ring_document(change)})
                         if last is None:
                             print_ring(out, workflow.state.cluster.name, change, now=time.time())
                             out.data()
@@ -225,7 +225,7 @@ async def _print_logs(workflow: Workflow, out: Output) -> None:
 def _significant_fields(ring: Ring) -> object:
     """Return the fields of the cluster state that `watch --json` compares to detect a change."""
     findings = [(finding.code, finding.node, finding.place) for finding in ring.findings]
-    return ring.is_healthy_for_programs, ring.is_operational, ring.quorate, ring.members, findings
+    return cluster_health(ring), ring.quorate, ring.members, findings
 
 
 async def watched_ring(
@@ -322,7 +322,7 @@ def _print_state(directory: Directory, history: HistoryReader, at: float, now: f
     past = past_ring(history, at, now)
     if past is None:
         raise WorkError(f"The recorded history begins after {format_datetime(at)}.", changed="")
-    out.document({"at": at, "seen_at": past.seen_at, "gap": past.gap, "ring": past.ring})
+    out.document({"at": at, "seen_at": past.seen_at, "gap": past.gap, "ring": ring_document(past.ring)})
     out.data(f"State at {format_datetime(at)} ({format_age(now - at)} ago)")
     if past.gap:
         out.data(f"The cluster was not monitored at that time. Showing the state at {format_datetime(past.seen_at)}.")
@@ -354,17 +354,11 @@ def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
 
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     """Print a summary line, followed by the overview, the links and the quorum device as the console shows them."""
-    state = ""
-    lacks_login = bool(ring.unreachable) and not shows_fault(ring)
-    if lacks_login and not describe_problems(ring):
-        state = "not fully checked, "
-    elif ring.any_reachable:
-        state = f"{describe_health(ring)}, "
     context = out.context(now)
     page = render_ring(replace(ring, findings=()), (), {}, context)
     # Only the console shows the events below the horizontal rule.
     rows = takewhile(lambda row: row.line != context.rule(), page)
-    summary = [f"{cluster}: {state}{membership_summary(ring)}", *describe_votes(ring)]
+    summary = [f"{cluster}: {_summary(ring)}", *describe_votes(ring)]
     out.lines(summary, _overview_lines(ring, context), lines_of(plain_text(rows).rstrip()))
 
 
@@ -382,8 +376,8 @@ def event_line(event: RingEvent, out: Output) -> str:
     return f"{format_clock(event.at)} {out.mark(event.severity)} {event.text:<34} {event.detail}".rstrip()
 
 
-def membership_summary(ring: Ring) -> str:
-    """Describe the number of members and the quorum state."""
+def _summary(ring: Ring) -> str:
+    """Describe the health, the number of members and the quorum state."""
     if not ring.any_reachable:
         return "no node is responding"
-    return f"{ring.member_count} nodes in the cluster, {ring.quorum_text}"
+    return f"{describe_health(ring)}, {ring.member_count} nodes in the cluster, {ring.quorum_text}"

@@ -67,13 +67,14 @@ def _add_watch_options(parser: Parser, *, interval: float) -> None:
     handles_errors=True,
     summary="Show membership, quorum and links",
     description="""Queries every node once and shows the current state of the cluster. Nothing is changed.
-The cluster is not healthy, and the exit code is 1, also while a service is down or a change is unfinished.
+The exit code is 1 if corosync, Pacemaker or a service has a fault, or a change is unfinished. It is 0 for a cluster
+that is only degraded, as with an unfit standby, or at risk, as with a database without fencing.
 
 --all prints one line per cluster, most severe problem first, and never prompts. It connects to the clusters that you
 have opened before, to the clusters in their sibling directories, and to the clusters in DIR and its subdirectories.
 
 --check acts as a plugin for Nagios, Icinga and compatible systems. It prints one line with performance data and uses
-their exit codes: 0 OK, 1 WARNING (quorate but not healthy, or no node could take over a service), 2 CRITICAL (no
+their exit codes: 0 OK, 1 WARNING (quorate, but faulty, degraded, at risk or not fully checked), 2 CRITICAL (no
 quorum, two quorate partitions, a failed or missing primary, or a Pacemaker error), 3 UNKNOWN (nodes that may have
 quorum are unreachable, or the check failed).""",
     examples={

@@ -15,6 +15,7 @@ from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.review.model import Review
 from corotui.ring.event_kinds import FROM_LOGS, EventKind
+from corotui.ring.health import HealthState, cluster_health
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.overview.grid import guest_rows
 from corotui.ring.overview.nodes import overview_nodes
@@ -27,6 +28,8 @@ _MAX_PATHS: Final = 10_000
 """The maximum number of (node, peer, link) series. 32 nodes with 8 links need 7,936. `link_paths` is not limited."""
 _METRICS: Final = {
     "healthy": ("Whether the cluster is healthy and matches the cluster directory.", ""),
+    "health_state": ("Whether the cluster is critical, faulty, unknown, degraded, at-risk or healthy.", "state"),
+    "health_reasons": ("Number of reasons for the health state, by kind.", "kind"),
     "nodes": ("Number of expected nodes, and of members in the largest quorate partition.", "type"),
     "findings": ("Number of current findings, by code and severity.", "code severity"),
     "events": ("Cluster events since the exporter started, by kind and affected node.", "kind node"),
@@ -74,7 +77,7 @@ _METRICS: Final = {
 }
 """Maps each metric name, without the prefix, to the metric's help text and label names (except `cluster`)."""
 _COUNTERS: Final = ("events", "retransmits", "token_losses", "link_downs")
-_OTHER_SUBSYSTEMS: Final = ("pacemaker_", "pmxcfs_", "proxmox_", "monitor_", "review_")
+_OTHER_SUBSYSTEMS: Final = ("health_", "pacemaker_", "pmxcfs_", "proxmox_", "monitor_", "review_")
 Sample = tuple[str, float | None, tuple[object, ...]]
 """One sample of a metric: the metric name, the value (None if unknown) and the label values."""
 
@@ -131,7 +134,12 @@ def ring_metrics(
 
 
 def _cluster_samples(ring: Ring) -> Iterator[Sample]:
-    yield "healthy", ring.is_healthy_for_programs, ()
+    health = cluster_health(ring)
+    yield "healthy", health.is_working, ()
+    for state in HealthState:
+        yield "health_state", state is health.state, (state,)
+    for kind, count in Counter(problem.kind for problem in health.problems).items():
+        yield "health_reasons", count, (kind,)
     yield "nodes", ring.expected_count, ("expected",)
     yield "nodes", len(ring.members), ("member",)
     for labels, count in Counter((finding.code, finding.severity) for finding in ring.findings).items():

@@ -29,9 +29,10 @@ from corotui.console.render.reboot import is_explained, planned_condition, rende
 from corotui.console.render.ring import as_planned, render_corosync, render_events
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
+from corotui.ring.health import HealthKind
 from corotui.ring.model import Ring
 from corotui.ring.overview.grid import GridRow
-from corotui.ring.overview.model import Overview, TroubleKind
+from corotui.ring.overview.model import Overview
 from corotui.ring.overview.nodes import OverviewNode
 from corotui.workflow.state import RebootStatus, WorkflowState
 
@@ -92,7 +93,7 @@ class OverviewPane(ClusterPane):
         if reboot is not None:
             ring = replace(ring, findings=tuple(item for item in ring.findings if not is_explained(item, reboot)))
         problems = render_problems(ring, overview, context, most=6 if self._is_tall else 2)
-        if any(trouble.kind is TroubleKind.COROSYNC_STOPPED for trouble in overview.troubles):
+        if any(trouble.kind is HealthKind.COROSYNC_STOPPED for trouble in overview.troubles):
             problems += context.note("Press t to start corosync, or 1 to set up the cluster.")
         is_open = HEALTHY_NODES in self._toggled or bool(self.row_list.filter_text)
         nodes = render_nodes(ring, overview.nodes, context, is_open=is_open, condition=self._render_condition)

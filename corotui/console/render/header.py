@@ -21,11 +21,10 @@ from corotui.console.render.reboot import describe_reboot, is_planned_outage, wi
 from corotui.pacemaker.services import ServiceState
 from corotui.ring.model import Ring
 from corotui.ring.overview.grid import RowKind
-from corotui.ring.overview.model import Overview, Trouble, TroubleKind, make_overview
-from corotui.ring.overview.text import describe_trouble
+from corotui.ring.overview.model import Overview, Trouble, make_overview
+from corotui.ring.overview.text import MAX_TROUBLES, describe_trouble
 from corotui.workflow.state import Step, WorkflowState
 
-_MAX_TROUBLES = 3
 _SEPARATOR = " · "
 
 
@@ -58,7 +57,7 @@ def render_header(
     if test := state.running_test:
         facts.append("failover test" if test.current is None else f"testing {test.current.plan.title}")
     glyph, style = _look(state, troubles, is_stale=bool(stale))
-    texts = _describe_troubles(troubles, ring, facts)
+    texts = _describe_troubles(troubles, facts)
     lefts = [StyledLine(" ", name, f"   {GLYPHS[glyph][0]} {text}") for text in texts]
     for left in lefts:
         if left.width + len(members) + 2 < context.width:
@@ -97,10 +96,10 @@ def _has_failure(ring: Ring | None, target: str = "") -> bool:
     return has_unclean or any(item.failed or item.blocked for item in ring.pacemaker.needed_resources)
 
 
-def _describe_troubles(troubles: Sequence[Trouble], ring: Ring, facts: Sequence[str]) -> list[str]:
+def _describe_troubles(troubles: Sequence[Trouble], facts: Sequence[str]) -> list[str]:
     """Return the alternative texts, longest first. Each has the worst trouble and the other `facts`."""
-    named = [describe_trouble(trouble, ring) for trouble in troubles[:_MAX_TROUBLES]]
-    counted = [describe_trouble(trouble, ring, counts=True) for trouble in troubles[:1]]
+    named = [describe_trouble(trouble) for trouble in troubles[:MAX_TROUBLES]]
+    counted = [describe_trouble(trouble, counts=True) for trouble in troubles[:1]]
     forms = [[*named[:count], *facts] for count in range(len(named), 0, -1)]
     return [_SEPARATOR.join(form) for form in (*forms, [*counted, *facts])]
 
@@ -139,5 +138,5 @@ def _describe_setup(state: WorkflowState) -> StyledLine:
     if not any(node.taken_at for node in ring.nodes):
         return StyledLine(mark("old"), "no node has responded yet")
     if not ring.any_reachable:
-        return StyledLine(mark("old"), describe_trouble(Trouble(TroubleKind.NO_RESPONSE), ring))
+        return StyledLine(mark("old"), "no node is responding")
     return StyledLine("not formed yet")

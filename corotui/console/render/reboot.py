@@ -8,7 +8,8 @@ from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import Finding
 from corotui.cluster.phrasing import format_count, format_duration, format_wait
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, faint, mark, spread
-from corotui.ring.overview.model import Trouble, TroubleKind
+from corotui.ring.health import HealthKind
+from corotui.ring.overview.model import Trouble
 from corotui.ring.overview.nodes import NodeCondition
 from corotui.ring.unfinished import CHANGE_INTERRUPTED, CHANGE_RUNNING
 from corotui.workflow.state import NodeRebootStatus, ProgressCell, RebootStatus
@@ -26,9 +27,9 @@ _ACTIVITIES = {
 _MOVING_STEPS = ("drain", "resume")
 _UNPLANNED_CONDITIONS = (NodeCondition.FENCING, NodeCondition.UNCLEAN, NodeCondition.HUNG, NodeCondition.SEPARATE)
 _UNPLANNED_FINDINGS = ("node-unclean", "daemon-hung", "resource-failed")
-_NODE_TROUBLES = (TroubleKind.NODE_FAILED, TroubleKind.NODE_UNAVAILABLE, TroubleKind.NO_SSH)
-_SIDE_EFFECTS = (TroubleKind.SERVICE_DEGRADED, TroubleKind.OTHER)
-_OUTAGES = (TroubleKind.NO_PRIMARY, TroubleKind.SERVICE_DOWN)
+_NODE_TROUBLES = (HealthKind.MEMBERSHIP, HealthKind.NODE_OFFLINE, HealthKind.NO_SSH)
+_SIDE_EFFECTS = (HealthKind.SERVICE_PARTIAL, HealthKind.INSTANCE_MISSING, HealthKind.PMXCFS, HealthKind.OTHER)
+_OUTAGES = (HealthKind.NO_PRIMARY, HealthKind.SERVICE_DOWN, HealthKind.GUEST_DOWN)
 
 
 # Planned effects
@@ -39,7 +40,7 @@ def without_planned(troubles: Sequence[Trouble], reboot: RebootStatus) -> list[T
     node = reboot.absent_node
     kept = []
     for trouble in troubles:
-        if trouble.kind is TroubleKind.CHANGE_UNFINISHED or (node is not None and trouble.kind in _SIDE_EFFECTS):
+        if trouble.kind is HealthKind.CHANGE_UNFINISHED or (node is not None and trouble.kind in _SIDE_EFFECTS):
             continue
         if node is None or trouble.kind not in _NODE_TROUBLES or trouble.condition in _UNPLANNED_CONDITIONS:
             kept.append(trouble)

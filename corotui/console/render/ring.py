@@ -7,7 +7,7 @@ from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from corotui.cluster.finding import NODE_UNREACHABLE, Severity
+from corotui.cluster.finding import Severity
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_age, format_clock, format_count, format_latency
 from corotui.console.render.findings import render_finding
@@ -382,11 +382,3 @@ def render_events(events: Sequence[RingEvent], context: RenderContext) -> list[R
         else:
             rows += item(event, [Row(left)], context.note(event.detail, first=" " * 11))
     return rows
-
-
-def shows_fault(ring: Ring) -> bool:
-    """True if the cluster has a problem that is not only a failed SSH login to some of its members."""
-    if not ring.quorate or len(ring.members) < ring.expected_count:
-        return True
-    findings = (finding for finding in ring.findings if finding.code != NODE_UNREACHABLE)
-    return any(finding.severity in (Severity.ERROR, Severity.WARNING) for finding in findings)

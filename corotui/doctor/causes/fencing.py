@@ -16,6 +16,7 @@ from corotui.pacemaker.cib import FenceDevice
 from corotui.pacemaker.commands import cleanup_remedy
 from corotui.pacemaker.fencing import Coverage, CoverageGap, CoverageKind, fence_coverage
 from corotui.pacemaker.resource import Resource
+from corotui.ring.resource_findings import unfenced_finding
 
 _MAX_REASON = 200  # characters
 _GAPS = {
@@ -93,6 +94,8 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
     if not state.fences:
         if state.fence_devices and state.service_resources:
             yield _fencing_off(view)
+        elif state.unfenced_data:
+            yield unfenced_finding(state)
         return
     for device in state.fence_devices:
         if view.failures(device) and not device.is_off:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from corotui.cluster.finding import SEPARATE_RINGS, SPLIT_BRAIN, Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
-from corotui.doctor.causes import fencing, placement, services
+from corotui.doctor.causes import fencing, health, placement, services
 from corotui.doctor.causes.pacemaker_daemons import NOT_JOINED, daemon_findings
 from corotui.doctor.causes.shutdown import SHUTDOWN_BLOCKED, blocked_shutdowns
 from corotui.doctor.context import DiagnosisContext
@@ -112,12 +112,15 @@ def explained(view: PacemakerView, from_status: Sequence[Finding], *, is_quorate
             finding = replace(finding, code=causes[0].code, evidence=evidence, remedies=remedies)
         outages.append(finding)
     findings = [_with_dead_resources(view, finding) for finding in findings]
+    shutdowns = list(blocked_shutdowns(view))
     protection = [*fencing.fencing_findings(view), *services.running_findings(view)]
     if outages and lacks_fence_device(view):
         protection = [finding for finding in protection if finding.code != "node-unfenceable"]
     if any(finding.code == _UNCLEAN for finding in findings) or not is_quorate:
         protection = [finding for finding in protection if finding.severity is Severity.ERROR]
-    return [*blocked_shutdowns(view), *findings, *outages[:MAX_LISTED], *protection[:MAX_LISTED]]
+    else:
+        protection += health.remaining_findings(view, [*shutdowns, *findings, *outages, *protection])
+    return [*shutdowns, *findings, *outages[:MAX_LISTED], *protection[:MAX_LISTED]]
 
 
 def _with_pending_recovery(outage: services.ServiceOutage, finding: Finding, others: Sequence[Finding]) -> Finding:

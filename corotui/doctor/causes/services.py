@@ -16,12 +16,13 @@ from corotui.doctor.pacemaker.obstacles import (
     health_obstacles,
 )
 from corotui.doctor.pacemaker.reasons import Explanation, explain, unmanaged_obstacle
-from corotui.doctor.pacemaker.unwatched import is_unwatched
+from corotui.doctor.pacemaker.unwatched import can_check, is_unwatched
 from corotui.doctor.pacemaker.view import PacemakerView
 from corotui.pacemaker.commands import cleanup_remedy
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.services import is_container
 from corotui.pacemaker.values import INFINITY, PROBE
+from corotui.ring.resource_findings import monitor_findings
 
 DISABLED = "resource-disabled"
 """Finding code for a resource that an operator has disabled."""
@@ -186,6 +187,8 @@ def running_findings(view: PacemakerView) -> Iterator[Finding]:
     yield from _missing_parts(view)
     yield from _unwatched(view)
     yield from _unhealthy_nodes(view)
+    dead = dead_resources(view)
+    yield from monitor_findings([name for name in view.state.unmonitored if name not in dead])
 
 
 def _missing_parts(view: PacemakerView) -> Iterator[Finding]:
@@ -291,6 +294,8 @@ def _recovered(view: PacemakerView, resource: Resource) -> Finding | None:
         what = f"{resource.name} has a failed instance because {reasons}."
     elif is_repeating:
         what = f"{resource.name} keeps failing and being restarted: {reasons}."
+    elif is_unwatched(resource, view.state):
+        what = f"{resource.name} was recovered after {reasons}, but is not monitored now."
     else:
         what = f"{resource.name} is running again after {reasons}."
     is_current = is_repeating or is_ignored or bool(resource.failed_on)
@@ -347,17 +352,24 @@ def unchecked_findings(view: PacemakerView) -> Iterator[Finding]:
     """Yield a note about the resources that neither Pacemaker nor the doctor has checked."""
     checked = {name for host in view.hosts.values() for name in host.checked}
     resources = view.state.service_resources
-    names = [item.name for item in resources if item.name not in checked and is_unwatched(item, view.cib)]
-    if names:
-        yield Finding(
-            Severity.INFO,
-            "resource-not-checked",
-            f"Pacemaker does not monitor {format_list(names, most=4)}, and the doctor has not checked whether "
-            f"{'it is' if len(names) == 1 else 'they are'} still running.",
-            why="The check runs the monitor action of the resource agent. Some agents, such as SAPInstance, change the "
-            "node in that action.",
-            remedies=(Remedy("check the resources", manual="Run `corotui doctor --run-agents`."),),
-        )
+    unchecked = [item for item in resources if item.name not in checked and is_unwatched(item, view.state)]
+    if not unchecked:
+        return
+    remedies = []
+    if names := [item.name for item in unchecked if can_check(item)]:
+        remedies.append(Remedy(f"check {format_list(names, most=4)}", manual="Run `corotui doctor --run-agents`."))
+    if names := [item.name for item in unchecked if not can_check(item)]:
+        manual = "Use the service's own tools. The doctor does not run these agents, even with --run-agents."
+        remedies.append(Remedy(f"check {format_list(names, most=4)}", manual=manual))
+    yield Finding(
+        Severity.INFO,
+        "resource-not-checked",
+        f"Pacemaker does not monitor {format_list([item.name for item in unchecked], most=4)}, and the doctor has not "
+        f"checked whether {'it is' if len(unchecked) == 1 else 'they are'} still running.",
+        why="The check runs the monitor action of the resource agent. Some agents change the node or the promotion "
+        "scores in that action.",
+        remedies=tuple(remedies),
+    )
 
 
 def _unhealthy_nodes(view: PacemakerView) -> Iterator[Finding]:

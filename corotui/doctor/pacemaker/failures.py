@@ -34,12 +34,17 @@ def logged_messages(view: PacemakerView, resource: Resource, node: str) -> list[
     return [quote.text for quote in logged_quotes(view, resource, node)]
 
 
+def _failure_quotes(view: PacemakerView, resource: Resource, failure: AgentAction) -> list[Quote]:
+    """The log of an unfit standby is from the last minutes, so it does not explain an earlier failure."""
+    return [] if failure.node in resource.unfit_on else logged_quotes(view, resource, failure.node)
+
+
 def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction) -> str:
     """Return the most specific known reason for a failure; empty if a timeout is all that is known."""
     stated = "" if _UNINFORMATIVE.fullmatch(failure.reason) else failure.reason
     if failure.exit_code == ExitCode.NOT_INSTALLED and _names_agent_file(resource, failure):
         return f"the agent {resource.agent} is not installed or not executable"
-    logged = [text for text in logged_messages(view, resource, failure.node) if text not in stated]
+    logged = [quote.text for quote in _failure_quotes(view, resource, failure) if quote.text not in stated]
     parts = [stated, *(text for text in logged[:1] if not stated or stated not in text)]
     reason = "; ".join(part.rstrip(". ") for part in parts if part)
     if reason or failure.timed_out:
@@ -63,7 +68,7 @@ def failure_verb(failure: AgentAction) -> str:
 def failure_evidence(view: PacemakerView, resource: Resource, failures: Sequence[AgentAction]) -> Iterator[Evidence]:
     """Yield the log messages of the first failure, the failures, and the resource's parameters."""
     for failure in failures[:1]:
-        quotes = [quote for quote in logged_quotes(view, resource, failure.node) if quote.text not in failure.reason]
+        quotes = [quote for quote in _failure_quotes(view, resource, failure) if quote.text not in failure.reason]
         yield from (Evidence(quote.text, failure.node, quote.source) for quote in quotes[:3])
     for failure in failures[:3]:
         reason = f": {failure.reason}" if failure.reason else ""

@@ -18,7 +18,7 @@ from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.pacemaker.analysis import analyze
 from corotui.doctor.pacemaker.model import PacemakerHost
-from corotui.doctor.pacemaker.unwatched import is_unwatched
+from corotui.doctor.pacemaker.unwatched import can_check, is_unwatched
 from corotui.doctor.pacemaker.view import pacemaker_name
 from corotui.errors import CorotuiError
 from corotui.logs.failure_logs import may_explain
@@ -164,7 +164,9 @@ def _requests(node: NodeEvidence, state: Pacemaker, cib: Cib | None, *, runs_age
     if unclean:
         yield ("fencer_log",)
     yield from list(_log_requests(node, name, state, cib))[:_MAX_RESOURCES]
-    unwatched = [item for item in state.service_resources if name in item.nodes and is_unwatched(item, cib)]
+    unwatched = [
+        item for item in state.service_resources if name in item.nodes and is_unwatched(item, state) and can_check(item)
+    ]
     checked = [resource for resource in unwatched if runs_agents or systemd_unit(resource.agent)]
     yield from (("is_running", resource.name, systemd_unit(resource.agent)) for resource in checked[:_MAX_RESOURCES])
     targets = unclean
@@ -195,12 +197,13 @@ def _log_requests(node: NodeEvidence, name: str, state: Pacemaker, cib: Cib) -> 
     pending = {action.resource: action for action in cib.pending if action.node == name}
     now = round(node.now)
     for resource in sorted(state.resources, key=lambda resource: bool(resource.nodes)):
-        if failure := failures.get(resource.name):
+        failure = failures.get(resource.name)
+        if failure and name not in resource.unfit_on:
             since, until = failure.log_period
         elif resource.name in pending and resource.transitions:
             since = pending[resource.name].at
             until = now + 60
-        elif resource.lacks_promotion and name in resource.nodes:
+        elif name in resource.unfit_on or (resource.lacks_promotion and name in resource.nodes):
             since = now - 600
             until = now + 60
         else:

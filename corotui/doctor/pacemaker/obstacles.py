@@ -9,7 +9,8 @@ from enum import IntEnum, auto
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.pacemaker.failures import failure_reason, failure_verb, logged_messages
 from corotui.doctor.pacemaker.view import PacemakerView
-from corotui.pacemaker.agents import PING_AGENTS, connectivity_attribute, traits_of
+from corotui.pacemaker.agents import PING_AGENTS, connectivity_attribute
+from corotui.pacemaker.redundancy import Fitness, standby_fitness
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.resource_config import AgentAction, DependencyKind, ExitCode, Location
 from corotui.pacemaker.status import Ban, PacemakerNode
@@ -112,13 +113,11 @@ def _promotion_score_problem(view: PacemakerView, resource: Resource, node: str,
     is_on_host = view.config(resource).meta_value("container-attribute-target") == "host"
     hosts = [item.host_resource for item in view.state.nodes if item.name == node and is_on_host]
     places = [node, *(place for host in hosts for container in view.members(host) for place in container.nodes)]
-    scores = (view.cib.promotion_score(resource.name, place) for place in places)
-    score = next((found for found in scores if found is not None), None)
-    traits = traits_of(resource.agent)
-    parameters = view.config(resource).parameters
-    if resource.promoted and traits.is_electable(resource.name, parameters, view.cib.attributes.get(node, {})):
+    scored = next((place for place in places if view.cib.promotion_score(resource.name, place) is not None), node)
+    score = view.cib.promotion_score(resource.name, scored)
+    if resource.promoted and standby_fitness(view.cib, resource, scored) is Fitness.PROMOTABLE:
         return ""
-    if resource.promoted and score is not None and score >= 0 and not traits.is_safe_score(score, parameters):
+    if resource.promoted and score is not None and score >= 0:
         return f"the promotion score {score}, which means that the node has no current data of its own"
     for name in (resource.name, *resource.parents):
         if view.scheduler.promotion_scores.get(name, {}).get(node, -1) >= 0:

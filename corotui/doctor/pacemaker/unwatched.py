@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
-from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.resource_config import systemd_unit
 from corotui.pacemaker.services import is_connection
+from corotui.pacemaker.status import Pacemaker
 
 
-def is_unwatched(resource: Resource, cib: Cib) -> bool:
-    """True if Pacemaker would not notice that the resource has died, and the doctor can check that.
+def is_unwatched(resource: Resource, state: Pacemaker) -> bool:
+    """True if Pacemaker shows the resource as running, and would not notice that it has died."""
+    if resource.state != "running" or resource.orphaned or resource.is_implicit or is_connection(resource):
+        return False
+    if any(node.maintenance and node.name in resource.nodes for node in state.nodes):
+        return True  # a clone counts as managed while one of its instances is
+    return not (resource.is_monitored and resource.managed)
+
+
+def can_check(resource: Resource) -> bool:
+    """True if the doctor can check whether the resource is running.
 
     The monitor action of a clone's agent often sets node attributes, such as promotion scores, so it is never run.
     """
-    config = cib.resources.get(resource.name)
-    if config is None or resource.state != "running" or is_connection(resource):
-        return False
-    can_check = bool(systemd_unit(resource.agent)) or (
-        resource.agent.startswith(("ocf:", "lsb:")) and not resource.is_clone
-    )
-    return can_check and not (config.is_monitored and resource.managed)
+    if systemd_unit(resource.agent):
+        return True
+    return resource.agent.startswith(("ocf:", "lsb:")) and not resource.is_clone

@@ -4,61 +4,43 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from enum import Enum, auto
 
-from corotui.cluster.finding import SEPARATE_RINGS, SPLIT_BRAIN, Severity
+from corotui.cluster.finding import Severity
 from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import PacemakerStatus
+from corotui.ring.health import HealthKind, HealthProblem, cluster_health
 from corotui.ring.model import Ring
 from corotui.ring.overview.grid import GridRow, InstanceState, RowKind, grid_rows
 from corotui.ring.overview.nodes import NodeCondition, OverviewNode, overview_nodes
 
-
-class TroubleKind(Enum):
-    """A fact that needs attention, from worst to least."""
-
-    SPLIT = auto()
-    NO_QUORUM = auto()
-    ACTIVE_TWICE = auto()
-    NO_PRIMARY = auto()
-    SERVICE_DOWN = auto()
-    PACEMAKER_STOPPED = auto()
-    PMXCFS_FAILED = auto()
-    NODE_FAILED = auto()
-    NO_RESPONSE = auto()
-    """This and all later kinds are warnings."""
-    QUORUM_UNKNOWN = auto()
-    COROSYNC_STOPPED = auto()
-    SERVICE_UNKNOWN = auto()
-    SERVICES_UNREAD = auto()
-    CHANGE_UNFINISHED = auto()
-    MAINTENANCE = auto()
-    NO_FAILOVER = auto()
-    NODE_UNAVAILABLE = auto()
-    DEVICE_FAILED = auto()
-    SERVICE_DEGRADED = auto()
-    UNMANAGED = auto()
-    LINK_DOWN = auto()
-    NO_SSH = auto()
-    OTHER = auto()
-    """Only the findings describe the problem."""
-    FAILED_EARLIER = auto()
+_NODE_KINDS = (
+    HealthKind.MEMBERSHIP,
+    HealthKind.NODE_UNCLEAN,
+    HealthKind.NO_PACEMAKER,
+    HealthKind.NODE_OFFLINE,
+    HealthKind.NODE_STANDBY,
+    HealthKind.LINK,
+    HealthKind.NO_SSH,
+)
+"""The problems that the conditions of the nodes describe more briefly."""
 
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """A fact that needs attention."""
+    """The health problems that one headline describes."""
 
-    kind: TroubleKind
+    kind: HealthKind
     names: tuple[str, ...] = ()
     """The affected services, nodes or link numbers."""
     condition: NodeCondition | None = None
     """The condition of the affected nodes."""
+    text: str = ""
+    """The headline of a trouble without names."""
 
     @property
     def severity(self) -> Severity:
         """ERROR if something is known to be broken, otherwise WARNING."""
-        return Severity.ERROR if self.kind.value < TroubleKind.NO_RESPONSE.value else Severity.WARNING
+        return Severity.ERROR if self.kind.rank < HealthKind.NO_RESPONSE.rank else Severity.WARNING
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,31 +96,33 @@ def are_services_unread(ring: Ring) -> bool:
 
 
 def _troubles(ring: Ring, nodes: Sequence[OverviewNode], rows: Sequence[GridRow]) -> tuple[Trouble, ...]:
-    if not ring.any_reachable:
-        return (Trouble(TroubleKind.NO_RESPONSE),)
-    if not ring.quorate and not any(view.running for view in ring.nodes if view.reachable) and not ring.unheard:
-        return (Trouble(TroubleKind.COROSYNC_STOPPED),)
-    troubles = [*_cluster_troubles(ring), *_node_troubles(ring, nodes), *_service_troubles(ring, rows)]
-    has_finding = any(finding.severity in (Severity.ERROR, Severity.WARNING) for finding in ring.findings)
-    is_explained = any(trouble.kind is not TroubleKind.FAILED_EARLIER for trouble in troubles)
-    if not is_explained and (has_finding or not ring.is_operational):
-        troubles.append(Trouble(TroubleKind.OTHER))
-    return tuple(sorted(troubles, key=lambda trouble: trouble.kind.value))
-
-
-def _cluster_troubles(ring: Ring) -> Iterator[Trouble]:
-    state = ring.pacemaker
-    facts = {
-        TroubleKind.SPLIT: any(finding.code in (SEPARATE_RINGS, SPLIT_BRAIN) for finding in ring.findings),
-        TroubleKind.NO_QUORUM: not ring.quorate and not ring.unheard,
-        TroubleKind.QUORUM_UNKNOWN: not ring.quorate and bool(ring.unheard),
-        TroubleKind.PACEMAKER_STOPPED: state is not None and state.standing is PacemakerStatus.STOPPED,
-        TroubleKind.PMXCFS_FAILED: ring.pmxcfs_severity is Severity.ERROR,
-        TroubleKind.SERVICES_UNREAD: are_services_unread(ring),
-        TroubleKind.CHANGE_UNFINISHED: ring.change is not None,
-        TroubleKind.MAINTENANCE: state is not None and state.maintenance,
-    }
-    return (Trouble(kind) for kind, is_true in facts.items() if is_true)
+    """Return the problems of `cluster_health` as headlines. Each service and node appears with its worst problem."""
+    problems = cluster_health(ring).problems
+    for problem in problems:
+        if problem.kind in (HealthKind.NO_RESPONSE, HealthKind.COROSYNC_STOPPED):
+            return (Trouble(problem.kind, text=problem.text),)
+    troubles = list(_node_troubles(ring, nodes))
+    general: dict[HealthKind, str] = {}
+    of_services = []
+    summarized = []
+    for problem in problems:
+        is_node_maintenance = problem.kind is HealthKind.MAINTENANCE and bool(problem.node)
+        if problem.kind in (*_NODE_KINDS, HealthKind.PACEMAKER_ERROR) or is_node_maintenance:
+            summarized.append(problem)
+        elif problem.subject:
+            of_services.append(problem)
+        elif problem.kind not in (HealthKind.UNKNOWN, HealthKind.NOT_READ):
+            general.setdefault(problem.kind, problem.text)
+    if are_services_unread(ring):
+        general[HealthKind.NOT_READ] = "services are unknown"
+    if HealthKind.PMXCFS_FAILED in general:
+        general.pop(HealthKind.PMXCFS, None)
+    has_node_trouble = bool(troubles) or not ring.quorate
+    troubles += [Trouble(kind, text=text) for kind, text in general.items()]
+    troubles += _service_troubles(of_services, rows)
+    if summarized and not has_node_trouble and all(item.severity is not Severity.ERROR for item in troubles):
+        troubles.append(Trouble(HealthKind.NODE_OFFLINE, text=summarized[0].text))
+    return tuple(sorted(troubles, key=lambda trouble: trouble.kind.rank))
 
 
 def _node_troubles(ring: Ring, nodes: Sequence[OverviewNode]) -> Iterator[Trouble]:
@@ -150,43 +134,27 @@ def _node_troubles(ring: Ring, nodes: Sequence[OverviewNode]) -> Iterator[Troubl
     for condition in NodeCondition:
         names = tuple(node.name for node in nodes if node.condition is condition)
         if names and condition.severity is not Severity.OK and condition not in explained:
-            kind = TroubleKind.NODE_FAILED if condition.severity is Severity.ERROR else TroubleKind.NODE_UNAVAILABLE
+            kind = HealthKind.MEMBERSHIP if condition.severity is Severity.ERROR else HealthKind.NODE_OFFLINE
             yield Trouble(kind, names, condition)
     members = [node for node in nodes if node.name in ring.members]
     if down := {link.link for node in members for link in node.links if link.connected < link.peers}:
-        yield Trouble(TroubleKind.LINK_DOWN, tuple(map(str, sorted(down))))
+        yield Trouble(HealthKind.LINK, tuple(map(str, sorted(down))))
     if unreachable := tuple(node.name for node in members if node.has_ssh_fault):
-        yield Trouble(TroubleKind.NO_SSH, unreachable)
+        yield Trouble(HealthKind.NO_SSH, unreachable)
 
 
-def _service_troubles(ring: Ring, rows: Sequence[GridRow]) -> Iterator[Trouble]:
-    names: dict[TroubleKind, list[str]] = {}
+def _service_troubles(problems: Sequence[HealthProblem], rows: Sequence[GridRow]) -> list[Trouble]:
+    kinds: dict[str, set[HealthKind]] = {}
+    for problem in problems:
+        kinds.setdefault(problem.subject, set()).add(problem.kind)
+    names: dict[HealthKind, list[str]] = {}
     for row in rows:
-        if kind := _row_trouble(row):
-            names.setdefault(kind, []).append(row.name)
-    state = ring.pacemaker
-    if state is not None:
-        names[TroubleKind.ACTIVE_TWICE] = [item.name for item in state.needed_resources if item.is_active_twice]
-        if state.maintenance:
-            names.pop(TroubleKind.UNMANAGED, None)
-    return (Trouble(kind, tuple(affected)) for kind, affected in names.items() if affected)
-
-
-def _row_trouble(row: GridRow) -> TroubleKind | None:
-    states = {cell.state for cell in row.cells.values()}
-    if row.kind is RowKind.FENCE_DEVICE:
-        is_broken = bool(states & {InstanceState.FAILED, InstanceState.BLOCKED})
-        if is_broken or (row.failures and row.state is ServiceState.DOWN):
-            return TroubleKind.DEVICE_FAILED
-    elif row.state is ServiceState.DOWN:
-        lacks_primary = row.kind is RowKind.PROMOTABLE and InstanceState.PROMOTED not in states
-        return TroubleKind.NO_PRIMARY if lacks_primary else TroubleKind.SERVICE_DOWN
-    elif row.state is ServiceState.UNKNOWN:
-        return TroubleKind.SERVICE_UNKNOWN
-    elif row.successors == ():
-        return TroubleKind.NO_FAILOVER
-    elif row.state is ServiceState.DEGRADED:
-        return TroubleKind.SERVICE_DEGRADED
-    elif not row.is_managed and row.state is ServiceState.UP:
-        return TroubleKind.UNMANAGED
-    return TroubleKind.FAILED_EARLIER if row.failures else None
+        subjects = (row.name, row.resource, *(part.name for part in row.parts))
+        found = {kind for subject in subjects for kind in kinds.get(subject, ())}
+        if row.state is ServiceState.UNKNOWN and row.kind is not RowKind.FENCE_DEVICE:
+            found.add(HealthKind.UNKNOWN)  # corosync may have lost the node before Pacemaker has noticed
+        if any(cell.state is InstanceState.PROMOTED for cell in row.cells.values()):
+            found.discard(HealthKind.NO_PRIMARY)  # only its address is down
+        if found:
+            names.setdefault(min(found, key=lambda kind: kind.rank), []).append(row.name)
+    return [Trouble(kind, tuple(affected)) for kind, affected in names.items()]

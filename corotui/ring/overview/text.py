@@ -1,35 +1,40 @@
-"""Describes the troubles of the overview in a few words each."""
+"""Describes the health of a cluster and each of its troubles in a few words."""
 
 from __future__ import annotations
 
 from corotui.cluster.phrasing import format_count, format_list
+from corotui.ring.health import HealthKind, HealthState, cluster_health
 from corotui.ring.model import Ring
-from corotui.ring.overview.model import Trouble, TroubleKind
+from corotui.ring.overview.model import Trouble, make_overview
 from corotui.ring.overview.nodes import NodeCondition
 
+MAX_TROUBLES = 3
 _NAMES_IN_HEADLINE = 2
+_STATES = {
+    HealthState.HEALTHY: "healthy",
+    HealthState.AT_RISK: "at risk",
+    HealthState.DEGRADED: "degraded",
+    HealthState.UNKNOWN: "not fully checked",
+}
 _SENTENCES = {
-    TroubleKind.SPLIT: "the cluster is split",
-    TroubleKind.NO_QUORUM: "no quorum",
-    TroubleKind.ACTIVE_TWICE: "{names} {is} running twice",
-    TroubleKind.NO_PRIMARY: "{names} {has} no primary",
-    TroubleKind.SERVICE_DOWN: "{names} {is} down",
-    TroubleKind.PACEMAKER_STOPPED: "Pacemaker is stopped",
-    TroubleKind.PMXCFS_FAILED: "/etc/pve is not working",
-    TroubleKind.NO_RESPONSE: "no node is responding",
-    TroubleKind.QUORUM_UNKNOWN: "quorum is unknown",
-    TroubleKind.COROSYNC_STOPPED: "corosync is stopped",
-    TroubleKind.SERVICE_UNKNOWN: "the state of {names} is unknown",
-    TroubleKind.SERVICES_UNREAD: "services are unknown",
-    TroubleKind.MAINTENANCE: "maintenance mode is on",
-    TroubleKind.NO_FAILOVER: "{names} cannot fail over",
-    TroubleKind.DEVICE_FAILED: "{names} cannot fence",
-    TroubleKind.SERVICE_DEGRADED: "{names} {is} degraded",
-    TroubleKind.UNMANAGED: "{names} {is} unmanaged",
-    TroubleKind.LINK_DOWN: "link {names} {has} paths down",
-    TroubleKind.NO_SSH: "no SSH to {names}",
-    TroubleKind.OTHER: "not healthy",
-    TroubleKind.FAILED_EARLIER: "{names} failed earlier",
+    HealthKind.ACTIVE_TWICE: "{names} {is} running twice",
+    HealthKind.NO_PRIMARY: "{names} {has} no primary",
+    HealthKind.SERVICE_DOWN: "{names} {is} down",
+    HealthKind.GUEST_DOWN: "{names} {is} down",
+    HealthKind.UNKNOWN: "the state of {names} is unknown",
+    HealthKind.MAINTENANCE: "maintenance mode is on",
+    HealthKind.NO_SUCCESSOR: "{names} cannot fail over",
+    HealthKind.DEVICE_FAILED: "{names} cannot fence",
+    HealthKind.INSTANCE_FAILED: "{names} {has} a failed instance",
+    HealthKind.INSTANCE_MISSING: "{names} {is} missing an instance",
+    HealthKind.STANDBY_UNFIT: "{names} {has} an unfit standby",
+    HealthKind.UNMANAGED: "{names} {is} unmanaged",
+    HealthKind.LINK: "link {names} {has} paths down",
+    HealthKind.NO_SSH: "no SSH to {names}",
+    HealthKind.UNMONITORED: "{names} {is} not monitored",
+    HealthKind.SERVICE_PARTIAL: "{names} {is} degraded",
+    HealthKind.OTHER: "a finding needs attention",
+    HealthKind.FAILED_EARLIER: "{names} failed earlier",
 }
 _NODE_SENTENCES = {
     NodeCondition.HUNG: "corosync hangs on {names}",
@@ -38,25 +43,35 @@ _NODE_SENTENCES = {
     NodeCondition.NO_PACEMAKER: "Pacemaker is stopped on {names}",
 }
 _NOUNS = {
-    TroubleKind.NODE_FAILED: "node",
-    TroubleKind.NODE_UNAVAILABLE: "node",
-    TroubleKind.NO_SSH: "node",
-    TroubleKind.DEVICE_FAILED: "device",
-    TroubleKind.ACTIVE_TWICE: "resource",
+    HealthKind.MEMBERSHIP: "node",
+    HealthKind.NODE_OFFLINE: "node",
+    HealthKind.NO_SSH: "node",
+    HealthKind.DEVICE_FAILED: "device",
 }
 
 
-def describe_trouble(trouble: Trouble, ring: Ring, *, counts: bool = False) -> str:
+def describe_trouble(trouble: Trouble, *, counts: bool = False) -> str:
     """Return a clause such as "web is down". With `counts`, names are replaced by their number."""
-    if trouble.kind is TroubleKind.CHANGE_UNFINISHED:
-        assert ring.change is not None
-        return ring.change.summary
+    if not trouble.names:
+        return _SENTENCES.get(trouble.kind, trouble.text)
     if trouble.condition is None:
         sentence = _SENTENCES[trouble.kind]
     else:
         sentence = _NODE_SENTENCES.get(trouble.condition, f"{{names}} {{is}} {trouble.condition}")
     names = format_list(trouble.names, most=_NAMES_IN_HEADLINE)
-    if counts and trouble.kind is not TroubleKind.LINK_DOWN:
+    if counts and trouble.kind is not HealthKind.LINK:
         names = format_count(len(trouble.names), _NOUNS.get(trouble.kind, "service"))
     verbs = {"is": "is", "has": "has"} if len(trouble.names) == 1 else {"is": "are", "has": "have"}
     return sentence.format(names=names, **verbs)
+
+
+def describe_health(ring: Ring) -> str:
+    """Return the state and its most urgent reasons, such as "degraded (node2 is in standby)"."""
+    health = cluster_health(ring)
+    state = _STATES.get(health.state, "not healthy")
+    if not health.problems:
+        return state
+    troubles = make_overview(ring).troubles
+    if all(trouble.kind is HealthKind.NO_SSH for trouble in troubles):
+        state = _STATES[HealthState.UNKNOWN]
+    return f"{state} ({'; '.join(map(describe_trouble, troubles[:MAX_TROUBLES]))})"

@@ -75,6 +75,10 @@ async def _direct_target(host: str, *_: object) -> SimpleNamespace:
     return SimpleNamespace(host=host, port=22, jumps=())
 
 
+async def _skip_health(_: object) -> None:
+    """The query follows the change, so it must not count as time in which the change could have noticed a fault."""
+
+
 class Workstation:
     def __init__(self, cluster: SimulatedCluster, directory: Path) -> None:
         self.cluster = cluster
@@ -144,6 +148,7 @@ class Workstation:
         with pytest.MonkeyPatch.context() as patch, redirect_stdout(out), redirect_stderr(err):
             self._enter_simulation(patch)
             patch.setattr(gate, "approve", partial(self._approve, accepts))
+            patch.setattr(gate, "query_health", _skip_health)
             try:
                 invocation.code = cli.main([*words, "--json"])
             except ProcessEndedError:
