@@ -18,6 +18,7 @@ from corotui.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.pacemaker.scheduler_output import Inspection
 from corotui.ring.overview.grid import GridCell
 from corotui.rollout.actions.requests import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
+from corotui.rollout.requests import ClientProbe
 from corotui.workflow.state import Step
 from tests.support import console_states, overviews
 from tests.support.open_console import Console, console
@@ -95,6 +96,11 @@ async def test_details_show_the_logged_error_and_escape_returns_to_the_service()
         (overviews.database(), ("M", "c"), MaintenanceRequest()),
         (overviews.with_services(DB, maintenance=True), ("M",), MaintenanceRequest(is_on=False)),
         (overviews.database(), (*TO_SERVICE, "m", "down", "enter"), MoveRequest("pgsql", "node1")),
+        (
+            overviews.database(),
+            (*TO_SERVICE, "m", *"probe", "enter", "space", "tab", *"h:1", "enter"),
+            MoveRequest("pgsql", "node1", ClientProbe("h", 1)),
+        ),
         (overviews.failed_group(), (*TO_SERVICE, "C"), CleanupRequest("web")),
         (overviews.database(), ("C",), CleanupRequest(node="node1")),
         (overviews.database(), ("colon", *"move x y", "enter"), MoveRequest("x", "y")),

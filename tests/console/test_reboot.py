@@ -18,7 +18,7 @@ from corotui.console.session import READONLY_REASON
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.reboot.model import RebootRequest, RebootStep
 from corotui.rollout.reboot.record import NodeProgress
-from corotui.rollout.requests import ServiceRequest
+from corotui.rollout.requests import ClientProbe, ServiceRequest
 from corotui.workflow.state import WorkflowState
 from tests.support import console_states, overviews, reboot_states
 from tests.support.open_console import console
@@ -32,6 +32,10 @@ CONTEXT = RenderContext(78, NOW)
     ("keys", "request_"),
     [
         (("O",), RebootRequest()),
+        (
+            ("O", *["tab"] * 6, "7", "tab", *"1m", "tab", *"h:1"),
+            RebootRequest(ticket="7", recovery_target=60.0, probe=ClientProbe("h", 1)),
+        ),
         (("down", "O", "space"), RebootRequest(("node2",))),
         (("O", *"node3, node1"), RebootRequest(("node3", "node1"))),
         (("colon", *"reboot node3 node1", "enter"), RebootRequest(("node3", "node1"))),

@@ -219,4 +219,6 @@ def test_probe_is_neither_written_to_a_record_nor_read_from_one() -> None:
 def test_target_is_met_or_missed_only_by_a_measurement(until: float | None, is_bound: bool, result: str) -> None:
     availability = Availability(ended=(MeasuredOutage("db", 0.0, until, is_upper_bound=is_bound),))
     record = replace(RECORD, request=RebootRequest(recovery_target=30.0), availability=availability)
-    assert reboot_report(record, Outcome(RolloutStatus.DONE, ""), 100.0).target_result == result
+    assert reboot_report(record, Outcome(RolloutStatus.FAILED, ""), 100.0).target_result != "met"
+    finished = replace(record, cycles=record.cycles[:1])
+    assert reboot_report(finished, Outcome(RolloutStatus.DONE, ""), 100.0).target_result == result

@@ -101,8 +101,8 @@ class NodeReboot:
             (await on_each(run.expected_ring.nodes, run.lock.ensure)).raise_first()
             await self._system.read_state()
             if run.request.command:
-                waiting = [cycle.node for cycle in run.record.remaining]
-                (await on_each(waiting, lambda node: require_log_space(run.shell(node)))).raise_first()
+                for cycle in run.record.remaining:
+                    await require_log_space(run.shell(cycle.node))
             if run.request.check:
                 await gates.wait_until_healthy(run)
                 await pass_check(run, self._node, may_wait=run.record.has_begun)

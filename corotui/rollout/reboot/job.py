@@ -180,8 +180,8 @@ async def is_log_disk_full(shell: Shell) -> bool:
 async def require_log_space(shell: Shell) -> None:
     """Raise WorkError if the disk is too full for a job."""
     if await is_log_disk_full(shell):
-        what = f"The command was not started, because the disk of {LOG_FOLDER} is full. Its log needs at least 1 MiB"
-        raise WorkError(what, node=shell.node, changed="")
+        what = f"The disk of {LOG_FOLDER} on {shell.node} is full, and the command needs 1 MiB for its log"
+        raise WorkError(what, changed="")
 
 
 async def start_job(shell: Shell, job: str, line: str) -> None:

@@ -63,6 +63,8 @@ def _recoveries(record: RebootRecord) -> Iterator[RecoveryTime]:
     if record.availability.services or probed is not None or not record.cycles:
         yield RecoveryTime(0.0, 0.0)  # without an outage, the target is met
     yield from recovery_times(record.availability.outages)
+    if record.remaining:
+        yield RecoveryTime()
     if probed is None:
         return
     yield from (RecoveryTime(until - since, until - since) for since, until in probed.outages)
