@@ -21,7 +21,14 @@ from corotui.failover.model import (
     FailoverCase,
     FailoverPlan,
 )
-from corotui.failover.observer import follow_boot, follow_power, follow_ring, follow_services, in_background
+from corotui.failover.observer import (
+    follow_boot,
+    follow_power,
+    follow_rejoin,
+    follow_ring,
+    follow_services,
+    in_background,
+)
 from corotui.failover.power import PowerWatch
 from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
@@ -80,7 +87,9 @@ class CaseRun:
         states.raise_first()
         sample = run.supervisor.last
         boots = {node: state.boot_id for node, state in states.ok.items()}
-        self._watch = CaseWatch(self._case, boots, sample.state if sample else None, time.time())
+        self._watch = CaseWatch(
+            self._case, boots, sample.state if sample else None, time.time(), run.supervisor.downtime
+        )
         if sample is not None:
             self._watch.see_operations(sample.cib.history.operations)
         run.raise_if_stopped()
@@ -97,14 +106,19 @@ class CaseRun:
         remaining = tuple(case for case in test.record.remaining if case.choice != self._case.choice)
         test.update(results=(*test.record.results, result), remaining=remaining, is_open=True)
         restoration = Restoration(
-            test.record, self._case, test.context, self._see, resets=self._run.supervisor.assumed.resets
+            test.record,
+            self._case,
+            test.context,
+            self._see,
+            resets=self._run.supervisor.assumed.resets,
+            observer=self._run.supervisor.downtime,
         )
         late: list[CaseProblem] = []
         is_complete = False
         try:
             await self._disturb(watch, restoration.power)
             self._record(watch, restoration, late, is_complete=False)
-            async with restoration.run.supervisor.watching():
+            async with restoration.run.supervisor.watching(), in_background(follow_rejoin(restoration.run, watch)):
                 await self._restore(watch, restoration)
                 test.update(is_open=False)
                 late += await self._verify(restoration)
@@ -264,5 +278,6 @@ class CaseRun:
             problems=tuple(problems),
             times=watch.times,
             moves=watch.moves,
+            outages=watch.outages,
             client_outage=outage,
         )

@@ -78,3 +78,10 @@ async def follow_services(run: CycleRun) -> None:
     while run.uses_pacemaker:
         await run.query_services()
         await asyncio.sleep(_PAUSE)
+
+
+async def follow_rejoin(run: CycleRun, watch: CaseWatch) -> None:
+    """Query Pacemaker more often than the supervisor does, until the fenced node has rejoined."""
+    while watch.fenced_at is not None and watch.rejoined_at is None:
+        await asyncio.sleep(_BOOT_PAUSE)
+        await run.query_services()

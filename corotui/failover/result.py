@@ -39,7 +39,8 @@ def describe_end(record: FailoverRecord, *, is_interrupted: bool = False) -> Out
         status = RolloutStatus.FAILED
     elif record.remaining or not last.verdict.has_passed:
         status = RolloutStatus.INTERRUPTED if is_interrupted else RolloutStatus.UNDONE
-    return Outcome(status, " ".join(_sentences(record)), next_step=_next_step(record, status))
+    outages = tuple(outage for result in results for outage in result.outages)
+    return Outcome(status, " ".join(_sentences(record)), next_step=_next_step(record, status), outages=outages)
 
 
 def _sentences(record: FailoverRecord) -> Iterator[str]:

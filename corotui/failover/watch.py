@@ -6,6 +6,7 @@ All times are those of this machine's clock, so they need no synchronization wit
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.failover.model import CasePlan, CaseProblem, CaseProblemKind, CaseTimes, FailoverCase, NodeBoots
@@ -18,7 +19,7 @@ from corotui.rollout.cycle.model import ServiceMove
 from corotui.rollout.cycle.system import BootState
 from corotui.rollout.deviation_text import describe_deviations
 from corotui.rollout.deviations import Deviation, DeviationKind
-from corotui.rollout.outages import Availability
+from corotui.rollout.outages import MeasuredOutage, OutageCause, ServiceObserver
 
 _HOLD = 3.0
 """Seconds, besides the detection time, for which a harmless fault stays in effect once the cluster has noticed it."""
@@ -37,7 +38,14 @@ _IDLE_LIMIT = 60.0
 class CaseWatch:
     """What is known about one case. Times are in Unix seconds."""
 
-    def __init__(self, plan: CasePlan, boots: Mapping[str, str], before: Pacemaker | None, began: float) -> None:
+    def __init__(
+        self,
+        plan: CasePlan,
+        boots: Mapping[str, str],
+        before: Pacemaker | None,
+        began: float,
+        observer: ServiceObserver,
+    ) -> None:
         """`boots` are the boot IDs by node, and `before` is Pacemaker's state, both from before the fault."""
         self.plan = plan
         self.began = began
@@ -50,7 +58,8 @@ class CaseWatch:
         self._state = before
         self._active_at = began
         self._moving = {move.service for move in (*plan.moves, *plan.returning)}
-        self._availability = Availability() if before is None else Availability().after(before, ())
+        self._observer = observer
+        self._earlier = observer.availability.ended
         self._boots = {node: NodeBoots(node, boot_id, boot_id) for node, boot_id in boots.items()}
         self._responded_at = dict.fromkeys(boots, began)  # with the old boot ID
         self._is_shutting_down = False
@@ -85,7 +94,6 @@ class CaseWatch:
     def see_state(self, state: Pacemaker) -> None:
         """Evaluate Pacemaker's state, as a node other than the target reports it."""
         self._state = state
-        self._availability = self._availability.after(state, self._moving)
         if state.in_transition:
             self._active_at = state.taken_at
         name = self.plan.pacemaker_name
@@ -108,7 +116,7 @@ class CaseWatch:
             self.see_fencing_error(failures[0].reason or "Pacemaker reports a failed fence action")
 
     def see_operations(self, operations: Collection[RecordedOperation]) -> None:
-        """Evaluate the resource history, which also shows a restart between two queries. The first is the baseline."""
+        """Evaluate the resource history, which also shows the restart of a standby. The first is the baseline."""
         if self._first_operations is None:
             self._first_operations = frozenset(operations)
         for operation in operations:
@@ -221,7 +229,7 @@ class CaseWatch:
 
     def find_unplanned_outage(self) -> CaseProblem | None:
         """Return a problem if a service was interrupted that the prediction does not name."""
-        names = [item.service for item in self._availability.outages if item.service not in self._moving]
+        names = [item.service for item in self.outages if item.service not in self._moving]
         if self.plan.case.is_harmless and self._before is not None:
             for service in self._before.services:
                 parts = {resource.name for resource in service.resources}
@@ -258,30 +266,48 @@ class CaseWatch:
     def _unrecovered(self) -> list[str]:
         """Return the services that are down, or that have not left the target."""
         waiting = []
+        services = self._observer.availability.services
+        interrupted = {outage.service for outage in self.outages}
         for move in self.plan.moves:
-            last = self._availability.services.get(move.service)
-            has_ended = any(outage.service == move.service for outage in self._availability.ended)
-            if last is None or last.is_down or (self.plan.pacemaker_name in last.hosts and not has_ended):
-                waiting.append(move.service)
+            name = move.service
+            has_left = name in interrupted or (
+                name in services and self.plan.pacemaker_name not in services[name].hosts
+            )
+            if not has_left or not self._observer.is_working(name):
+                waiting.append(name)
         return waiting
+
+    @property
+    def outages(self) -> tuple[MeasuredOutage, ...]:
+        """The outages since the fault. A lost node records nothing, so its services count as down from the fault."""
+        outages = []
+        lost = self._leaving if self.plan.case.resets_node else set()
+        for outage in self._observer.availability.outages[len(self._earlier) :]:
+            if outage.service in lost and self.plan.pacemaker_name in outage.sources:
+                outages.append(replace(outage, since=self.began, is_upper_bound=True))
+            else:
+                outages.append(outage)
+            lost.discard(outage.service)
+        return tuple(outages)
 
     @property
     def moves(self) -> tuple[ServiceMove, ...]:
         """The interruptions of services that were seen."""
         services = self._before.services if self._before else ()
         promotable = {service.name for service in services if leading_resource(service).needs_promotion}
-        outages = self._availability.outages
         return tuple(
-            ServiceMove(item.service, item.sources, item.targets, item.service in promotable) for item in outages
+            ServiceMove(item.service, item.sources, item.targets, item.service in promotable) for item in self.outages
         )
 
     @property
     def times(self) -> CaseTimes:
         """The seconds from the fault to each event."""
-        first_ends: dict[str, float | None] = {}
-        for outage in self._availability.outages:
-            first_ends.setdefault(outage.service, outage.until)
-        ends = [end for name, end in first_ends.items() if end is not None and name in self._leaving]
+        last_ends: dict[str, float | None] = {}
+        for outage in self.outages:
+            is_return = outage.cause is OutageCause.CHANGE and self.plan.pacemaker_name in outage.targets
+            if outage.service not in last_ends or not (is_return or outage.cause is OutageCause.SOMEONE_ELSE):
+                last_ends[outage.service] = outage.until
+        ends = [end for name, end in last_ends.items() if end is not None and name in self._leaving]
         recovered_at = max(ends) if ends and not self._unrecovered() else None
         events = (self.detected_at, self.fenced_at, recovered_at, self.rejoined_at)
         return CaseTimes(*(None if at is None else round(max(0.0, at - self.began), 1) for at in events))

@@ -66,6 +66,18 @@ class AgentOperation:
 
     action: AgentAction
     result: OperationResult
+    call_id: int = 0
+
+    @property
+    def key(self) -> str:
+        """Identifies the entry. Call IDs begin again when Pacemaker restarts."""
+        action = self.action
+        return f"{action.resource} {action.node} {action.task} {self.call_id} {action.at}"
+
+    @property
+    def rank(self) -> tuple[bool, int]:
+        """Orders the entries of one instance. A pending operation has no call ID yet."""
+        return self.result is OperationResult.PENDING, self.call_id
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +102,8 @@ class CibHistory:
     """The pairs of a resource and a node on which a probe has found it running."""
     stale: frozenset[tuple[str, str, str]] = frozenset()
     """The resource, node and task of each record that is still marked as pending, although its operation has ended."""
+    latest: tuple[AgentOperation, ...] = ()
+    """For each instance, the last operation that is not recurring, and the last failure."""
 
     @property
     def has_pending_operations(self) -> bool:
@@ -106,6 +120,7 @@ def read_history(root: ET.Element) -> CibHistory:
     failures: list[AgentAction] = []
     pending: list[AgentAction] = []
     stale: list[AgentAction] = []
+    latest: list[AgentOperation] = []
     locks = {}
     found_active = set()
     last_change = parse_int(root.get("execution-date")) or 0  # the scheduler's saved inputs have this time
@@ -132,6 +147,7 @@ def read_history(root: ET.Element) -> CibHistory:
                 if task == "monitor" and entry.get("interval") == "0" and entry.get("rc-code") in _RUNNING:
                     found_active.add((resource, node))
             failures += (_action(resource, node, entry) for entry in _failed_entries(history))
+            latest += _latest_operations(resource, node, history)
     return CibHistory(
         tuple(online),
         tuple(attributes),
@@ -143,7 +159,22 @@ def read_history(root: ET.Element) -> CibHistory:
         last_change,
         frozenset(found_active),
         frozenset((action.resource, action.node, action.task) for action in stale),
+        tuple(latest),
     )
+
+
+def _latest_operations(resource: str, node: str, history: ET.Element) -> Iterator[AgentOperation]:
+    failed = _failed_entries(history)
+    for entry in history:
+        if parse_int(entry.get("interval")) and entry not in failed:
+            continue
+        action = _action(resource, node, entry)
+        if entry.get("op-status") != _PENDING:
+            has_failed = (entry in failed or _has_failed(entry)) and _is_failure(action)
+            result = OperationResult.FAILED if has_failed else OperationResult.OK
+            yield AgentOperation(action, result, parse_int(entry.get("call-id")) or 0)
+        elif not _is_stale(entry, history):
+            yield AgentOperation(action, OperationResult.PENDING)
 
 
 def _is_stale(pending: ET.Element, history: ET.Element) -> bool:

@@ -31,9 +31,12 @@ def top_level(resource: Resource) -> str:
 
 
 def hosts_of(service: PacemakerService, state: Pacemaker) -> tuple[str, ...]:
-    """Return the nodes on which a service runs or, if it is promotable, is promoted."""
+    """Return the nodes on which a service runs or, if it is promotable, is promoted.
+
+    A failed instance counts only if no other one is promoted.
+    """
     resource = leading_resource(service)
-    nodes = resource.promoted if resource.needs_promotion else resource.working
+    nodes = resource.serving or resource.promoted
     hosts = state.container_hosts
     return tuple(sorted(hosts.get(node) or node for node in nodes))
 

@@ -97,12 +97,14 @@ class Resource:
         return tuple(node for node in self.nodes if node not in broken and self.transitions.get(node) not in changing)
 
     @property
+    def serving(self) -> tuple[str, ...]:
+        """The nodes with an instance that clients can use. Pacemaker can list a failed instance as promoted."""
+        return tuple(node for node in self.working if node in self.promoted or not self.needs_promotion)
+
+    @property
     def is_serving(self) -> bool:
         """True if clients can use the resource: enough instances work, and one is promoted if it should be."""
-        working = self.working
-        if self.is_stranded or len(working) < self.min_instances:
-            return False
-        return not self.needs_promotion or any(node in working for node in self.promoted)
+        return not self.is_stranded and len(self.working) >= self.min_instances and bool(self.serving)
 
     @property
     def state(self) -> str:

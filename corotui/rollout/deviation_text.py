@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterable, Sequence
 
 from corotui.cluster.phrasing import MAX_NAMES, format_clock, format_list
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.deviations import Deviation, DeviationKind
-from corotui.rollout.downtime import ServiceDowntime
+from corotui.rollout.outages import MeasuredOutage, OutageCause
 
 _MAX_SENTENCES = 6
+_CAUSES = {OutageCause.SOMEONE_ELSE: " because of someone else's change", OutageCause.FAILURE: " because of a failure"}
 
 
 def describe_deviation(deviation: Deviation) -> str:
@@ -49,21 +51,23 @@ def describe_deviations(deviations: Iterable[Deviation]) -> list[str]:
     return sentences
 
 
-def describe_downtime(outages: Collection[ServiceDowntime], state: Pacemaker | None = None) -> list[str]:
+def describe_downtime(outages: Collection[MeasuredOutage], state: Pacemaker | None = None) -> list[str]:
     """Return sentences about every service that is down, and then about those that have recovered."""
     by_time: dict[str, list[str]] = {}
     for outage in outages:
         if outage.until is None:
-            since = "before this change" if outage.since is None else f"{format_clock(outage.since)} or earlier"
-            by_time.setdefault(since, []).append(outage.name)
+            since = f"{format_clock(outage.since)} or earlier{_CAUSES.get(outage.cause, '')}"
+            if outage.cause is OutageCause.EARLIER:
+                since = "before this change"
+            by_time.setdefault(since, []).append(outage.service)
     sentences = []
     for since, names in by_time.items():
         sentences.append(f"{format_list(names)} {'has' if len(names) == 1 else 'have'} been down since {since}.")
-    ended: dict[str, list[ServiceDowntime]] = {}
+    ended: dict[str, list[MeasuredOutage]] = {}
     for outage in outages:
         if outage.until is not None:
-            ended.setdefault(outage.name, []).append(outage)
-    down = {outage.name for outage in outages if outage.until is None}
+            ended.setdefault(outage.service, []).append(outage)
+    down = {outage.service for outage in outages if outage.until is None}
     for name in list(ended)[:_MAX_SENTENCES]:
         periods = _describe_periods(ended[name])
         if name not in down:
@@ -75,22 +79,26 @@ def describe_downtime(outages: Collection[ServiceDowntime], state: Pacemaker | N
     return sentences
 
 
-def _describe_periods(outages: Sequence[ServiceDowntime]) -> str:
+def _describe_periods(outages: Sequence[MeasuredOutage]) -> str:
     periods = []
     for outage in outages:
-        if outage.since is None or outage.until is None:
+        if outage.cause is OutageCause.EARLIER or outage.until is None:
             continue
-        periods.append(f"from {format_clock(outage.since)} or earlier until about {format_clock(outage.until)}")
+        seconds = outage.until - outage.since
+        length = f"at most {math.ceil(seconds)} s" if outage.is_upper_bound else f"about {max(1, round(seconds))} s"
+        period = f"from {format_clock(outage.since)} until {format_clock(outage.until)} ({length})"
+        if outage.cause is OutageCause.FAILURE:
+            period = f"from {format_clock(outage.since)} or earlier until {format_clock(outage.until)}"
+        periods.append(period + _CAUSES.get(outage.cause, ""))
     return ", and ".join(periods)
 
 
 def _describe_ended(name: str, periods: str, state: Pacemaker | None) -> str:
     where = "is up again"
     for service in () if state is None else state.services:
-        if service.name == name and service.main.promoted:
-            where = f"is now promoted on {format_list(service.main.promoted, most=MAX_NAMES)}"
-        elif service.name == name and service.main.working:
-            where = f"is now running on {format_list(service.main.working, most=MAX_NAMES)}"
+        if service.name == name and service.main.serving:
+            verb = "promoted" if service.main.needs_promotion else "running"
+            where = f"is now {verb} on {format_list(service.main.serving, most=MAX_NAMES)}"
     if not periods:
         return f"{name} {where}."
     return f"{name} was down {periods}, and {where}."

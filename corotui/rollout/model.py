@@ -18,13 +18,13 @@ from corotui.ring.health import ring_document
 from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.deviations import Deviation
-from corotui.rollout.downtime import ServiceDowntime
 from corotui.rollout.expectation import Difference, Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import describe_quorum, describe_rollback, impact_lines
 from corotui.rollout.link_detour import LinkDetour, format_links
 from corotui.rollout.members import NO_MEMBER_CHANGES, MemberChanges
 from corotui.rollout.new_nodes import NO_ADDITIONS, Additions, ManualStep
+from corotui.rollout.outages import MeasuredOutage
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.proxmox.steps import ProxmoxSteps
 from corotui.rollout.requests import (
@@ -561,7 +561,7 @@ class Outcome:
     """The nodes in `problems` on which corosync is running and only the start of Pacemaker failed."""
     deviations: tuple[Deviation, ...] = ()
     """What happened in the cluster during the change, although the plan did not announce it."""
-    down_services: tuple[ServiceDowntime, ...] = ()
+    outages: tuple[MeasuredOutage, ...] = ()
     ran_all_steps: bool = False
     """True if the change itself is complete, although it has failed because of `differences` or `deviations`."""
     client_outage: float | None = None
@@ -598,6 +598,9 @@ class Outcome:
             "differences": encode(self.differences),
             "prevented_actions": encode(self.prevented_actions),
             "deviations": encode(self.deviations),
-            "down_services": [{"name": outage.name, "since": outage.since} for outage in self.down_services],
+            "down_services": [
+                {"name": outage.service, "since": outage.known_since} for outage in self.outages if outage.until is None
+            ],
+            "outages": encode(self.outages),
             "ring": ring_document(self.ring) if self.ring else None,
         }

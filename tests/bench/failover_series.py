@@ -3,10 +3,12 @@
     python -m tests.bench.failover_series cases [--nodes 2] [--release bookworm]
     python -m tests.bench.failover_series killed [--only CASE]
     python -m tests.bench.failover_series devices [--only FAULT]
+    python -m tests.bench.failover_series times [--only CASE]
 
 `cases` runs all cases, and compares the probe's outages with those of an independent client. `killed` kills
 corotui during each case, waits for the fault to end, and runs `recover`. `devices` runs the case `fence` with a faulty
-BMC. Two nodes get a quorum device.
+BMC. `times` runs ten tests on the primary, and prints by how much each reported time is later than Pacemaker's log.
+Two nodes get a quorum device.
 
 Needs root, and starts its own practice cluster unless --name is given. Prints one JSON document.
 """
@@ -15,6 +17,8 @@ from __future__ import annotations
 
 import argparse
 import json
+import os
+import re
 import signal
 import socket
 import subprocess
@@ -23,7 +27,8 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
-from itertools import pairwise
+from datetime import UTC, datetime
+from itertools import cycle, islice, pairwise
 from pathlib import Path
 
 from corotui import practice
@@ -43,10 +48,13 @@ from tests.support.nodes.failover import (
     final_refusals,
     leftovers,
 )
-from tests.support.nodes.postgresql import Database, wait_until
+from tests.support.nodes.postgresql import Database, output_of, wait_until
 from tests.support.nodes.reboots import Event, run_until
 
 NAME = "failover-series"
+_TIMED_RUNS = 10
+_TIMED_CASES = ("kill-corosync", "switchover", "fence", "isolate")
+_READ_LOG = "grep -aE 'pacemaker-(controld|fenced)|@join=member' /var/log/pacemaker/pacemaker.log | tail -n 3000"
 _CLIENT_PAUSE = 0.05
 _CLIENT_LIMIT = 0.5
 _INSERT = "INSERT INTO writes VALUES (-1 - (random() * 1e9)::int)"
@@ -110,6 +118,59 @@ def all_cases(database: Database, only: str) -> Iterator[dict[str, object]]:
         "leftovers": leftovers(database.practice),
         "lost_writes": len(database.lost_writes()),
     }
+
+
+def _log_since(cluster: practice.PracticeCluster, since: float) -> list[tuple[float, str, str]]:
+    """Return the time, node and text of each line. Practice nodes have this machine's clock, and log in UTC."""
+    lines = []
+    for node in cluster.nodes:
+        for line in output_of(cluster, node.name, _READ_LOG).splitlines():
+            with suppress(ValueError):
+                at = datetime.strptime(f"{datetime.now(UTC).year} {line[:19]} Z", "%Y %b %d %H:%M:%S.%f %z")
+                lines.append((at.timestamp(), node.name, line))
+    return sorted(line for line in lines if line[0] >= since)
+
+
+def _logged_times(cluster: practice.PracticeCluster, case: Event) -> dict[str, float]:
+    """Return the Unix time of each event of a case in Pacemaker's log."""
+    (target,) = case["predicted"]["nodes"]
+    number = [node.name for node in cluster.nodes].index(target) + 1
+    lines = _log_since(cluster, case["began"] - 5)
+
+    def find(pattern: str, *, on_target: bool = False) -> list[float]:
+        return [at for at, node, text in lines if (node == target) == on_target and re.search(pattern, text)]
+
+    found = {
+        "detection": find(f"Node {target} state is now lost")[:1],
+        "fencing": find(f"Operation 'reboot' targeting {target} .*: OK")[:1],
+        "recovery": find("Result of (promote operation for pgsqld|start operation for pg-vip) .*: (ok|OK)")[-1:],
+        "rejoin": find(rf"node_state\[@id='{number}'\]:.*@join=member")[-1:],
+        "outage": find("Requesting local execution of (demote|stop) operation for pg", on_target=True)[:1],
+    }
+    return {event: moments[0] for event, moments in found.items() if moments}
+
+
+def times(database: Database, only: str) -> Iterator[dict[str, object]]:
+    """An error of None means that the log lacks a reported event."""
+    for name in islice(cycle([only] if only else _TIMED_CASES), _TIMED_RUNS):
+        database.restore()
+        result = failover_test(
+            database.practice, "--case", name, "--node", database.primary(), "--check-timeout", "90s"
+        )
+        (case,) = cases_of(result)
+        reported = {event: case["began"] + seconds for event, seconds in case["seconds"].items() if seconds is not None}
+        if name == FailoverCase.SWITCHOVER:
+            reported["outage"] = result.last["outages"][0]["since"]
+        logged = _logged_times(database.practice, case)
+        yield {
+            "case": name,
+            "verdict": case["verdict"],
+            "problems": case["problems"],
+            "outages": len(result.last["outages"]),
+            "seconds": case["seconds"],
+            "errors": {key: round(at - logged[key], 1) if key in logged else None for key, at in reported.items()},
+            "load": round(os.getloadavg()[0], 1),
+        }
 
 
 def _is_observing(event: Event) -> bool:
@@ -181,7 +242,7 @@ def devices(database: Database, only: str) -> Iterator[dict[str, object]]:
         }
 
 
-SERIES = {"cases": all_cases, "killed": killed, "devices": devices}
+SERIES = {"cases": all_cases, "killed": killed, "devices": devices, "times": times}
 
 
 def form(nodes: int, release: str) -> practice.PracticeCluster:

@@ -13,8 +13,10 @@ from corotui.failover.record import FailoverRecord
 from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
 from corotui.failover.watch import CaseWatch
+from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.system import BootState
+from corotui.rollout.outages import ServiceObserver
 from tests.support.rollout.reboot_runs import EXPECTED, cycle_context
 
 
@@ -27,7 +29,7 @@ async def test_falsely_fenced_node_is_rebooted_although_no_service_moves(
     case = CasePlan(CaseChoice(FailoverCase.FENCE, "node1"), ("node1",), "node1", lifetime=100)
     record = FailoverRecord("db", "", 0, tuple(map(NodeCycle, EXPECTED.nodes)), EXPECTED, (case,))
     test = FailoverRun(record, cycle_context(), Mock())
-    watch = CaseWatch(case, dict.fromkeys(EXPECTED.nodes, "old"), None, 0)
+    watch = CaseWatch(case, dict.fromkeys(EXPECTED.nodes, "old"), None, 0, ServiceObserver(Assumptions(), (), 0))
     watch.see_fencing(5)
     watch.see_boot("node1", BootState(boot_id, system="running"), 20)
     run = CaseRun(test, FailoverPlan(FailoverRequest(), (case,)), None)

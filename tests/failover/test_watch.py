@@ -9,11 +9,15 @@ import pytest
 from corotui.failover.model import CaseChoice, CasePlan, CaseProblemKind, CaseTimes, FailoverCase
 from corotui.failover.watch import CaseWatch
 from corotui.pacemaker.cib_history import RecordedOperation
+from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import Failure, Pacemaker, PacemakerNode, PacemakerStatus
+from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.cycle.model import ServiceMove
 from corotui.rollout.cycle.system import BootState
 from corotui.rollout.deviations import Deviation, DeviationKind
+from corotui.rollout.outages import Circumstances, ServiceObserver
+from corotui.rollout.sample import Sample
 from tests.support.changing_rings import healthy_ring, linked, ring
 
 NAMES = ("node1", "node2", "node3")
@@ -32,12 +36,33 @@ def state(at: float, db: str = "node1", web: str = "node3", *, failures=(), **fi
     )
 
 
+class SupervisedWatch(CaseWatch):
+    """Passes each state to the observer twice, as the supervisor does to confirm it. A new place has a start record."""
+
+    def __init__(self, plan: CasePlan, boots: dict[str, str], before: Pacemaker) -> None:
+        assumed = Assumptions(pacemaker=before, interrupted=frozenset({"db"}))
+        super().__init__(plan, boots, before, 0.0, ServiceObserver(assumed, (), -1))
+
+    def see_state(self, state: Pacemaker) -> None:
+        status = ""
+        for node in NAMES:
+            status += f'<node_state uname="{node}">'
+            for item in state.resources:
+                record = f'<lrm_rsc_op operation="{"start" if node in item.nodes else "stop"}" last-rc-change="9999"/>'
+                status += f'<lrm_resource id="{item.name}">{record}</lrm_resource>'
+            status += "</node_state>"
+        sample = Sample(state, CibCopy(f"<cib><status>{status}</status></cib>".encode()))
+        for _ in range(2):
+            self._observer.update(sample, Circumstances())
+        super().see_state(state)
+
+
 def watching(case: FailoverCase, before: Pacemaker | None = None) -> CaseWatch:
     if case.is_harmless:
         plan = CasePlan(CaseChoice(case, link=1), NAMES, lifetime=100, detection=8)
     else:
         plan = CasePlan(CaseChoice(case), ("node1",), "node1", lifetime=100, detection=8, moves=(MOVE,))
-    return CaseWatch(plan, dict.fromkeys(NAMES, "old"), before or state(-1), 0.0)
+    return SupervisedWatch(plan, dict.fromkeys(NAMES, "old"), before or state(-1))
 
 
 def respond(watch: CaseWatch, at: float, *nodes: str) -> None:
@@ -72,6 +97,13 @@ def test_fencing_with_a_new_boot_id_passes_and_has_its_times() -> None:
     assert final_kinds(watch, 34) == []
     assert watch.times == CaseTimes(8, 13, 15, 34)
     assert (watch.moves, watch.has_predicted_places) == ((MOVE,), True)
+
+
+@pytest.mark.parametrize(("place", "recovery"), [("node3", 40), ("node1", 15)])
+def test_recovery_ends_with_the_last_outage_other_than_the_move_back(place: str, recovery: int) -> None:
+    watch = fenced_and_recovered()
+    watch.see_state(state(40, place))
+    assert (watch.times.recovery, [outage.since for outage in watch.outages]) == (recovery, [0, 15])
 
 
 def test_recovery_on_another_node_is_not_as_predicted() -> None:
@@ -204,7 +236,7 @@ def test_restart_between_two_queries_fails_a_harmless_case(resource: str, kinds:
 def test_swapped_devices_are_named_although_both_nodes_switch_themselves_off(target_until: int, kinds: list) -> None:
     """If both nodes fall silent together, corotui may only have lost its network."""
     plan = CasePlan(CaseChoice(FailoverCase.FENCE), ("node1",), "node1", lifetime=100)
-    watch = CaseWatch(plan, dict.fromkeys(NAMES[:2], "old"), state(-1), 0.0)
+    watch = SupervisedWatch(plan, dict.fromkeys(NAMES[:2], "old"), state(-1))
     respond(watch, 2, "node2")
     respond(watch, target_until, "node1")
     watch.see_silence("node2")

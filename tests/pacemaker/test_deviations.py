@@ -9,7 +9,7 @@ import pytest
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.deviations import Deviation, DeviationKind, down_services, pacemaker_deviations, unrelated_actions
-from corotui.rollout.downtime import DowntimeTracker, ServiceDowntime
+from corotui.rollout.outages import Circumstances, ServiceObserver
 from corotui.rollout.sample import Sample
 from tests.support.cibs import (
     NODES,
@@ -160,10 +160,12 @@ async def test_outage_begins_with_its_first_sign_and_ends_with_the_recovery(tool
     down = await sample_of(tools, with_result(text, "db", "node1", "monitor", FAILED_PRIMARY))
     up = await sample_of(tools, text)
     failed_check = down.state.taken_at - 5
-    tracker = DowntimeTracker(assumed, (), began=failed_check - 1)
-    tracker.update(down, {}, lambda _: [failed_check])
-    assert (tracker.ongoing, tracker.needs_confirmation) == ((), True)
-    tracker.update(down, {}, lambda _: [failed_check])
-    assert (tracker.ongoing, tracker.unplanned) == ((ServiceDowntime("db", failed_check),), ["db"])
-    tracker.update(up, {}, lambda _: [])
-    assert (tracker.ongoing, tracker.outages) == ((), (ServiceDowntime("db", failed_check, up.state.taken_at),))
+    observer = ServiceObserver(assumed, (), began=failed_check - 1)
+    known = Circumstances(suspected_at=lambda _: [failed_check])
+    observer.update(replace(up, state=replace(up.state, taken_at=failed_check + 1)), known)
+    observer.update(down, known)
+    assert (observer.ongoing, observer.needs_confirmation) == ((), True)
+    observer.update(down, known)
+    assert ([outage.since for outage in observer.ongoing], observer.unplanned) == ([failed_check], ["db"])
+    observer.update(up, Circumstances())
+    assert [(outage.since, outage.until) for outage in observer.outages] == [(failed_check, up.state.taken_at)]

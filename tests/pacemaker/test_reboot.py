@@ -13,7 +13,6 @@ from corotui.ring.health import HealthKind, HealthProblem, pacemaker_problems
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.cycle.moves import move_warnings, refuse_unmanaged, simulate_cycles
 from corotui.rollout.cycle.scores import Probation, lasting_scores, unconfirmed_scores
-from corotui.rollout.outages import Availability, MeasuredOutage
 from corotui.rollout.reboot import refusals
 from tests.support.cibs import (
     PAF,
@@ -190,27 +189,6 @@ async def test_maintenance_mode_is_refused_without_an_override(tools: Tools) -> 
     found = await problems(tools, cib(primitive("web"), options={"maintenance-mode": "true"}))
     assert [(refusal.code, refusal.flag) for refusal in refusals.refuse_problems(found)] == [
         ("pacemaker-maintenance", "")
-    ]
-
-
-@newest_only
-async def test_switchover_between_two_queries_counts_as_an_outage_only_if_it_was_planned(tools: Tools) -> None:
-    switched = await tools.simulate(database(tools, 1001, 1000, 990), sets_standby=("node1",))
-    first = Availability().after(switched.before, ["db"])
-    outage = MeasuredOutage("db", switched.before.taken_at, switched.after.taken_at, ("node1",), ("node2",))
-    assert first.after(switched.after, ["db"]).outages == (outage,)
-    assert first.after(switched.after, []).outages == ()
-
-
-@newest_only
-async def test_outage_lasts_from_the_last_working_state_until_the_next(tools: Tools) -> None:
-    text = tools.started(cib(primitive("web"), ban("web", "node2", "node3")))
-    stopped = await tools.simulate(text, sets_standby=("node1",))
-    down = Availability().after(stopped.before, []).after(stopped.after, [])
-    assert [(outage.since, outage.until) for outage in down.outages] == [(stopped.before.taken_at, None)]
-    back = (await tools.simulate(text)).before
-    assert [(outage.since, outage.until) for outage in down.after(back, []).outages] == [
-        (stopped.before.taken_at, back.taken_at)
     ]
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from corotui.rollout.downtime import DowntimeTracker
+from corotui.rollout.outages import ServiceObserver
 from tests.support.simulation.scenarios import run_safely
 
 pytestmark = pytest.mark.nodes
@@ -31,11 +31,16 @@ def test_result_of_a_recovered_move_follows_from_the_place_of_the_service(distur
     assert run.workstation.invocations[-1].outcome["result"] == result
 
 
-@pytest.mark.parametrize(("is_seen", "kinds"), [(True, []), (False, ["interrupted"])])
+@pytest.mark.parametrize("is_seen", [True, False])
 def test_outage_that_the_polls_miss_is_reported_from_the_history(
-    monkeypatch: pytest.MonkeyPatch, is_seen: bool, kinds: list[str]
+    monkeypatch: pytest.MonkeyPatch, is_seen: bool
 ) -> None:
-    if not is_seen:
-        monkeypatch.setattr(DowntimeTracker, "update", lambda *_: None)
+    update = ServiceObserver.update
+
+    def update_if_working(observer, sample, known) -> None:
+        if is_seen or all(service.is_working for service in sample.state.services):
+            update(observer, sample, known)
+
+    monkeypatch.setattr(ServiceObserver, "update", update_if_working)
     outcome = run_safely("promotable/move/node-crashes:node2@fetch-cib#4").workstation.invocations[0].outcome
-    assert [difference["kind"] for difference in outcome["differences"]] == kinds
+    assert ([outage["service"] for outage in outcome["outages"]], outcome["differences"]) == (["db"], [])

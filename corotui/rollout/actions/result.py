@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 from corotui.cluster.commands import command
 from corotui.errors import NOTHING_CHANGED, CorotuiError
-from corotui.pacemaker.cib_history import RecordedOperation
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.moves import MOVE_LIFETIME
 from corotui.pacemaker.placement import constraint_subject, describe_place, hosts_of
@@ -26,10 +25,10 @@ from corotui.rollout.actions.requests import (
 )
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import Deviation
-from corotui.rollout.downtime import ServiceDowntime
 from corotui.rollout.expectation import Difference, DifferenceKind
 from corotui.rollout.impact import ServiceEffect
 from corotui.rollout.model import Outcome
+from corotui.rollout.outages import MeasuredOutage
 from corotui.rollout.status import RolloutStatus
 
 _MAX_SENTENCES = 6
@@ -49,7 +48,7 @@ class ActionResult:
     deviations: tuple[Deviation, ...] = ()
     is_disturbed: bool = False
     """True after a deviation in the cluster itself, as opposed to a lost SSH connection."""
-    outages: tuple[ServiceDowntime, ...] = ()
+    outages: tuple[MeasuredOutage, ...] = ()
     state: Pacemaker | None = None
     """The final state, or None if it is unknown."""
     setback: str = ""
@@ -93,22 +92,6 @@ def repeated_failures(scenario: Scenario, cib: CibCopy) -> tuple[Difference, ...
         if is_selected and not is_harmless:
             differences.append(Difference(DifferenceKind.FAILED, failure.resource, (failure.node,)))
     return tuple(differences)
-
-
-def missed_interruptions(
-    state: Pacemaker, operations: Collection[RecordedOperation], outages: Collection[ServiceDowntime]
-) -> Iterator[Difference]:
-    """Yield the services that these new operations have brought back, although no poll has seen them down.
-
-    The CIB is not updated between the death of a node and the next membership, so polls can miss a whole outage.
-    """
-    reported = {outage.name for outage in outages}
-    done = {(operation.resource, operation.node, operation.task) for operation in operations}
-    for service in state.services:
-        main = service.main
-        nodes, task = (main.promoted, "promote") if main.needs_promotion else (main.working, "start")
-        if service.name not in reported and nodes and all((main.name, node, task) in done for node in nodes):
-            yield Difference(DifferenceKind.INTERRUPTED, main.name, nodes)
 
 
 def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:
@@ -160,7 +143,7 @@ def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:
         revert=revert,
         differences=result.differences,
         deviations=result.deviations,
-        down_services=tuple(outage for outage in result.outages if outage.until is None),
+        outages=result.outages,
     )
 
 
@@ -201,7 +184,7 @@ def _describe_places(plan: ActionPlan, result: ActionResult) -> Iterator[str]:
     unaffected = (ServiceEffect.KEEPS_RUNNING, ServiceEffect.ALREADY_DOWN)
     names = {impact.service for impact in plan.impact.services if impact.effect not in unaffected}
     names |= {service.name for service in state.services if constraint_subject(service) == plan.moved_resource}
-    names -= {outage.name for outage in result.outages}
+    names -= {outage.service for outage in result.outages}
     services = [service for service in state.services if service.name in names and service.is_working]
     for service in services[:_MAX_SENTENCES]:
         yield f"{describe_place(service, state)}."

@@ -26,7 +26,6 @@ from corotui.rollout.actions.result import (
     ActionResult,
     describe_result,
     is_in_effect,
-    missed_interruptions,
     repeated_failures,
 )
 from corotui.rollout.actions.target import MoveTarget
@@ -110,12 +109,11 @@ class ActionRun:
                 await self._confirm_nodes()
             with suppress(HaltedError):
                 await self._wait("the state of the services", _QUERY_LIMIT, self._verify())
-        went_well = self._result.is_as_planned and not supervisor.is_disturbed
         result = replace(
             self._result,
             deviations=tuple(supervisor.deviations),
             is_disturbed=supervisor.is_disturbed,
-            outages=supervisor.downtime.ongoing if went_well else supervisor.downtime.outages,
+            outages=supervisor.downtime.outages,
             state=None if supervisor.is_blind or supervisor.last is None else supervisor.last.state,
             timed_out=supervisor.waits.timed_out,
             abandoned=supervisor.waits.abandoned,
@@ -385,11 +383,6 @@ class ActionRun:
         if not self._result.has_changed or supervisor.waits.abandoned or not self._before.node_time:
             return
         after = await read_first_history(supervisor.shells, self._nodes)
-        if self._release_now.is_set() and final is not None:
-            operations = after.operations - self._before.operations
-            self._result.differences += tuple(
-                missed_interruptions(final.state, operations, supervisor.downtime.outages)
-            )
         if supervisor.is_disturbed:
             fenced = set(map(supervisor.assumed.own_name, newly_fenced(self._before, after)))
             unplanned = sorted(fenced - supervisor.assumed.resets)

@@ -241,7 +241,7 @@ def _only_starts_unknown_services(run: RolloutRun, actions: Sequence[Action]) ->
         return False  # the resources may still run there
     services = run.plan.impact.services
     was_unknown = not services or any(service.effect is ServiceEffect.UNKNOWN for service in services)
-    down = {outage.name for outage in supervisor.downtime.ongoing}
+    down = {outage.service for outage in supervisor.downtime.ongoing}
     if down and not run.plan.impact.is_simulated:
         was_unknown = True  # the plan could not tell how Pacemaker would recover them
     harmless = (ActionKind.START, ActionKind.PROMOTE)

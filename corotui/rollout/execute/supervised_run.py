@@ -212,7 +212,7 @@ def _reported(run: RolloutRun, outcome: Outcome, hold: Hold | None) -> Outcome:
         next_step=next_step,
         prevented_actions=() if hold is None else hold.actions,
         deviations=tuple(supervisor.deviations),
-        down_services=supervisor.downtime.ongoing,
+        outages=supervisor.downtime.outages,
     )
 
 

@@ -19,12 +19,12 @@ from corotui.ring.model import Ring
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import Deviation, DeviationKind, pacemaker_deviations, ring_deviations, with_fail_counts
-from corotui.rollout.downtime import DowntimeTracker, ServiceDowntime
 from corotui.rollout.execute.actions import ActionWatch
 from corotui.rollout.execute.instance_checks import InstanceChecks, watched_instances
 from corotui.rollout.execute.waits import Waits, cancel
 from corotui.rollout.execute.witnesses import Witnesses
 from corotui.rollout.model import Plan
+from corotui.rollout.outages import Circumstances, MeasuredOutage, ServiceObserver
 from corotui.rollout.sample import Sample
 from corotui.ssh.abandonable import AbandonableShell
 from corotui.ssh.fanout import Shells, StopRequest, attempts, gather_or_raise
@@ -53,6 +53,8 @@ class Supervised:
     """The sentence that follows the report of the first deviation."""
     on_sample: Callable[[Sample], None] | None = None
     """Is called with each state of the resources that can be compared."""
+    observer: ServiceObserver | None = None
+    """Continues the observation of an earlier part of the change."""
 
     @classmethod
     def of(cls, plan: Plan) -> Supervised:
@@ -79,7 +81,7 @@ class Supervisor:
         self.deviations: list[Deviation] = []
         self.away: set[str] = set()
         """The nodes that the change has taken down, and that have not rejoined."""
-        self.downtime = DowntimeTracker(assumed, plan.down_services, time.time())
+        self.downtime = plan.observer or ServiceObserver(assumed, plan.down_services, time.time())
         self.last: Sample | None = None
         """The last state of the resources that a member reported."""
         self.is_blind = False
@@ -97,7 +99,7 @@ class Supervisor:
         self._phase = 0  # counts the changes of what is expected; a query that overlaps one is discarded
         self._ring_suspects: set[Deviation] = set()
         self._suspects: set[Deviation] = set()
-        self._reported: set[ServiceDowntime] = set()
+        self._reported: set[MeasuredOutage] = set()
         self._checked = (-1, 0.0)  # the phase and the end of the last complete check
         self._first_trouble: dict[str, float] = {}  # by node, in Unix seconds
         self._alive: set[str] = set()  # the lost nodes that have responded over SSH since
@@ -363,13 +365,13 @@ class Supervisor:
             self.assumed = with_fail_counts(self.assumed, sample)
         self.last = sample
         self.is_blind = False
-        if self._on_sample is not None:
-            self._on_sample(sample)
         detached = self.detached_nodes(sample)
         failed = self.nodes_with(DeviationKind.NODE_LOST) - detached
         lost = {name: self._first_trouble[name] for name in failed}
-        self.downtime.update(sample, lost, self._checks.suspected_at, detached, self.away)
         found = pacemaker_deviations(self.assumed, sample, self.away, self._maintenance)
+        self.downtime.update(sample, Circumstances(self.away, detached, lost, self._checks.suspected_at, found))
+        if self._on_sample is not None:
+            self._on_sample(sample)
         self.record(found & self._suspects)
         self._suspects = found.difference(self.deviations)
 

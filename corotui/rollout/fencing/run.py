@@ -96,9 +96,7 @@ class FencingRun:
             outcome = replace(outcome, status=RolloutStatus.FAILED, next_step="Run `corotui doctor`.")
             self.ends_as = RunState.FAILED
         deviations = tuple(supervisor.deviations)
-        return replace(
-            outcome, what=" ".join(sentences), deviations=deviations, down_services=supervisor.downtime.ongoing
-        )
+        return replace(outcome, what=" ".join(sentences), deviations=deviations, outages=supervisor.downtime.outages)
 
     @property
     def _nodes(self) -> list[str]:

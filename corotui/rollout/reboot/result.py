@@ -2,24 +2,21 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from corotui.cluster.commands import command
-from corotui.cluster.phrasing import MAX_NAMES, format_clock, format_list
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.errors import NOTHING_CHANGED, CorotuiError
 from corotui.pacemaker.placement import describe_place
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.health import HealthProblem, describe_problems
 from corotui.ring.model import Ring
 from corotui.rollout.cycle.run import DeviatedError
-from corotui.rollout.deviation_text import describe_deviations
+from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import Deviation, DeviationKind
-from corotui.rollout.downtime import ServiceDowntime
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.model import Outcome
-from corotui.rollout.outages import MeasuredOutage
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod
 from corotui.rollout.reboot.job import HOLD_FILE, log_path
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord
@@ -53,16 +50,16 @@ def describe_end(end: RebootEnd) -> Outcome:
     if end.state is None and not end.errors:
         unknown = [outage.service for outage in outages if outage.until is None]
         outages = tuple(outage for outage in outages if outage.until is not None)
-    down = tuple(ServiceDowntime(outage.service, outage.since) for outage in outages if outage.until is None)
-    outcome = Outcome(RolloutStatus.DONE, "", deviations=end.deviations, down_services=down)
+    down = [outage.service for outage in outages if outage.until is None]
+    outcome = Outcome(RolloutStatus.DONE, "", deviations=end.deviations, outages=outages)
     if not end.errors:
-        sentences = [*_describe_progress(record), *_describe_outages(outages)]
+        sentences = [*_describe_progress(record), *describe_downtime(outages)]
         if unknown:
             sentences.append(f"It is unknown whether the outage of {format_list(unknown, most=MAX_NAMES)} has ended.")
         if any(cycle.guests for cycle in record.cycles):
             sentences.append("Outages of guests are not measured.")
         if end.is_undo and down:
-            outages_left = (Deviation(DeviationKind.SERVICE_DOWN, outage.name) for outage in down)
+            outages_left = (Deviation(DeviationKind.SERVICE_DOWN, name) for name in down)
             deviations = tuple(dict.fromkeys((*end.deviations, *outages_left)))
             outcome = replace(outcome, deviations=deviations, next_step="Run `corotui doctor` to find the cause.")
         if end.is_undo:
@@ -77,7 +74,7 @@ def describe_end(end: RebootEnd) -> Outcome:
     if not record.has_begun:
         what = " ".join((*sentences, NOTHING_CHANGED))
         return replace(outcome, status=status, what=what, next_step="Remove the cause, then run the command again.")
-    sentences += [*_describe_cluster(end), *_describe_outages(outages), *_describe_progress(record)]
+    sentences += [*_describe_cluster(end), *describe_downtime(outages), *_describe_progress(record)]
     outcome = replace(outcome, status=status, what=" ".join(sentences), next_step=_next_step(end, is_interrupted))
     current = record.current
     if current is None or not current.exit_code:
@@ -170,24 +167,6 @@ def _describe_places(state: Pacemaker) -> Iterator[str]:
         return
     for service in services:
         yield f"{describe_place(service, state)}."
-
-
-def _describe_outages(outages: Sequence[MeasuredOutage]) -> list[str]:
-    """Return one sentence for each service that is down, and then for those that were interrupted."""
-    sentences = []
-    seconds: dict[str, list[float]] = {}
-    for outage in outages:
-        if outage.until is None:
-            sentences.append(f"{outage.service} has been down since about {format_clock(outage.since)}.")
-        else:
-            seconds.setdefault(outage.service, []).append(outage.until - outage.since)
-    for name, lengths in list(seconds.items())[:_MAX_SENTENCES]:
-        times = "once" if len(lengths) == 1 else f"{len(lengths)} times"
-        total = "" if len(lengths) == 1 else " in total"
-        sentences.append(f"{name} was interrupted {times}, for at most {math.ceil(sum(lengths))} s{total}.")
-    if len(seconds) > _MAX_SENTENCES:
-        sentences.append(f"In total, {len(seconds)} services were interrupted.")
-    return sentences
 
 
 def _describe_progress(record: RebootRecord) -> Iterator[str]:

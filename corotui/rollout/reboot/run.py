@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
+from corotui.directory.files import LocalWriteError
 from corotui.rollout.cycle.run import CycleContext, CycleRun
 from corotui.rollout.execute.supervision import Supervised
+from corotui.rollout.outages import Circumstances, ServiceObserver
 from corotui.rollout.probe import Prober
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, StepTime
@@ -19,7 +22,10 @@ class RebootRun(CycleRun):
 
     def __init__(self, plan: RebootPlan, record: RebootRecord, context: CycleContext) -> None:
         assert plan.expected_ring is not None
-        watched = Supervised(plan.assumed, plan.expected_ring, (), reaction="", on_sample=self.measure)
+        observer = ServiceObserver(plan.assumed, (), time.time(), record.availability)
+        watched = Supervised(
+            plan.assumed, plan.expected_ring, (), reaction="", on_sample=self._keep_outages, observer=observer
+        )
         request = record.request
         super().__init__(context, watched, boot_timeout=request.boot_timeout, check_timeout=request.check_timeout)
         self.record = record
@@ -45,9 +51,16 @@ class RebootRun(CycleRun):
         return progress
 
     def measure(self, sample: Sample) -> None:
-        """Add a state of the services to the measured outages."""
-        record = self.record
-        self.record = replace(record, availability=record.availability.after(sample.state, record.moving))
+        """Observe a sample that the supervisor cannot query, because the cluster's only node is being emptied."""
+        self.supervisor.downtime.update(sample, Circumstances(self.supervisor.away))
+        self._keep_outages(sample)
+
+    def _keep_outages(self, _: Sample) -> None:
+        earlier = self.record.availability.outages
+        self.record = replace(self.record, availability=self.supervisor.downtime.availability)
+        if self.record.availability.outages != earlier:
+            with suppress(LocalWriteError):  # the next step reports that
+                self.save()
 
     def _on_step_done(self, step: str, node: str, began: float) -> None:
         self.update(node, times=(*self.record.progress_of(node).times, StepTime(step, began, time.time())))

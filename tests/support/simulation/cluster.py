@@ -42,6 +42,7 @@ class SimulatedCluster:
         self.falsely_fenced: dict[str, int] = {}
         self.down_since: dict[str, float] = {}
         self.up_since: dict[str, float] = {}
+        self.ended_outages: list[tuple[str, float, float]] = []
         self.harms: list[tuple[float, Harm]] = []
         self.disturbed_at: list[float] = []
         self.trace: list[tuple[float, str]] = []
@@ -56,7 +57,7 @@ class SimulatedCluster:
         return pickle.dumps(self)
 
     def __getstate__(self) -> dict:
-        return vars(self) | {"trace": [], "harms": [], "operations": []}
+        return vars(self) | {"trace": [], "harms": [], "operations": [], "ended_outages": []}
 
     def log(self, text: str) -> None:
         self.trace.append((self.clock.now, text))
@@ -75,7 +76,7 @@ class SimulatedCluster:
         for service in self.services:
             hosts = self.hosts(service)
             if hosts and service in self.down_since:
-                del self.down_since[service]
+                self.ended_outages.append((service, self.down_since.pop(service), self.clock.now))
                 self.up_since[service] = self.clock.now
                 self.log(f"{service} is UP on {hosts[0]}")
             elif not hosts and service not in self.down_since:

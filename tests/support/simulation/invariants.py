@@ -16,6 +16,7 @@ from corotui.cli import exit_codes
 from corotui.rollout.impact import ServiceEffect
 from tests.support.simulation.agents import AgentFault
 from tests.support.simulation.changes import Change
+from tests.support.simulation.clock import EPOCH
 from tests.support.simulation.cluster import INTERRUPTION, QUORUM_LOSS, RESET, Harm, SimulatedCluster
 from tests.support.simulation.disturbances import COLLEAGUES_CONSTRAINT
 from tests.support.simulation.leftovers import Leftover, remove_settings
@@ -25,6 +26,7 @@ BLIND_SECONDS = 12.0
 """How long a disturbance can stay invisible to any tool: the monitor interval, or corosync's timeouts."""
 HOLD_SECONDS = 75.0
 """How long a setting may keep a service down while corotui reacts."""
+_TOLERANCE = 2.0
 _IDLE_SECONDS = 120.0
 _FUTURE_SECONDS = 60.0
 _HARMLESS = (ServiceEffect.KEEPS_RUNNING, ServiceEffect.STARTS, ServiceEffect.ALREADY_DOWN)
@@ -164,6 +166,8 @@ def untrue_results(cluster: SimulatedCluster, invocation: Invocation, change: Ch
     if claims_no_change and invocation.interventions:
         yield Violation("untrue refusal", f"it ran `{invocation.interventions[0].text}`")
     yield from _false_fencings(cluster, invocation)
+    yield from _untrue_outages(cluster, invocation)
+    yield from _missing_outages(cluster, invocation)
     if ended_blind(cluster, invocation):
         return
     is_overruled = change.is_volatile and invocation.words[0] == "recover" and bool(cluster.disturbed_at)
@@ -201,3 +205,43 @@ def _untrue_services(cluster: SimulatedCluster, invocation: Invocation) -> Itera
         is_managed = any(cluster.pacemaker.has_joined(cluster.nodes[name]) for name in cluster.hosts(service))
         if is_long_up and is_managed and service in reported and "unknown" not in invocation.last_message:
             yield Violation("invented outage", f"{service} is up")
+
+
+def _true_outages(cluster: SimulatedCluster) -> list[tuple[str, float, float]]:
+    return [*cluster.ended_outages, *((service, since, math.inf) for service, since in cluster.down_since.items())]
+
+
+def _period(outage: dict) -> tuple[float, float]:
+    return outage["since"] - EPOCH, (outage["until"] or math.inf) - EPOCH
+
+
+def _overlaps(outage: dict, service: str, since: float, until: float) -> bool:
+    began, ended = _period(outage)
+    return outage["service"] == service and began <= until and since <= ended
+
+
+def _untrue_outages(cluster: SimulatedCluster, invocation: Invocation) -> Iterator[Violation]:
+    """Each reported outage is real. In an undisturbed cluster, its times and its cause are true too."""
+    for outage in invocation.outcome.get("outages", ()):
+        since, until = _period(outage)
+        text = f"{outage['service']} from {since:.1f} to {until:.1f} s ({outage['cause']})"
+        real = [item for item in _true_outages(cluster) if _overlaps(outage, *item)]
+        if not real:
+            yield Violation("invented outage", text)
+        elif not cluster.disturbed_at and outage["until"] and outage["cause"] != "earlier":
+            excesses = (real[0][1] - since, until - real[-1][2])
+            if min(excesses) < -_TOLERANCE or (max(excesses) > _TOLERANCE and not outage["is_upper_bound"]):
+                yield Violation("mistimed outage", text)
+            if outage["cause"] not in ("change", "unknown"):
+                yield Violation("misattributed outage", text)
+
+
+def _missing_outages(cluster: SimulatedCluster, invocation: Invocation) -> Iterator[Violation]:
+    """Each outage that began after the command's first intervention is reported."""
+    if not invocation.interventions or "outages" not in invocation.outcome:
+        return
+    for service, since, until in _true_outages(cluster):
+        is_visible = min(since + BLIND_SECONDS, until + _TOLERANCE) <= invocation.last_request_at
+        is_reported = any(_overlaps(outage, service, since, until) for outage in invocation.outcome["outages"])
+        if since >= invocation.interventions[0].at and is_visible and not is_reported:
+            yield Violation("missing outage", f"{service} from {since:.1f} to {until:.1f} s")
