@@ -23,6 +23,7 @@ from corotui.failover.model import (
 )
 from corotui.failover.observer import (
     follow_boot,
+    follow_errors,
     follow_power,
     follow_rejoin,
     follow_ring,
@@ -121,7 +122,7 @@ class CaseRun:
             async with restoration.run.supervisor.watching(), in_background(follow_rejoin(restoration.run, watch)):
                 await self._restore(watch, restoration)
                 test.update(is_open=False)
-                late += await self._verify(restoration)
+                late += await self._verify(watch, restoration)
             is_complete = self._is_observed
         except (HaltedError, LocalWriteError):
             raise
@@ -239,19 +240,22 @@ class CaseRun:
         find_old_boot = partial(ReturningNode(run, cycle).find_old_boot, watch.boots_of(target).before)
         await run.until(f"{target} to reboot", run.boot_timeout, find_old_boot)
 
-    async def _verify(self, restoration: Restoration) -> list[CaseProblem]:
+    async def _verify(self, watch: CaseWatch, restoration: Restoration) -> list[CaseProblem]:
         run = restoration.run
         kind = CaseProblemKind.NOT_HEALTHY
+        errors: list[str] = []
         try:
             async with run.step(CaseStep.VERIFY, "") as step:
-                await restoration.wait_until_healthy()
+                async with in_background(follow_errors(run, watch, errors)):
+                    await restoration.wait_until_healthy()
                 kind = CaseProblemKind.CLIENT_OUTAGE
                 await run.until("the probe to succeed", CLIENT_LIMIT, partial(self._find_client_obstacle, time.time()))
                 step.detail = "the cluster is healthy"
         except (HaltedError, LocalWriteError):
             raise
         except WorkError as error:
-            return [CaseProblem(kind, f"{error.what}.")]
+            reasons = dict.fromkeys((*errors, *watch.exit_reasons))
+            return [CaseProblem(kind, " ".join((f"{error.what}.", *reasons)))]
         return []
 
     def _record(

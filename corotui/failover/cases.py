@@ -153,17 +153,23 @@ def predict_case(choice: CaseChoice, inputs: FailoverInputs, standby: NodeCycle 
     outcome = inputs.outcomes.get((Component.NODE, standby.node))
     if outcome is not None:
         plan = replace(plan, has_exact_nodes=all(item.caveat is not Caveat.ELECTION for item in outcome.services))
+        plan = replace(plan, waiting_writes=outcome.waiting_writes)
     if choice.case is FailoverCase.SWITCHOVER:
         return replace(plan, moves=standby.leaving, lifetime=_STANDBY_LIFETIME)
     fencing = _fencing_of(standby.node, inputs)
     if outcome is None or fencing is None or inputs.sample is None:
         return plan
     timeout = ceil(inputs.sample.cib.config.fencing_timeout)
-    # A request needs the detection too: Pacemaker learns the result only once corosync has dropped the node.
+    lifetime = fencing.latest + timeout * max(1, len(fencing.devices)) + _FENCING_MARGIN
+    if choice.case is FailoverCase.FENCE:
+        # Only the recovery needs the detection: Pacemaker learns the result once corosync has dropped the node.
+        fencing = replace(
+            fencing, earliest=max(0, fencing.earliest - detection), latest=max(0, fencing.latest - detection)
+        )
     return replace(
         plan,
         ports=BlockedPorts(all_ports, device) if choice.case is FailoverCase.ISOLATE else BlockedPorts(),
-        lifetime=fencing.latest + timeout * max(1, len(fencing.devices)) + _FENCING_MARGIN,
+        lifetime=lifetime,
         fencing_timeout=timeout,
         fencing=fencing,
         moves=tuple(_moves(outcome, inputs.sample.state)),

@@ -112,6 +112,8 @@ class CasePlan:
     """False if an agent chooses the new primary."""
     recovery: int | None = None
     """The estimated time from the fault until the services run again."""
+    waiting_writes: tuple[str, ...] = ()
+    """The services that keep their primary, but lose a synchronous standby."""
 
     @property
     def case(self) -> FailoverCase:

@@ -11,9 +11,13 @@ from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 
+from corotui.cluster.events import Note
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
 from corotui.failover.power import PowerWatch
 from corotui.failover.watch import CaseWatch
+from corotui.pacemaker.inspection import fetch_errors
+from corotui.pacemaker.resource_config import AgentAction
+from corotui.rollout.assumptions import Instance
 from corotui.rollout.cycle.returning import LOGIN_PAUSE
 from corotui.rollout.cycle.run import CycleRun
 from corotui.rollout.cycle.system import read_boot_state
@@ -23,6 +27,7 @@ _PAUSE = 0.3
 _BOOT_PAUSE = 0.7
 _BOOT_LIMIT = 5.0
 _RING_LIMIT = 5.0
+_ERROR_PAUSE = 30.0
 
 
 @asynccontextmanager
@@ -85,3 +90,35 @@ async def follow_rejoin(run: CycleRun, watch: CaseWatch) -> None:
     while watch.fenced_at is not None and watch.rejoined_at is None:
         await asyncio.sleep(_BOOT_PAUSE)
         await run.query_services()
+
+
+async def follow_errors(run: CycleRun, watch: CaseWatch, reported: list[str]) -> None:
+    """Report why instances do not become healthy, once for each, and add those sentences to `reported`."""
+    explained: set[Instance] = set()
+    while True:
+        await asyncio.sleep(_ERROR_PAUSE)
+        sentences = [*watch.exit_reasons, *await _find_standby_errors(run, explained)]
+        for sentence in sentences:
+            if sentence not in reported:
+                reported.append(sentence)
+                run.steps.report(Note(text=sentence, is_warning=True))
+
+
+async def _find_standby_errors(run: CycleRun, explained: set[Instance]) -> list[str]:
+    """A standby that cannot replicate has no failed operation, so only its log has the reason."""
+    sample = run.supervisor.last
+    if sample is None:
+        return []
+    config = sample.cib.config
+    assumed = run.supervisor.assumed
+    sentences = []
+    unfit = {(resource.name, node) for resource in sample.state.resources for node in resource.unfit_on}
+    for name, node in sorted(unfit - explained):
+        if node not in assumed.pacemaker_names.values():
+            continue  # a remote node or a container
+        recent = AgentAction(name, node, "monitor", at=int(time.time()), seconds=_ERROR_PAUSE / 2)
+        with suppress(CorotuiError):
+            if errors := await fetch_errors(run.shell(assumed.own_name(node)), recent, config.config(name)):
+                explained.add((name, node))
+                sentences.append(f'{name} on {node} logs "{errors[0]}".')
+    return sentences

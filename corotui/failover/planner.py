@@ -130,7 +130,8 @@ def _service_impacts(cases: Sequence[CasePlan], inputs: FailoverInputs) -> Itera
     for service in inputs.sample.state.services if inputs.sample else ():
         if service.is_working:
             effect = ServiceEffect.SWITCHES_OVER if service.name in moving else ServiceEffect.KEEPS_RUNNING
-            yield ServiceImpact(service.name, effect)
+            writes_wait = service.name not in moving and any(service.name in case.waiting_writes for case in cases)
+            yield ServiceImpact(service.name, effect, writes_wait=writes_wait)
 
 
 def _assumptions(case: CasePlan, inputs: FailoverInputs) -> Assumptions:

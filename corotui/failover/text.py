@@ -7,7 +7,9 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.phrasing import MAX_NAMES, format_count, format_list
 from corotui.failover.model import CasePlan, CaseResult, CaseVerdict, FailoverCase, FailoverRequest, SkippedCase
 from corotui.review.model import FencingMethod, PredictedFencing
+from corotui.review.text import describe_waiting_writes
 from corotui.rollout.cycle.model import ServiceMove
+from corotui.rollout.outages import OutageCause
 from corotui.rollout.probe import probe_sentences
 
 VERDICTS = {
@@ -53,7 +55,7 @@ def describe_fault_done(case: CasePlan) -> str:
 def describe_outcome(case: CasePlan, moves: Sequence[ServiceMove]) -> str:
     """Return the outcome that was observed without a surprise, as the detail of a step."""
     clauses = [f"{case.target} went down"] if case.case.resets_node else []
-    clauses += describe_places(moves, "was") or ["no service was interrupted"]
+    clauses += describe_places(moves, "was") or ["Pacemaker stopped no service"]
     return "; ".join(clauses)
 
 
@@ -62,7 +64,10 @@ def describe_prediction(case: CasePlan) -> list[str]:
     if case.case.is_harmless:
         return ["all nodes stay members, quorum is kept, and no service is interrupted"]
     clauses = [describe_fencing(case.fencing)] if case.fencing is not None else []
-    clauses += describe_places(case.moves, "will be") or ["no service is interrupted"]
+    effects = describe_places(case.moves, "will be")
+    if case.waiting_writes:
+        effects.append(describe_waiting_writes(case.waiting_writes))
+    clauses += effects or ["no service is interrupted"]
     if case.recovery is not None and case.moves:
         clauses.append(f"recovery takes about {case.recovery} s, plus the time that the fence device needs")
     if case.returning:
@@ -94,7 +99,8 @@ def describe_places(moves: Sequence[ServiceMove], verb: str) -> list[str]:
             outcome = f"restarted on {place}"
         else:
             outcome = f"promoted on {place}" if move.is_switchover else f"moved to {place}"
-        groups.setdefault(outcome, []).append(move.service)
+        if move.service not in groups.setdefault(outcome, []):
+            groups[outcome].append(move.service)
     clauses = []
     for outcome, names in groups.items():
         form = "were" if verb == "was" and len(names) > 1 else verb
@@ -135,10 +141,12 @@ def describe_observation(result: CaseResult) -> list[str]:
         verb = "fenced" if is_reset else "reported as fenced"
         clauses.append(f"{verb}{by}{device} after {times.fencing:.1f} s")
     clauses += describe_places(result.moves, "was")
+    if foreign := {outage.service for outage in result.outages if outage.cause is OutageCause.SOMEONE_ELSE}:
+        clauses.append(f"someone else's change interrupted {format_list(sorted(foreign), most=MAX_NAMES)}")
     if times.recovery is not None:
         clauses.append(f"recovered after {times.recovery:.1f} s")
     if result.verdict.has_passed and not result.moves:
-        clauses.append("no service was interrupted")
+        clauses.append("Pacemaker stopped no service")
     if result.client_outage is not None:
         outage = f"an outage of {result.client_outage:.1f} s" if result.client_outage else "no outage"
         clauses.append(f"the probe saw {outage}")

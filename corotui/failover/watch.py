@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from corotui.cluster.phrasing import MAX_NAMES, format_list
+from corotui.cluster.phrasing import FEW_NAMES, MAX_NAMES, format_list
 from corotui.failover.model import CasePlan, CaseProblem, CaseProblemKind, CaseTimes, FailoverCase, NodeBoots
 from corotui.pacemaker.cib_history import RecordedOperation
 from corotui.pacemaker.placement import leading_resource
@@ -169,7 +169,7 @@ class CaseWatch:
             return problem
         relevant = [item for item in deviations if not self._is_expected(item)]
         if sentences := describe_deviations(relevant):
-            return CaseProblem(CaseProblemKind.DEVIATION, " ".join(sentences))
+            return CaseProblem(CaseProblemKind.DEVIATION, " ".join((*sentences, *self.exit_reasons)))
         if problem := self.find_unplanned_outage():
             return problem
         if plan.case.is_harmless and self.detected_at is None and now >= self._deadline:
@@ -179,6 +179,17 @@ class CaseWatch:
             what = f"Pacemaker is idle, but has not recovered {format_list(waiting, most=MAX_NAMES)}."
             return CaseProblem(CaseProblemKind.NOT_RECOVERED, what)
         return None
+
+    @property
+    def exit_reasons(self) -> list[str]:
+        """A sentence for each of the first operations that have failed since the fault."""
+        if self._state is None or self._before is None:
+            return []
+        new = [failure for failure in self._state.failures if failure not in self._before.failures]
+        return [
+            f'The {item.task} of {item.resource} on {item.node} failed with "{item.reason}".'
+            for item in new[:FEW_NAMES]
+        ]
 
     @property
     def _deadline(self) -> float:

@@ -74,6 +74,10 @@ class AgentTraits:
         states = self.election.candidates.get(parameters.get(self.election.mode_parameter, ""), ())
         return attributes.get(self.election.attribute.format(resource)) in states
 
+    def is_synchronous(self, resource: str, parameters: Mapping[str, str], attributes: Mapping[str, str]) -> bool:
+        """True if each commit is known to wait for the standby with these node attributes."""
+        return self.is_lossless(parameters) and self.is_electable(resource, parameters, attributes)
+
     def is_replicating(self, resource: str, attributes: Mapping[str, str]) -> bool:
         """True if these node attributes show that a standby follows the primary, whatever its score is."""
         if self.election is None:

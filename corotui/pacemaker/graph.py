@@ -7,7 +7,7 @@ pseudo event, such as the stop of a resource on a fenced node, or the fencing of
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from xml.etree import ElementTree as ET
@@ -18,6 +18,7 @@ from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.values import attribute_of, resource_id
 
 _RELOADS = ("reload", "reload-agent")
+_UNIQUE = "CRM_meta_globally_unique"
 _MIGRATIONS = ("migrate_to", "migrate_from")
 
 
@@ -158,6 +159,8 @@ class _Placement:
                 taken[resource_id(operation.instance), operation.task, operation.node] += 1
         for instance, own in instances.items():
             actions += self._instance_actions(resource_id(instance), own, taken)
+        unique = {resource_id(item.instance) for item in operations if item.attributes.get(_UNIQUE) == "true"}
+        actions = _without_renumbering(actions, self._clones - unique)
         self._apply(actions)
         return actions
 
@@ -228,6 +231,27 @@ class _Placement:
                 self._active[action.resource].append(action.target or action.node)
             elif action.kind is ActionKind.PROMOTE:
                 self._promoted[action.resource].append(action.node)
+
+
+def _without_renumbering(actions: Sequence[Action], clones: Collection[str]) -> list[Action]:
+    """Return the actions of these anonymous clones by node, because their instances differ only in their numbers.
+
+    Pacemaker 2.1 can give a running instance's number to a returning node, and start another number in its place.
+    """
+    stops = set()
+    starts = set()
+    for action in actions:
+        if action.resource in clones and action.kind in (ActionKind.STOP, ActionKind.MOVE):
+            stops.add((action.resource, action.node))
+        if action.kind in (ActionKind.START, ActionKind.MOVE):
+            starts.add((action.resource, action.target or action.node))
+    renumbered = {name for name, _ in stops & starts}
+    placing = (ActionKind.STOP, ActionKind.START, ActionKind.MOVE)
+    kept = [action for action in actions if action.resource not in renumbered or action.kind not in placing]
+    changes = {ActionKind.STOP: stops - starts, ActionKind.RESTART: stops & starts, ActionKind.START: starts - stops}
+    for kind, instances in changes.items():
+        kept += [Action(kind, name, node) for name, node in sorted(instances) if name in renumbered]
+    return kept
 
 
 def _node_actions(operations: Sequence[_Operation]) -> Iterator[Action]:

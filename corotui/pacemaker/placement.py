@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from corotui.cluster.phrasing import format_list
+from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_history import NodeAttribute
 from corotui.pacemaker.resource import Resource
@@ -47,6 +50,17 @@ def describe_place(service: PacemakerService, state: Pacemaker) -> str:
         return f"{service.name} is down"
     verb = "promoted" if service.main.needs_promotion else "running"
     return f"{service.name} is {verb} on {format_list(hosts_of(service, state), most=_MAX_HOSTS)}"
+
+
+def loses_synchronous_standby(service: PacemakerService, config: Cib, gone: Collection[str]) -> bool:
+    """True if the primary outlasts the loss of these nodes, but its commits wait for a standby on one of them."""
+    resource = service.main
+    if not resource.promoted or not set(resource.promoted).isdisjoint(gone):
+        return False
+    traits = traits_of(resource.agent)
+    parameters = config.config(resource.name).parameters
+    lost = [node for node in resource.working if node in gone]
+    return any(traits.is_synchronous(resource.name, parameters, config.attributes.get(node, {})) for node in lost)
 
 
 def instance_node(resource: Resource, host: str, state: Pacemaker) -> str:

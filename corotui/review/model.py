@@ -158,6 +158,8 @@ class FailureOutcome:
     """The estimated time from the failure until the services that recover run again, or None if there is none."""
     last_test: LastTest | None = None
     """None without a cluster directory, whose journal has the tests."""
+    waiting_writes: tuple[str, ...] = ()
+    """The services that keep their primary, but lose a synchronous standby."""
 
     @property
     def outages(self) -> tuple[ServiceOutcome, ...]:

@@ -8,6 +8,7 @@ from math import ceil
 
 from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.graph import Action, ActionKind
+from corotui.pacemaker.placement import loses_synchronous_standby
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.services import is_connection
@@ -55,7 +56,17 @@ def evaluate_failure(evidence: ReviewEvidence, failure: SingleFailure, simulatio
     is_timed = all(lost.method is not FencingMethod.UNKNOWN for lost in fencing)
     if is_timed and any(service.node for service in services):
         seconds = max((lost.latest for lost in fencing), default=0) + ceil(_recovery_seconds(evidence, services))
-    return FailureOutcome(failure, fencing, resets, tuple(services), seconds)
+    waiting = tuple(_waiting_writes(evidence, failure, {service.part_of for service in services}))
+    return FailureOutcome(failure, fencing, resets, tuple(services), seconds, waiting_writes=waiting)
+
+
+def _waiting_writes(evidence: ReviewEvidence, failure: SingleFailure, interrupted: set[str]) -> Iterator[str]:
+    if evidence.stack.status is None or evidence.cib is None:
+        return
+    gone = set(map(evidence.pacemaker_name, failure.lost))
+    for service in evidence.stack.status.services:
+        if service.name not in interrupted and loses_synchronous_standby(service, evidence.cib, gone):
+            yield service.name
 
 
 def _recovery_seconds(evidence: ReviewEvidence, services: Sequence[ServiceOutcome]) -> float:

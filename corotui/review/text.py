@@ -150,6 +150,12 @@ def _services(outcome: FailureOutcome) -> Iterator[Phrase]:
         yield Phrase(f"{describe_fate(names, fate, node)}{note}", fate.is_outage)
     if outcome.recovery_seconds is not None:
         yield Phrase(f"down for about {outcome.recovery_seconds} s")
+    if outcome.waiting_writes:
+        yield Phrase(describe_waiting_writes(outcome.waiting_writes))
+
+
+def describe_waiting_writes(services: Sequence[str]) -> str:
+    return f"writes to {_names(services)} wait until the agent drops the synchronous standby"
 
 
 def describe_fate(services: Sequence[str], fate: Fate, node: str = "") -> str:

@@ -138,6 +138,8 @@ class ServiceImpact:
     """The nodes whose return ends the outage. Empty if there is no outage, or if no node's return ends it."""
     lacks_primary: bool = False
     """True if the service stays down although instances keep running, because none can be promoted."""
+    writes_wait: bool = False
+    """True if the service keeps running, but loses a synchronous standby."""
 
 
 def worst_impacts(impacts: Iterable[ServiceImpact]) -> tuple[ServiceImpact, ...]:

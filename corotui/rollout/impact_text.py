@@ -179,6 +179,8 @@ def _describe_outcome(service: ServiceImpact, impact: Impact, nodes: Sequence[st
             return f"{{}} will start{on_place}."
         case ServiceEffect.ALREADY_DOWN:
             return "{} will still be down."
+        case ServiceEffect.KEEPS_RUNNING if service.writes_wait:
+            return "{} will keep running, but writes will wait until the agent drops the synchronous standby."
         case ServiceEffect.KEEPS_RUNNING:
             return "{} will stay available."
 

@@ -85,6 +85,12 @@ def test_case_that_does_not_apply_is_skipped(survey: FailoverInputs, skipped: se
     assert {item.case for item in choose_cases(FailoverRequest(), survey)[1]} == skipped
 
 
+def test_requested_fencing_is_predicted_without_a_detection_time() -> None:
+    fence, isolate = planned(surveyed(), FailoverCase.FENCE, FailoverCase.ISOLATE, nodes=("node1",))
+    assert (fence.fencing.latest, isolate.fencing.latest) == (0, isolate.detection)
+    assert (fence.recovery, fence.lifetime) == (isolate.recovery, isolate.lifetime)
+
+
 def test_isolation_blocks_all_links_and_the_device_and_outlasts_the_fencing_timeout() -> None:
     survey = surveyed(cib(DB, nodes=2, options={"stonith-timeout": "300s"}), count=2, device=reviews.DEVICE)
     (case,) = planned(survey, FailoverCase.ISOLATE)

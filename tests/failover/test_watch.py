@@ -198,6 +198,12 @@ def test_failure_on_the_fenced_node_is_expected_but_not_elsewhere() -> None:
     assert first_kind(watch, 2, replace(failed, nodes=("node2",))) is CaseProblemKind.DEVIATION
 
 
+def test_failure_during_a_case_quotes_its_exit_reason() -> None:
+    watch = watching(FailoverCase.SWITCHOVER)
+    watch.see_state(replace(state(9, "node2"), failures=(Failure("db", "node1", "start", "Remove PGSQL.lock"),)))
+    assert "PGSQL.lock" in watch.find_problem([Deviation(DeviationKind.RESOURCE_FAILED, "db", ("node1",))], 9).what
+
+
 def test_link_case_holds_its_fault_for_longer_than_a_membership_change_takes() -> None:
     watch = watching(FailoverCase.LINK)
     watch.see_ring(healthy_ring(), 1)

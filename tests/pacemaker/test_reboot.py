@@ -13,6 +13,8 @@ from corotui.ring.health import HealthKind, HealthProblem, pacemaker_problems
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.cycle.moves import move_warnings, refuse_unmanaged, simulate_cycles
 from corotui.rollout.cycle.scores import Probation, lasting_scores, unconfirmed_scores
+from corotui.rollout.plan.service_impacts import simulated_impacts
+from corotui.rollout.plan.stages import Stage
 from corotui.rollout.reboot import refusals
 from tests.support.cibs import (
     PAF,
@@ -197,3 +199,17 @@ async def test_maintenance_mode_is_refused_without_an_override(tools: Tools) -> 
 async def test_plan_warns_if_a_primary_would_have_no_standby(tools: Tools, values: tuple[int, ...], count: int) -> None:
     text = tools.started(cib(PAF, PAF_CONSTRAINTS, nodes=len(values), attributes=scores(*values)), transitions=2)
     assert len(list(move_warnings(CYCLES[1:2], (await tools.simulate(text)).before))) == count
+
+
+@newest_only
+@pytest.mark.parametrize(("mode", "waiting"), [("sync", ["node2"]), ("async", [])])
+async def test_writes_wait_after_the_loss_of_the_synchronous_standby(tools: Tools, mode: str, waiting: list) -> None:
+    attributes = {
+        "node1": {"master-db": 1000, "db-data-status": "LATEST"},
+        "node2": {"master-db": 100, "db-data-status": f"STREAMING|{mode.upper()}"},
+        "node3": {"master-db": "-INFINITY", "db-data-status": "STREAMING|ASYNC"},
+    }
+    text = tools.started(cib(promotable("ocf:heartbeat:pgsql", {"rep_mode": mode}), attributes=attributes), 2)
+    assert [item.failure.subject for item in (await tools.review(text)).outcomes if item.waiting_writes] == waiting
+    (impact,) = simulated_impacts([Stage()], [await tools.simulate(text, sets_standby=("node2",))])
+    assert impact.writes_wait == bool(waiting)

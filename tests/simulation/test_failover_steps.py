@@ -94,3 +94,19 @@ def test_recovery_restores_the_cluster_without_a_flag(
     assert driver.run("recover")["result"] == "undone"
     assert (driver.last.plans[0].impact.started, driver.steps("done")) == (started, steps)
     assert (list(find_leftovers(driver.cluster, driver.layout)), driver.is_interrupted) == ([], False)
+
+
+def test_error_of_an_unfit_standby_is_shown_once_during_the_wait(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def fetch_errors(*_: object) -> tuple[str, ...]:
+        return ("new timeline 4 forked off",)
+
+    def diverge() -> None:
+        monkeypatch.setattr("tests.support.simulation.agents._set_paf_scores", lambda *_: None)
+        driver.cluster.cib.nodes["node1"].permanent["master-db"] = "-1"
+
+    monkeypatch.setattr("corotui.failover.observer.fetch_errors", fetch_errors)
+    driver = start("promotable")
+    driver.at(diverge, step="restore")
+    driver.accept("failover-test --case switchover --check-timeout 70s", code=1)
+    assert sum("timeline 4" in note["text"] for note in driver.events("note")) == 1
+    assert "timeline 4" in driver.events("case")[0]["problems"][0]["what"]

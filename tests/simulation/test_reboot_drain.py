@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.simulation.driver import Start
+from tests.support.simulation.scenarios import run_safely
 
 pytestmark = pytest.mark.nodes
 
@@ -59,3 +60,8 @@ def test_drain_does_not_wait_for_the_connection_to_a_dead_node(start: Start) -> 
     driver.at(lambda: driver.at("node-dies:node2", request="pacemaker"), request="after-crm_attribute")
     driver.accept("reboot node1", code=1)
     assert driver.last.interventions[-1].at - driver.cluster.disturbed_at[0] < 20
+
+
+def test_colleagues_move_during_a_reboot_is_marked() -> None:
+    outcome = run_safely("promotable/patch-node2/colleague-moves:node3@packages#1").workstation.invocations[0].outcome
+    assert [(outage["targets"], outage["cause"]) for outage in outcome["outages"]] == [(["node3"], "someone-else")]

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.pacemaker.graph import Action, ActionKind
+from corotui.pacemaker.placement import loses_synchronous_standby
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.services import PacemakerService, ServiceState, is_container
 from corotui.pacemaker.simulation import Simulation
@@ -19,6 +20,7 @@ class _StageResult:
 
     def __init__(self, stage: Stage, simulation: Simulation) -> None:
         self.stage = stage
+        self._cib = simulation.cib
         self.after = {service.name: service for service in simulation.after.services}
         self._interruptions: dict[str, list[Action]] = {}
         for action in simulation.actions:
@@ -36,6 +38,11 @@ class _StageResult:
             if resource.is_serving and not replace(resource, nodes=untouched).is_serving:
                 return True
         return False
+
+    def delays_writes(self, service: PacemakerService) -> bool:
+        """True if the stage stops a synchronous standby."""
+        lost = {action.node for action in self._interruptions.get(service.main.name, ())}
+        return bool(lost) and loses_synchronous_standby(service, self._cib.config, lost)
 
     def relocates(self, service: PacemakerService) -> bool:
         """True if a part of the service, or its promoted role, goes to another node."""
@@ -91,7 +98,7 @@ def _passing_impact(service: PacemakerService, results: Sequence[_StageResult]) 
                 effect = ServiceEffect.RESTARTS
         previous = current
     if effect is ServiceEffect.KEEPS_RUNNING:
-        return ServiceImpact(service.name, effect)
+        return ServiceImpact(service.name, effect, writes_wait=any(item.delays_writes(service) for item in results))
     return ServiceImpact(service.name, effect, _place(previous), tuple(dict.fromkeys(awaited)))
 
 

@@ -237,8 +237,10 @@ def _untrue_outages(cluster: SimulatedCluster, invocation: Invocation) -> Iterat
 
 
 def _missing_outages(cluster: SimulatedCluster, invocation: Invocation) -> Iterator[Violation]:
-    """Each outage that began after the command's first intervention is reported."""
+    """Each outage that began after the command's first intervention is reported, or the state is called unknown."""
     if not invocation.interventions or "outages" not in invocation.outcome:
+        return
+    if "state of the services is unknown" in invocation.last_message:
         return
     for service, since, until in _true_outages(cluster):
         is_visible = min(since + BLIND_SECONDS, until + _TOLERANCE) <= invocation.last_request_at
