@@ -34,6 +34,7 @@ from corotui.prerequisites.bonds import bond_findings
 from corotui.review.evaluate import make_review
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.model import SingleFailure
+from corotui.ring.expected import ExpectedRing
 from corotui.ring.history.legacy import with_error_reason
 from corotui.ring.membership import merge_views
 from corotui.ring.model import NodeView
@@ -207,7 +208,7 @@ def _decode(hint: Any, value: Any) -> Any:
     return frozenset(items) if origin is frozenset else items
 
 
-_LATE_IMPORTS = {kind.__name__: kind for kind in (Cib, HaStatus, SchedulerOutput)}
+_LATE_IMPORTS = {kind.__name__: kind for kind in (Cib, ExpectedRing, HaStatus, SchedulerOutput)}
 """The field types that `Ring` imports only for the type checker."""
 
 
