@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -26,6 +26,7 @@ from corotui.rollout.reboot.record import NodeProgress
 from corotui.rollout.reboot.recovery import plan_reboot_recovery
 from corotui.stack.model import NodeStack, Stack, StackQuery
 from tests.support import stacks
+from tests.support.fake_shell import FakeShell, Reply
 from tests.support.rollout.plan_builder import CONF, NAMES, inputs_of
 from tests.support.rollout.reboot_runs import EXPECTED, cycle_context, reboot_run, record_of
 
@@ -113,3 +114,12 @@ async def test_recovery_needs_a_flag_to_keep_a_node_out_while_a_service_is_down(
 ) -> None:
     snapshots = stacks.cluster(stopped=("node1",), cib=stacks.POWER, resources=(Resource("db", "ocf:x:y", hosts),))
     assert required_flags(await recovery(kind, snapshots)) == flags
+
+
+async def test_failed_start_names_a_library_that_the_log_lacks(monkeypatch: pytest.MonkeyPatch) -> None:
+    error = b"corosync: error while loading shared libraries: libknet.so.1: cannot open shared object file"
+    monkeypatch.setattr(service, "recent_log", AsyncMock(return_value=()))
+    shell = FakeShell(lambda _: Reply(exit_code=127, stderr=error))
+    run = Mock(shell=lambda _: shell, wait=lambda _what, _limit, work: work)
+    with pytest.raises(WorkError, match="libknet"):
+        await returning.ReturningNode(run, CYCLES[0]).start_corosync()

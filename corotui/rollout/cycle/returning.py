@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
-from corotui.cluster.text import one_line
+from corotui.cluster.text import lines_of, one_line
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, WorkError
 from corotui.messages.start_reasons import causal_lines
 from corotui.ring.membership import describe_membership_problem
@@ -29,6 +29,7 @@ _JOIN_LIMIT = 120.0
 _PEER_LIMIT = 30.0
 """Seconds to wait for a peer that Pacemaker would fence. The peer may be starting too."""
 _QUERY_LIMIT = 10.0
+_MAX_ERROR = 600  # characters
 _LOG_MARGIN = 2.0  # seconds until the query of the log runs on the node
 LOGIN_PAUSE = 3.0
 """Seconds after a refused login. pam_nologin refuses logins during a boot, and frequent failures can get one banned."""
@@ -115,13 +116,20 @@ class ReturningNode:
         try:
             await service.change_corosync(self.daemons(ServiceAction.START), self._shell)
         except WorkError as error:
-            causes: tuple[str, ...] = ()
+            cause = ""
             with suppress(CorotuiError):
-                causes = causal_lines(await service.recent_log(self._shell, time.monotonic() - began + _LOG_MARGIN))
-            if not causes:
+                cause = await self._find_start_error(began)
+            if not cause:
                 raise
-            what = f'{error.what}. The log of corosync says: "{one_line(" | ".join(causes))}"'
-            raise WorkError(what, node=self._node, changed="") from error
+            raise WorkError(f'{error.what}. The error is "{cause}"', node=self._node, changed="") from error
+
+    async def _find_start_error(self, began: float) -> str:
+        """The unit discards stderr, so the log lacks the name of a missing library."""
+        lines = await service.recent_log(self._shell, time.monotonic() - began + _LOG_MARGIN)
+        version = await self._shell.run("corosync -v", privileged=True, timeout=_QUERY_LIMIT)
+        if not version.ok:
+            lines = (*lines, *lines_of(version.error_text.strip()))
+        return one_line(" | ".join(causal_lines(lines)), limit=_MAX_ERROR)
 
     async def start_pacemaker(self) -> None:
         """Start Pacemaker if the node ran it. Raises WorkError instead if that would cause an unannounced fencing."""
