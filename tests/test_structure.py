@@ -54,7 +54,8 @@ def test_public_class_names_are_unique() -> None:
 
 
 def files_with(pattern: str) -> set[str]:
-    return {str(path.relative_to(SOURCE)) for path in SOURCE.rglob("*.py") if re.search(pattern, path.read_text())}
+    package = CHECKOUT / "corotui"
+    return {str(path.relative_to(package)) for path in package.rglob("*.py") if re.search(pattern, path.read_text())}
 
 
 def test_only_the_prediction_creates_an_impact() -> None:

@@ -78,7 +78,7 @@ def newest_record(records: Iterable[ChangeRecord]) -> ChangeRecord:
 
 
 @dataclass(frozen=True, slots=True)
-class NodeChanges:
+class KnownChanges:
     """What one node knows about changes."""
 
     record: ChangeRecord = ChangeRecord()
@@ -87,7 +87,7 @@ class NodeChanges:
     command: NodeCommand | None = None
 
 
-def parse_node_changes(node: str, text: str) -> NodeChanges | None:
+def parse_node_changes(node: str, text: str) -> KnownChanges | None:
     """Parse the output of `change_state`. None if there is none."""
     if not text.strip():
         return None
@@ -100,4 +100,4 @@ def parse_node_changes(node: str, text: str) -> NodeChanges | None:
         log, _, state = values["command"].partition(" ")
         command = NodeCommand(node, one_line(log, limit=200), state == "running", parse_int(state))
     _, _, holder = values.get("holder", "").partition(" ")  # the first word is the lock's token
-    return NodeChanges(ChangeRecord.parse(values.get("record", "")), LockHolder.parse(holder), command)
+    return KnownChanges(ChangeRecord.parse(values.get("record", "")), LockHolder.parse(holder), command)

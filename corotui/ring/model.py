@@ -11,7 +11,7 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.facts.pmxcfs import Pmxcfs
 from corotui.pacemaker.services import PacemakerService
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.ring.change_record import NodeChanges
+from corotui.ring.change_record import KnownChanges
 from corotui.ring.event_kinds import EventFields, EventKind, EventSource, Wording
 from corotui.ring.event_text import current_wording
 from corotui.ring.json_form import TRANSIENT, json_key, json_schema, to_json_form
@@ -152,7 +152,7 @@ class NodeView:
     """The last jump of the node's clock: its time (Unix seconds, this machine's clock) and size in seconds."""
     has_pacemaker: bool = field(default=False, metadata=TRANSIENT)
     """Whether Pacemaker is installed."""
-    changes: NodeChanges | None = field(default=None, repr=False, metadata=TRANSIENT)
+    changes: KnownChanges | None = field(default=None, repr=False, metadata=TRANSIENT)
     """What the node knows about unfinished changes of corotui."""
     is_outdated: bool = field(default=False, metadata=TRANSIENT)
     """Whether the node has signaled a change whose details have not been fetched yet."""

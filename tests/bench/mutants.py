@@ -22,8 +22,10 @@ MODULES = {
     "rollout/plan": "*refusals recovery unknowns",
     "rollout/proxmox": "refusals supervision",
     "rollout/reboot": "checks cycle departure drain patching recovery refusals",
-    "rollout/cycle": "gates health returning",
-    "workflow": "recovery unfinished",
+    "rollout/cycle": "gates returning",
+    "rollout/change": "conflicts engine interrupted recorder unfinished",
+    "ring": "health",
+    "workflow": "recovery",
 }
 
 # Each check has a package, a function, and a part of the expression of one `if`, `for` or `return` in that function.

@@ -11,7 +11,7 @@ from corotui.cluster.events import ProgressState
 from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.pacemaker.status_xml import parse_status
-from corotui.ring.change_record import NodeChanges
+from corotui.ring.change_record import KnownChanges
 from corotui.ring.health import HealthState, cluster_health, ring_document
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.resources import with_pacemaker
@@ -24,7 +24,7 @@ FIXTURES = Path(__file__).parent.parent / "fixtures" / "pacemaker"
 
 def recorded(name: str, holder: LockHolder | None = None) -> Ring:
     views = tuple(
-        NodeView(node, True, 0.0, running=True, members=NAMES, has_pacemaker=True, changes=NodeChanges(holder=holder))
+        NodeView(node, True, 0.0, running=True, members=NAMES, has_pacemaker=True, changes=KnownChanges(holder=holder))
         for node in NAMES
     )
     state = parse_status((FIXTURES / f"{name}.xml").read_text(), 0.0)

@@ -11,7 +11,7 @@ from corotui.directory.lock import LockHolder, boot_id
 from corotui.ring.change_record import (
     SECTION,
     ChangeRecord,
-    NodeChanges,
+    KnownChanges,
     RecordedChange,
     newest_record,
     parse_node_changes,
@@ -36,10 +36,10 @@ from corotui.ssh.shell import Shell
 _SCRIPT = FramedScript(f"section {SECTION} change_state\n", name="change-state", reuse_shell=True)
 
 
-async def read_node_changes(shells: Shells) -> list[NodeChanges]:
+async def read_node_changes(shells: Shells) -> list[KnownChanges]:
     """Query the reachable nodes. A failure is ignored, because each change reads the record again with its locks."""
 
-    async def read(shell: Shell) -> NodeChanges | None:
+    async def read(shell: Shell) -> KnownChanges | None:
         sections = await _SCRIPT.run(shell, purpose=Purpose.POLL)
         return parse_node_changes(shell.node, text_of(sections, SECTION))
 
@@ -90,7 +90,7 @@ def own_runs(journal: Journal, record: ChangeRecord) -> list[RunRecord]:
     return [run for run in journal.unfinished_runs() if run.change_id not in elsewhere]
 
 
-def find_unfinished(directory: Directory, nodes: Iterable[NodeChanges | None] = ()) -> list[UnfinishedChange]:
+def find_unfinished(directory: Directory, nodes: Iterable[KnownChanges | None] = ()) -> list[UnfinishedChange]:
     """Return the unfinished changes: first those that are running, and then the newest."""
     known = [node for node in nodes if node is not None]
     record = newest_record(node.record for node in known)
@@ -109,7 +109,7 @@ def find_unfinished(directory: Directory, nodes: Iterable[NodeChanges | None] = 
     return sorted(changes, key=lambda change: (not change.is_running, -change.began))
 
 
-def _other_holder(directory: Directory, nodes: Sequence[NodeChanges]) -> LockHolder | None:
+def _other_holder(directory: Directory, nodes: Sequence[KnownChanges]) -> LockHolder | None:
     """For this directory, the journal is more recent than the last query."""
     for node in nodes:
         if node.holder is not None and (node.holder.directory, node.holder.boot) != (str(directory.path), boot_id()):

@@ -20,10 +20,12 @@ from corotui.rollout.cycle.system import (
 )
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.reboot.checks import pass_check
+from corotui.rollout.reboot.departure import Departure, ProxmoxDeparture, StackDeparture
+from corotui.rollout.reboot.drain import Drain, KeptStandby, NoDrain, StandbyDrain
 from corotui.rollout.reboot.job import require_log_space
 from corotui.rollout.reboot.model import RebootStep
 from corotui.rollout.reboot.patching import Patching
-from corotui.rollout.reboot.platforms import departure_for, drain_for
+from corotui.rollout.reboot.proxmox_drain import MaintenanceDrain
 from corotui.rollout.reboot.record import NodeProgress
 from corotui.rollout.reboot.run import RebootRun
 from corotui.rollout.report.model import reported_devices
@@ -207,3 +209,21 @@ class NodeReboot:
             self._run.update(self._node, is_settling=False)
             raise
         self._run.update(self._node, is_settling=False)
+
+
+def drain_for(run: RebootRun, cycle: NodeCycle) -> Drain:
+    """Return the way in which the services leave a node."""
+    if cycle.is_proxmox:
+        return MaintenanceDrain(run, cycle)
+    if cycle.keeps_standby:
+        return KeptStandby(run, cycle)
+    if cycle.pacemaker_name:
+        return StandbyDrain(run, cycle)
+    return NoDrain()
+
+
+def departure_for(run: RebootRun, cycle: NodeCycle, system: ReturningNode) -> Departure:
+    """Return the way in which a node leaves the cluster."""
+    if cycle.is_proxmox:
+        return ProxmoxDeparture(run, cycle, system)
+    return StackDeparture(run, cycle, system)

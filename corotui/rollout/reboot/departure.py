@@ -4,12 +4,21 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from corotui.errors import WorkError
+from corotui.facts.pmxcfs import PmxcfsState
+from corotui.ring.health import describe_problems
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.returning import ReturningNode
+from corotui.rollout.cycle.run import SurpriseError
 from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
+from corotui.rollout.proxmox.faults import describe_fault
+from corotui.rollout.proxmox.health import probe_state
 from corotui.rollout.reboot.checks import require_quorum_without
+from corotui.rollout.reboot.job import poll_job
 from corotui.rollout.reboot.model import RebootStep
+from corotui.rollout.reboot.proxmox_drain import as_surprise, describe_occupied, wait_for_reaction
+from corotui.rollout.reboot.proxmox_state import list_guests, read_ha, read_running_guests
 from corotui.rollout.reboot.run import RebootRun
 
 
@@ -63,3 +72,75 @@ class StackDeparture:
     async def rejoin(self) -> None:
         await self._system.start_corosync()
         await self._system.start_pacemaker()
+
+
+class ProxmoxDeparture:
+    """Stops nothing, and instead checks before each step that the cluster can do without the node."""
+
+    def __init__(self, run: RebootRun, cycle: NodeCycle, system: ReturningNode) -> None:
+        self._run = run
+        self._cycle = cycle
+        self._node = cycle.node
+        self._shell = run.shell(cycle.node)
+        self._system = system
+
+    async def leave(self) -> None:
+        async with self._run.step(RebootStep.STOP, self._node) as step:
+            await self.check_before_reboot()
+            self._run.update(self._node, is_stopped=True)  # from now on, a package or the reboot may stop corosync
+            step.detail = "no guest runs; corosync keeps running until the reboot"
+
+    async def confirm_left(self) -> bool:
+        """Check the node if a recovery is about to start the command. Raises WorkError.
+
+        That error is not a surprise, because a node that may be patched in part must stay in maintenance mode.
+        """
+        run = self._run
+        if not run.request.command or run.record.progress_of(self._node).has_run_command:
+            return True
+        if (await poll_job(self._shell, run.record.job)).is_running:
+            return True
+        try:
+            await self._require_unused()
+        except SurpriseError as error:
+            raise WorkError(error.what, changed="") from None
+        return True
+
+    async def check_before_reboot(self) -> None:
+        """Raise SurpriseError unless no guest runs on the node, and the cluster can do without it.
+
+        Packages restart pmxcfs, corosync and HA, so these get some time. A hung pmxcfs on another node would block
+        /etc/pve everywhere once this node leaves.
+        """
+        awaited = f"the cluster to be ready for the reboot of {self._node}"
+        try:
+            await wait_for_reaction(self._run, awaited, self._find_dependency)
+            await self._require_unused()
+        except WorkError as error:
+            raise as_surprise(error) from None
+
+    async def _require_unused(self) -> None:
+        if running := await read_running_guests(self._shell):
+            raise SurpriseError(f"{self._node} was not rebooted, because it runs {list_guests(running)}")
+        await require_quorum_without(self._run, self._node)
+
+    async def _find_dependency(self) -> str:
+        if problems := await self._run.find_problems():
+            return describe_problems(problems)
+        if not self._cycle.ha_name:
+            return ""
+        ha = await read_ha(self._shell)
+        return describe_occupied(self._node, ha) or ha.describe_unsettled()
+
+    async def rejoin(self) -> None:
+        """Also wait until the node can write to /etc/pve, and HA runs there."""
+        await self._system.start_corosync()
+        await wait_for_reaction(self._run, f"Proxmox VE to work on {self._node}", self._find_missing_daemon)
+
+    async def _find_missing_daemon(self) -> str:
+        state = await probe_state(self._shell, self._run.record.job)
+        if state is not PmxcfsState.OK:
+            return describe_fault(state)
+        if self._cycle.ha_name and not (await read_ha(self._shell)).node.is_lrm_running:
+            return "pve-ha-lrm is not working"
+        return ""
