@@ -243,6 +243,8 @@ def _missing_outages(cluster: SimulatedCluster, invocation: Invocation) -> Itera
     if "state of the services is unknown" in invocation.last_message:
         return
     for service, since, until in _true_outages(cluster):
+        if until == math.inf and not cluster.cib.dc and "Resources are unmanaged" in invocation.last_message:
+            continue  # no Pacemaker can have recorded it
         is_visible = min(since + BLIND_SECONDS, until + _TOLERANCE) <= invocation.last_request_at
         is_reported = any(_overlaps(outage, service, since, until) for outage in invocation.outcome["outages"])
         if since >= invocation.interventions[0].at and is_visible and not is_reported:
