@@ -228,3 +228,8 @@ def test_primary_that_has_booted_with_the_new_key_does_not_keep_maintenance_mode
 def test_survivor_of_a_pair_regains_quorum_during_the_removal_of_the_device(moment: str) -> None:
     run = run_safely(f"pair/qdevice/node-dies:node1@{moment}")
     assert 0 < run.cluster.up_since["db"] - run.cluster.disturbed_at[0] < 60
+
+
+def test_switchover_that_could_not_be_observed_is_not_passed_over() -> None:
+    run = run_safely("promotable/stop/queries-fail@31")
+    assert run.cluster.ended_outages[-1][1] > run.workstation.invocations[0].began

@@ -176,7 +176,8 @@ def _findings(run: RolloutRun) -> list[str]:
     outages = supervisor.downtime.outages if supervisor.deviations else supervisor.downtime.ongoing
     state = supervisor.last.state if supervisor.last else None
     sentences = describe_downtime(outages, state)
-    if supervisor.is_blind and (supervisor.deviations or supervisor.downtime.unplanned):
+    expects_takeover = supervisor.assumed.interrupted and supervisor.assumed.pacemaker_names.keys() - supervisor.away
+    if supervisor.is_blind and (supervisor.deviations or supervisor.downtime.unplanned or expects_takeover):
         sentences.append("The current state of the services is unknown.")
     elif run.is_detached and supervisor.away and supervisor.deviations:
         sentences.append(f"The state of the resources on {format_list(sorted(supervisor.away))} is unknown.")

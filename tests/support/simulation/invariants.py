@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from corotui.cli import exit_codes
+from corotui.ring.health import UNKNOWN_STATE
 from corotui.rollout.impact import ServiceEffect
 from tests.support.simulation.agents import AgentFault
 from tests.support.simulation.changes import Change
@@ -240,7 +241,7 @@ def _missing_outages(cluster: SimulatedCluster, invocation: Invocation) -> Itera
     """Each outage that began after the command's first intervention is reported, or the state is called unknown."""
     if not invocation.interventions or "outages" not in invocation.outcome:
         return
-    if "state of the services is unknown" in invocation.last_message:
+    if any(text in invocation.last_message for text in ("state of the services is unknown", UNKNOWN_STATE.text)):
         return
     for service, since, until in _true_outages(cluster):
         if until == math.inf and not cluster.cib.dc and "Resources are unmanaged" in invocation.last_message:
