@@ -62,7 +62,7 @@ def _sentences(record: FailoverRecord) -> Iterator[str]:
         if last.plan.case is not FailoverCase.FENCE:
             yield "The fault ends automatically."
     elif not last.verdict.has_passed:
-        yield "The fault is removed, and the stack runs on all nodes."
+        yield "The fault was removed."
 
 
 def _describe_passed(passed: list[CaseResult], *, is_all: bool) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -86,6 +86,12 @@ class NodeShells:
         shells = await self.open(names)
         async with locked(self.site(shells), step, shells.ok, is_optional=is_optional) as recorder:
             yield recorder
+
+    async def update_record(self) -> None:
+        """Bring the record of unfinished changes up to date, on the nodes that can be locked."""
+        with suppress(CorotuiError):
+            async with self.locked("updating the record", is_optional=True) as recorder:
+                await recorder.save()
 
     def site(self, shells: Shells) -> Site:
         """Return the site of a change on these nodes, for the running operation."""

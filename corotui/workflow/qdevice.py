@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -119,7 +119,7 @@ class Qdevice(Operations):
             self.store.update(outcome=None)
             if plan.is_done:
                 close_interrupted(self.directory)
-                await self._record_end()
+                await self.shells.update_record()
                 state = "There is no quorum device" if host is None else f"The quorum device on {plan.host} is voting"
                 outcome = Outcome(RolloutStatus.NOTHING, f"{state}. Nothing was changed.", ring=self.state.ring)
             elif host is None:
@@ -317,13 +317,7 @@ class Qdevice(Operations):
                     yield run
                 journal.end(run.run_id, RunState.DONE)
             finally:
-                await self._record_end()
-
-    async def _record_end(self) -> None:
-        """Update the nodes' record. This change ends without its locks, because its rollout takes them itself."""
-        with suppress(CorotuiError):
-            async with self.shells.locked("qdevice", is_optional=True) as recorder:
-                await recorder.save()
+                await self.shells.update_record()  # the locks were released for the rollout
 
     async def _plan_adding(
         self, host: Node, qnetd: Shell, algorithm: Algorithm | None

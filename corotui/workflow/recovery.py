@@ -13,7 +13,7 @@ from corotui.rollout.approval import Approved
 from corotui.rollout.change.interrupted import Kinds, Recoverable, next_to_recover, read_foreign, read_own
 from corotui.rollout.change.kind import KindOfChange
 from corotui.rollout.change.recorder import close_ended_elsewhere
-from corotui.rollout.change.unfinished import read_node_changes
+from corotui.rollout.change.unfinished import foreign_changes, read_node_changes
 from corotui.rollout.execute import forget, recovery
 from corotui.rollout.execute.forget import ForgetPlan
 from corotui.rollout.execute.run import rollout_nodes
@@ -42,10 +42,14 @@ class Recovery(Operations):
     kinds: Kinds
 
     async def catch_up(self) -> None:
-        """Close the changes of this directory that another directory has ended."""
-        record = newest_record(node.record for node in await read_node_changes(await self.shells.open()))
+        """Close the changes that another directory has ended, and update nodes that missed the end of a change."""
+        records = [node.record for node in await read_node_changes(await self.shells.open())]
+        newest = newest_record(records)
         with Journal(self.directory) as journal:
-            close_ended_elsewhere(journal, record, self.store.report)
+            close_ended_elsewhere(journal, newest, self.store.report)
+            is_idle = not journal.unfinished_runs() and not foreign_changes(journal, newest)
+        if is_idle and any(record.changes for record in records):
+            await self.shells.update_record()
         self.store.update(**self.local.read_journal())
 
     async def needs_all_nodes(self) -> bool:

@@ -36,6 +36,19 @@ def test_rollout_is_left_to_its_own_directory() -> None:
     assert [invocation.code for invocation in run.workstation.invocations] == [None, 4, 0]
 
 
+def test_recover_updates_nodes_that_missed_the_end_of_a_change(start: Start) -> None:
+    driver = start("promotable")
+    driver.at("killed", request="after-crm_attribute")
+    driver.accept("standby node3", code=KILLED)
+    nodes = driver.cluster.nodes.values()
+    earlier = [dict(node.records) for node in nodes]
+    driver.accept("recover")
+    for node, records in zip(nodes, earlier, strict=True):
+        node.records = records
+    assert driver.accept("recover")["result"] == "nothing"
+    assert [json.loads(node.records["record"])["changes"] for node in nodes] == [[], [], []]
+
+
 def interrupted_patching(start: Start, options: str = ""):
     driver = start("promotable")
     driver.at("killed", request="after-hold")

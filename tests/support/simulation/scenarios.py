@@ -100,11 +100,15 @@ class ScenarioRun:
                     self._recover(recovery)
         if self._is_unfinished():
             self.violations.append(Violation("endless change", "no recovery has closed it"))
-        elif self.recorded_changes() and not self._victims() and not self._may_have_lost_nodes():
-            self.violations.append(Violation("leftover record", "the nodes show a change that is closed"))
+        elif self.recorded_changes() and not self._victims():
+            self._check_record()
 
-    def _may_have_lost_nodes(self) -> bool:
-        return any(item.kind.startswith("ssh-") for item in self.struck)
+    def _check_record(self) -> None:
+        """If corotui could not tell the nodes that a change has ended, `recover` does."""
+        if any(item.kind in OF_COROTUI for item in self.struck):
+            self._recover_again()
+        if self.recorded_changes():
+            self.violations.append(Violation("leftover record", "the nodes show a change that is closed"))
 
     def recorded_changes(self) -> list[dict]:
         """Return the unfinished changes in the newest record on any node."""
@@ -121,11 +125,15 @@ class ScenarioRun:
         with workstation.colleague():
             self._recover(self.scenario.recovery)
         if not self.recorded_changes():
-            workstation.on_point = lambda node, name: None
-            workstation.cut_off_until.clear()
-            again = workstation.run("recover", "--yes", accepts=True)
-            if again.interventions or again.crash:
-                self.violations.append(Violation("repeated change", again.crash or again.interventions[0].text))
+            self._recover_again()
+
+    def _recover_again(self) -> None:
+        workstation = self.workstation
+        workstation.on_point = lambda node, name: None
+        workstation.cut_off_until.clear()
+        again = workstation.run("recover", "--yes", accepts=True)
+        if again.interventions or again.crash:
+            self.violations.append(Violation("repeated change", again.crash or again.interventions[0].text))
 
     def _recover(self, recovery: str) -> None:
         self._invoke("recover", *RECOVERIES[recovery])
