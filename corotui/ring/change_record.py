@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from corotui.cluster.dataclass_json import decode, encode, load_untrusted, raise_if_unbounded
+from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.text import lines_of, one_line, parse_int
 from corotui.directory.lock import LockHolder
 from corotui.ring.unfinished import NodeCommand, UnfinishedChange
@@ -42,7 +43,8 @@ class ClosedChange:
 
     id: str
     state: str
-    operator: str
+    directory: str
+    """The directory that has closed it, as user@host:path."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +87,8 @@ class KnownChanges:
     holder: LockHolder | None = None
     """The process that holds the node's lock."""
     command: NodeCommand | None = None
+    is_damaged: bool = False
+    """True if the node has a record that cannot be read."""
 
 
 def parse_node_changes(node: str, text: str) -> KnownChanges | None:
@@ -100,4 +104,15 @@ def parse_node_changes(node: str, text: str) -> KnownChanges | None:
         log, _, state = values["command"].partition(" ")
         command = NodeCommand(node, one_line(log, limit=200), state == "running", parse_int(state))
     _, _, holder = values.get("holder", "").partition(" ")  # the first word is the lock's token
-    return KnownChanges(ChangeRecord.parse(values.get("record", "")), LockHolder.parse(holder), command)
+    record = ChangeRecord.parse(values.get("record", ""))
+    return KnownChanges(record, LockHolder.parse(holder), command, "record" in values and not record.revision)
+
+
+def damage_findings(nodes: Iterable[KnownChanges | None]) -> list[Finding]:
+    """Return a warning if the nodes have a record, but no copy of it can be read."""
+    known = [node for node in nodes if node is not None]
+    if any(node.record.revision for node in known) or not any(node.is_damaged for node in known):
+        return []
+    what = "The nodes' record of changes is damaged, so an unfinished change of another directory would not be seen."
+    why = "Run `corotui recover` in each cluster directory. The next change writes a new record."
+    return [Finding(Severity.WARNING, "change-record-damaged", what, why=why)]

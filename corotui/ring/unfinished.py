@@ -77,6 +77,8 @@ class UnfinishedChange:
     """The node of that step in a reboot, which changes one node at a time."""
     directory: str = ""
     """The directory that has last worked on the change, as user@host:path. Empty for this directory."""
+    needs_directory: bool = False
+    """True if only that other directory can recover the change."""
     job: str = ""
     """The name of a reboot's files on the nodes."""
     command: NodeCommand | None = field(default=None, compare=False)
@@ -107,7 +109,8 @@ class UnfinishedChange:
         if self.is_running:
             why = "Nodes and daemons may be down as a part of the change."
             return Finding(Severity.INFO, CHANGE_RUNNING, f"{subject} is still running. {self.details}", why=why)
-        what = f"{subject} is unfinished and needs `corotui recover`. {self.details}"
+        where = " in its own directory" if self.needs_directory else ""
+        what = f"{subject} is unfinished and needs `corotui recover`{where}. {self.details}"
         why = "No other change can be applied until then."
         if self.allows_repairs:
             why = "One node may be out of service. Until then, only starts and everyday actions are possible."
@@ -133,8 +136,11 @@ def with_unfinished_findings(findings: Sequence[Finding], changes: Sequence[Unfi
     adjusted = list(findings)
     for change in changes:
         adjusted = [_deferring_to(change, finding) for finding in adjusted]
-    errors = [number for number, finding in enumerate(adjusted, 1) if finding.severity is Severity.ERROR]
-    position = max(errors, default=0)
+    held = {node for change in changes for node in change.held_nodes}
+    position = 0
+    for number, finding in enumerate(adjusted, 1):
+        if finding.severity is Severity.ERROR and finding.node not in held:  # the change is why a held node is down
+            position = number
     return (*adjusted[:position], *(change.finding for change in changes), *adjusted[position:])
 
 

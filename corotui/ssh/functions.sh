@@ -473,7 +473,8 @@ change_state() {
     if [ -f /run/corotui/holder ] && ! flock -n -s /run/corotui/lock true; then
         printf 'holder %s\n' "$(head -n 1 /run/corotui/holder)"
     fi
-    [ -f /var/lib/corotui-changes/record ] && read -r recorded </var/lib/corotui-changes/record || return 0
+    [ -f /var/lib/corotui-changes/record ] || return 0
+    read -r recorded </var/lib/corotui-changes/record || :
     printf 'record %s\n' "$recorded"
     case $recorded in *'"job":"reboot-'*) ;; *) return 0 ;; esac
     job=${recorded#*'"job":"reboot-'}

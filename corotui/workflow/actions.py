@@ -20,9 +20,10 @@ from corotui.rollout.actions.requests import (
     StandbyRequest,
 )
 from corotui.rollout.approval import Approved
+from corotui.rollout.change.conflicts import refuse_conflict
 from corotui.rollout.change.engine import run_change
 from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
-from corotui.rollout.change.unfinished import refuse_unfinished
+from corotui.rollout.change.unfinished import find_unfinished, read_node_changes
 from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import NO_OVERRIDES
 from corotui.rollout.plan.recovery import RecoveryPlan
@@ -57,10 +58,12 @@ class Actions(Operations):
         Raises UsageError for an unknown node or service, and the error of a member that is unreachable.
         """
         async with self.store.busy("planning the action"):
-            refusal = await refuse_unfinished(self.directory, await self.shells.open(), action_intent(request))
+            changes = find_unfinished(self.directory, await read_node_changes(await self.shells.open()))
+            refusal = refuse_conflict(changes, action_intent(request))
             if refusal is not None:
                 return ActionPlan(request, failed_checks=(refusal,))
-            return await plan_action(request, *await self._take_situation())
+            plan = await plan_action(request, *await self._take_situation())
+            return replace(plan, warnings=(*(change.finding.what for change in changes), *plan.warnings))
 
     async def execute(self, approved: Approved[ActionPlan]) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date."""

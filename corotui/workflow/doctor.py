@@ -28,6 +28,7 @@ from corotui.incidents.live import SlowNodePolicy, find_incidents
 from corotui.incidents.model import Incident, IncidentReport, LoggedChange
 from corotui.logs.gap_text import gap_text
 from corotui.ring import query as ring_query
+from corotui.ring.change_record import damage_findings
 from corotui.ring.expected import names_from_conf
 from corotui.ring.health import Health, cluster_health
 from corotui.ring.history.store import latest_events
@@ -193,8 +194,9 @@ class Doctor(Operations):
             if not self.directory.is_saved:  # without set-up, access to only some nodes is normal
                 members = {name for node in found.nodes for name in node.view.members}
                 findings = with_access_last(findings, self.store.unreachable_nodes, members)
-            changes = find_unfinished(self.directory, [node.view.changes for node in found.nodes])
-            findings = with_unfinished_findings(findings, changes)
+            known = [node.view.changes for node in found.nodes]
+            changes = find_unfinished(self.directory, known)
+            findings = with_unfinished_findings((*findings, *damage_findings(known)), changes)
             missed = missed_change_findings(self.directory)
             self.store.update(doctor=(*findings, *missed), evidence=found.nodes)
 

@@ -6,9 +6,10 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
+from corotui.cluster.events import Note
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
-from corotui.ring.change_record import RecordedChange, newest_record
+from corotui.ring.change_record import RecordedChange, damage_findings, newest_record
 from corotui.rollout.approval import Approved
 from corotui.rollout.change.interrupted import Kinds, Recoverable, next_to_recover, read_foreign, read_own
 from corotui.rollout.change.kind import KindOfChange
@@ -43,7 +44,10 @@ class Recovery(Operations):
 
     async def catch_up(self) -> None:
         """Close the changes that another directory has ended, and update nodes that missed the end of a change."""
-        records = [node.record for node in await read_node_changes(await self.shells.open())]
+        nodes = await read_node_changes(await self.shells.open())
+        for finding in damage_findings(nodes):
+            self.store.report(Note(text=finding.what, is_warning=True))
+        records = [node.record for node in nodes]
         newest = newest_record(records)
         with Journal(self.directory) as journal:
             close_ended_elsewhere(journal, newest, self.store.report)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import json
+import os
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -13,7 +14,7 @@ import pytest
 from corotui.cluster.events import ProgressState
 from corotui.directory.directory import Directory
 from corotui.errors import LockedError, RefusedError, WorkError
-from corotui.ring.change_record import ChangeRecord, RecordedChange
+from corotui.ring.change_record import ChangeRecord, RecordedChange, damage_findings
 from corotui.ring.unfinished import NodeCommand, UnfinishedChange
 from corotui.rollout.change.interrupted import next_to_recover
 from corotui.rollout.change.progress import SavedProgress, read_progress
@@ -119,6 +120,16 @@ async def test_node_that_cannot_store_the_record_only_causes_a_warning(directory
     await interrupt(directory, machines, events.append)
     assert [event.node for event in events if event.is_warning] == ["node1"]
     assert len(await seen(other, machines)) == 1
+
+
+@pytest.mark.parametrize("size", [0, 60])
+async def test_damage_is_reported_once_no_copy_is_left(directory, machines, size) -> None:
+    await interrupt(directory, machines)
+    for node in machines:
+        assert damage_findings(await read_node_changes(Shells(machines))) == []
+        os.truncate(folder(machines, node) / "record", size)
+    (finding,) = damage_findings(await read_node_changes(Shells(machines)))
+    assert finding.code == "change-record-damaged"
 
 
 async def test_closing_that_no_node_can_store_is_an_error(directory, other, machines) -> None:

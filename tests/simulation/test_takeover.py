@@ -66,6 +66,7 @@ def test_colleague_is_refused_what_conflicts_but_may_repair(start: Start) -> Non
             assert "Reboot of node3" in driver.accept(line, code=4)["what"]
         assert driver.workstation.run("recover", accepts=True).code == 4  # a takeover needs --yes
         driver.accept("maintenance on node2")
+        assert "Reboot of node3" in driver.workstation.invocations[-1].plans[0].warnings[0]
         driver.accept("maintenance off node2")
         driver.accept("recover")
     assert driver.cluster.nodes["node3"].boots == 1

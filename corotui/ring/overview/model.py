@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from corotui.cluster.finding import Severity
+from corotui.cluster.phrasing import format_count
 from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import PacemakerStatus
 from corotui.ring.health import HealthKind, HealthProblem, cluster_health
@@ -113,6 +114,9 @@ def _troubles(ring: Ring, nodes: Sequence[OverviewNode], rows: Sequence[GridRow]
             of_services.append(problem)
         elif problem.kind not in (HealthKind.UNKNOWN, HealthKind.NOT_READ):
             general.setdefault(problem.kind, problem.text)
+    without_votes = [problem.node for problem in problems if problem.kind is HealthKind.VOTES]
+    if len(without_votes) > 1:
+        general[HealthKind.VOTES] = f"votes are missing on {format_count(len(without_votes), 'node')}"
     if are_services_unread(ring):
         general[HealthKind.NOT_READ] = "services are unknown"
     if HealthKind.PMXCFS_FAILED in general:

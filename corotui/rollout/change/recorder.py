@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import time
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from functools import cached_property, partial
@@ -24,11 +24,7 @@ from corotui.ssh.fanout import Shells
 from corotui.ssh.lock import RECORD_FOLDER, ClusterLock, lock_nodes
 from corotui.ssh.shell import Shell
 
-_MAX_CLOSED = 16
-_ENDINGS: Mapping[str, tuple[RunState, str]] = {
-    RunState.DONE: (RunState.DONE, "finished"),
-    RunState.UNDONE: (RunState.UNDONE, "rolled back"),
-}
+_MAX_CLOSED = 12
 _MAX_TITLE = 200  # characters
 _PAUSE = 2.0  # seconds between two checks for a new step
 
@@ -67,7 +63,7 @@ class Recorder:
 
     def close(self, change_id: str, state: RunState) -> None:
         """Tell the other directories that have this change in their journals that it has ended."""
-        self._closed.append(ClosedChange(change_id, state, self.lock.holder.operator))
+        self._closed.append(ClosedChange(change_id, state, self.lock.holder.place))
         self._version = None
 
     def saving_first(self, shells: Shells) -> Shells:
@@ -147,7 +143,7 @@ class Recorder:
         summary = summarize_run(run, entries)
         summary = replace(summary, title=excerpt(run.title, _MAX_TITLE), directory=self.lock.holder.place)
         if not run.is_portable:
-            return RecordedChange(run.change_id, summary)
+            return RecordedChange(run.change_id, replace(summary, needs_directory=True))
         progress = SavedProgress(revision, self._node_names, json.dumps(run.plan), entries)
         saved = self._progress.get(run.change_id)
         if saved is not None and replace(saved, revision=revision) == progress:
@@ -179,9 +175,10 @@ def close_ended_elsewhere(journal: Journal, record: ChangeRecord, report: EventS
         closed = record.closing_of(run.change_id)
         if closed is None:
             continue
-        state, verb = _ENDINGS.get(closed.state, (RunState.FORGOTTEN, "closed"))
-        journal.end(run.id, state)
-        report(Note(text=f"{run.title} was {verb} by {closed.operator} from another directory."))
+        is_recovered = closed.state in (RunState.DONE, RunState.UNDONE, RunState.FAILED)
+        journal.end(run.id, RunState(closed.state) if is_recovered else RunState.FORGOTTEN)
+        verb = "recovered" if is_recovered else "closed without a recovery"
+        report(Note(text=f"{run.title} was {verb} from {closed.directory}."))
 
 
 @asynccontextmanager

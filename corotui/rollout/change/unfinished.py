@@ -13,6 +13,7 @@ from corotui.ring.change_record import (
     ChangeRecord,
     KnownChanges,
     RecordedChange,
+    damage_findings,
     newest_record,
     parse_node_changes,
 )
@@ -132,10 +133,10 @@ def _with_holder(changes: Sequence[UnfinishedChange], holder: LockHolder | None)
 
 def with_unfinished(ring: Ring, directory: Directory) -> Ring:
     """Return the cluster state with the unfinished changes and their findings."""
-    changes = find_unfinished(directory, [view.changes for view in ring.nodes if view.reachable])
-    if not changes:
-        return ring
-    return replace(ring, change=changes[0], findings=with_unfinished_findings(ring.findings, changes))
+    nodes = [view.changes for view in ring.nodes if view.reachable]
+    changes = find_unfinished(directory, nodes)
+    findings = with_unfinished_findings((*ring.findings, *damage_findings(nodes)), changes)
+    return replace(ring, change=next(iter(changes), ring.change), findings=findings)
 
 
 async def refuse_unfinished(directory: Directory, shells: Shells, intent: Intent = ANY_CHANGE) -> Refusal | None:

@@ -167,7 +167,7 @@ async def _plan_rest(
         record.request,
         tuple(cycles),
         tuple(_describe_rest(record, shown, stays=stays, undo=undo)),
-        warnings=(_AVOID_FENCING,) if any(item.reason is ResetReason.STARTUP_FENCING for item in impact.resets) else (),
+        warnings=tuple(_warnings(impact, situation)),
         failed_checks=tuple(checks),
         impact=impact,
         tolerated=(*record.tolerated, *outages),
@@ -175,6 +175,15 @@ async def _plan_rest(
         assumed=replace(assumed, members=members, pacemaker_names={**known, **assumed.pacemaker_names}),
         expected_ring=expected,
     )
+
+
+def _warnings(impact: Impact, situation: Situation) -> Iterator[str]:
+    if any(item.reason is ResetReason.STARTUP_FENCING for item in impact.resets):
+        yield _AVOID_FENCING
+    status = stack_of(situation.inputs.snapshots).status
+    for service in status.services if status else ():
+        if service.main.promoted and len(service.main.working) == 1:
+            yield f"{service.name} has no standby now. If its replication is synchronous, writes may be waiting."
 
 
 def _new_outages(record: RebootRecord, situation: Situation) -> list[HealthProblem]:

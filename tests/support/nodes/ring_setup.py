@@ -72,7 +72,7 @@ def picture(practice: PracticeCluster) -> dict[str, str]:
     """Return the state of each node that a fault may change and that `heal` must restore."""
     files = f"cat {CONF} /etc/hosts; sha256sum {AUTHKEY} /etc/ssh/*.pub"
     permissions = "stat -c '%a %U %n' /etc/corosync/* /usr/bin/sudo"
-    folders = "ls -A /var/log /var/lib /var/lib/corosync /etc/init.d; findmnt -no OPTIONS /dev/shm"
+    folders = "ls -A -I corotui-changes /var/log /var/lib /var/lib/corosync /etc/init.d; findmnt -no OPTIONS /dev/shm"
     network = "ip -br addr; ip route; nft list ruleset; ip -o link | grep -o ' eth.* mtu [0-9]*'"
     service = "systemctl show corosync -p LoadState -p UnitFileState -p FragmentPath"
     script = "; ".join((files, permissions, folders, network, service))
