@@ -13,6 +13,7 @@ from corotui.doctor.causes.services import DISABLED
 from corotui.doctor.diagnose import CAUSE_COUNT
 from corotui.errors import UsageError
 from corotui.ring.health import Health, HealthState, describe_problems
+from corotui.ring.unfinished import CHANGE_INTERRUPTED
 
 
 def print_diagnosis(
@@ -26,7 +27,8 @@ def print_diagnosis(
 ) -> None:
     """Print the findings, errors first. `source` describes the files that were examined, or is "" for live nodes."""
     errors = [finding for finding in findings if finding.severity is Severity.ERROR]
-    less_urgent = [finding for finding in findings if finding.severity is not Severity.ERROR]
+    urgent = [finding for finding in findings if finding in errors or finding.code == CHANGE_INTERRUPTED]
+    less_urgent = [finding for finding in findings if finding not in urgent]
     counts = {"looked_at": CAUSE_COUNT, "seconds": round(seconds, 1)}
     is_complete = not any(finding.code == "pacemaker-unknown" for finding in findings)
     is_healthy = is_complete and not errors and (health is None or health.is_working)
@@ -39,8 +41,8 @@ def print_diagnosis(
         out.data(f"{out.mark('ok')} No problems found. {summary}")
         out.findings(findings, title="")
         return
-    out.findings(errors, certainty=True)
-    out.findings(less_urgent, certainty=True, title="Less urgent:" if errors else None)
+    out.findings(urgent, certainty=True)
+    out.findings(less_urgent, certainty=True, title="Less urgent:" if urgent else None)
     fixable = not source and any(remedy.is_automatic for finding in findings for remedy in finding.remedies)
     out.info(f"{summary} Use `--fix CODE` to review and apply a fix." if fixable else summary)
 
