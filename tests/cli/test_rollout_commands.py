@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -29,6 +30,7 @@ from corotui.rollout.model import NodePlan, Outcome, Plan
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.qdevice.plan import QdevicePlan, QdeviceStep
 from corotui.rollout.status import RolloutStatus
+from corotui.ssh.lock import RECORD_FOLDER
 from corotui.workflow import earlier_files
 from corotui.workflow.fix_plan import FixPlan
 from tests.support.command_line import CommandLine
@@ -164,6 +166,8 @@ def test_recover_reports_damaged_journal(
 ) -> None:
     """The damaged journal was the only record of the rollout, and an earlier command may have renamed it."""
     use(connect=FakeConnections(machines), gather_facts=gatherer(facts))
+    for machine in machines.values():  # as after a rollout of an earlier release
+        shutil.rmtree(machine.root / RECORD_FOLDER[1:])
     (interrupted.state_dir / "state.db-wal").unlink(missing_ok=True)
     (interrupted.state_dir / "state.db").write_bytes(b"not a database " * 1000)
     main(["status", str(interrupted.path)])

@@ -49,6 +49,12 @@ def test_recover_updates_nodes_that_missed_the_end_of_a_change(start: Start) -> 
     assert [json.loads(node.records["record"])["changes"] for node in nodes] == [[], [], []]
 
 
+@pytest.mark.parametrize(("moment", "count"), [("after-stage", 0), ("commit", 1)])
+def test_rollout_is_recorded_before_its_first_commit(moment: str, count: int) -> None:
+    run = run_safely(f"corosync/reload/killed@{moment}#1/recover/colleague")
+    assert [invocation.code for invocation in run.workstation.invocations].count(4) == count
+
+
 def interrupted_patching(start: Start, options: str = ""):
     driver = start("promotable")
     driver.at("killed", request="after-hold")

@@ -7,6 +7,7 @@ import asyncio
 import csv
 import io
 import json
+import textwrap
 import time
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from contextlib import aclosing, suppress
@@ -358,7 +359,8 @@ def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     page = render_ring(replace(ring, findings=()), (), {}, context)
     # Only the console shows the events below the horizontal rule.
     rows = takewhile(lambda row: row.line != context.rule(), page)
-    summary = [f"{cluster}: {_summary(ring)}", *describe_votes(ring)]
+    headline = textwrap.wrap(f"{cluster}: {_summary(ring)}", context.width, break_on_hyphens=False)
+    summary = [*headline, *describe_votes(ring)]
     out.lines(summary, _overview_lines(ring, context), lines_of(plain_text(rows).rstrip()))
 
 

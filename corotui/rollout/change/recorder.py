@@ -18,7 +18,7 @@ from corotui.rollout.change.conflicts import ANY_CHANGE, Intent, raise_conflicts
 from corotui.rollout.change.progress import SavedProgress
 from corotui.rollout.change.site import Site
 from corotui.rollout.change.unfinished import count_takeovers, foreign_changes, own_runs, summarize_run
-from corotui.rollout.history.journal import Journal, RunRecord, RunState, RunSubject
+from corotui.rollout.history.journal import STAGE, TEST, UNDO, Journal, RunRecord, RunState, RunSubject
 from corotui.ssh.connections import ReconnectingShell
 from corotui.ssh.fanout import Shells
 from corotui.ssh.lock import RECORD_FOLDER, ClusterLock, lock_nodes
@@ -123,7 +123,8 @@ class Recorder:
     def _next_record(self) -> ChangeRecord:
         # The time orders the records of two operators who have locked no node in common.
         revision = max(self.record.revision + 1, int(time.time() * 1000))
-        changes = [self._describe(run, revision) for run in own_runs(self._journal, self.record)]
+        runs = [run for run in own_runs(self._journal, self.record) if not self._has_only_staged(run)]
+        changes = [self._describe(run, revision) for run in runs]
         changes += self.foreign
         for earlier in self.record.changes:
             run = self._journal.run_begun_at(earlier.summary.began)
@@ -137,6 +138,11 @@ class Recorder:
         if (tuple(changes), closed) == (self.record.changes, self.record.closed):
             return self.record
         return ChangeRecord(revision, tuple(changes), closed)
+
+    def _has_only_staged(self, run: RunRecord) -> bool:
+        """Such a rollout conflicts with nothing, and any later rollout deletes its staged files."""
+        steps = {entry.step for entry in self._journal.entries(run.id)}
+        return "generation" in run.plan and steps <= {STAGE, TEST, UNDO}
 
     def _describe(self, run: RunRecord, revision: int) -> RecordedChange:
         entries = self._journal.entries(run.id)

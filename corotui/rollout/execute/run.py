@@ -131,6 +131,8 @@ class RolloutRun(JournaledRun):
     """The ID in the names of this run's staged files, which distinguishes them from those of other rollouts."""
     commit_began: bool = False
     """True once a file may have been replaced on a node. A lost lock is then reacquired and the run continues."""
+    is_recorded: bool = False
+    """True once the nodes' record shows that the commit has begun."""
     diagnose: Diagnose | None = None
     """The function that diagnoses a failure before the rollback. If None, only the nodes' logs are read."""
     ends_as: RunState | None = None
@@ -166,6 +168,9 @@ class RolloutRun(JournaledRun):
         """
         shell = self.shells.shell(name)
         self.supervisor.raise_if_abandoned(name)
+        if self.commit_began and not self.is_recorded and self.journal.step_began(self.run_id, COMMIT):
+            await self.recorder.save()
+            self.is_recorded = True
         if not self.commit_began:
             self.lock.raise_if_lost(name)
         elif await self.lock.ensure(name):

@@ -43,6 +43,7 @@ async def pause_ha(run: RolloutRun) -> NodeResults[str]:
         return is_paused and not ha.is_armed
 
     run.report_step(HA, ProgressState.RUNNING, detail="waiting for the watchdogs to be released", limit=limit)
+    await run.recorder.save()
     try:
         await _request(run, members[0], pause.pause_commands)
         if armed := await _wait_for(run, pause.nodes or members, is_released, limit, run.stop):
