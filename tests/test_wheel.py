@@ -20,7 +20,7 @@ from corotui.cli.commands.reference import manual_pages
 CHECKOUT = Path(__file__).parents[1]
 BUILD = r"\d+\.\d+\.\d+\+\d{10}\.g[0-9a-f]{7,}"
 """Matches the version of a build: release, timestamp and commit."""
-MAX_SIZE = 2_700_000  # bytes
+MAX_SIZE = 2_800_000  # bytes
 """A little above the real size, so that a large file cannot enter the package unnoticed."""
 
 

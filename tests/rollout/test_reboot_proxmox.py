@@ -22,7 +22,7 @@ from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.node import service
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.reboot import proxmox_departure, proxmox_drain
+from corotui.rollout.reboot import departure, proxmox_drain
 from corotui.rollout.reboot.cycle import NodeReboot
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.plan_text import plan_sentences
@@ -168,7 +168,7 @@ def healthy_corosync(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cycle_run, "_SHORTEST_PAUSE", 0)
     monkeypatch.setattr(cycle_run, "_PAUSE_SHARE", 0)
     monkeypatch.setattr(RebootRun, "find_problems", AsyncMock(return_value=[]))
-    monkeypatch.setattr(proxmox_departure, "require_quorum_without", AsyncMock())
+    monkeypatch.setattr(departure, "require_quorum_without", AsyncMock())
     monkeypatch.setattr(service, "change_corosync", AsyncMock())
     monkeypatch.setattr(ReturningNode, "_find_absence", AsyncMock(return_value=""))
 
@@ -247,9 +247,7 @@ async def test_new_guest_or_missing_vote_prevents_command_and_reboot(
         if has_quorum:
             proxmox.unmanaged["vm:900"] = "node1"
         else:
-            monkeypatch.setattr(
-                proxmox_departure, "require_quorum_without", AsyncMock(side_effect=SurpriseError("no quorum"))
-            )
+            monkeypatch.setattr(departure, "require_quorum_without", AsyncMock(side_effect=SurpriseError("no quorum")))
 
     after_change(proxmox, COMPLETE[done - 1], disturb)
     with pytest.raises(SurpriseError):

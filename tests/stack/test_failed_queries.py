@@ -225,12 +225,15 @@ def test_fix_that_kills_a_hung_corosync_needs_no_view_of_that_node() -> None:
 def read_only(line: str) -> Recording:
     """Return a healthy cluster for a read-only command. Its queries of Pacemaker are answered from the snapshots."""
     recorded = recording("dlm-managed/restart-rolling", line)
+    # The recorded CIB has no operations, and a resource without a monitor is not healthy.
+    monitor = r'<operations><op id="\2-monitor" name="monitor" interval="10s"/></operations>'
     replies = list(recorded.replies)
     for reply in recorded.replies:
         if reply.query == "sh snapshot":
             mark = reply.stdout.split()[0]
             tools = f"{mark} begin tools\ncrm_mon\nrunning\n\n{mark} end tools 0\n"
             stdout = tools + reply.stdout.replace(" pacemaker-status", " status")
+            stdout = re.sub(r'(<primitive id="(\w+)"[^>]*?)(/>|>\s*</primitive>)', rf"\1>{monitor}</primitive>", stdout)
             replies += [replace(reply, query="sh stack"), replace(reply, query="sh pacemaker", stdout=stdout)]
     return replace(recorded, replies=replies)
 

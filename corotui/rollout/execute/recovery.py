@@ -187,7 +187,8 @@ async def recover(
     errors are those of `transaction.apply`.
     """
     recovery = approved.plan
-    with Journal(directory) as journal:
+    # With the lock, because a change that is just starting is not in the journal yet.
+    with directory.lock("recovery", report), Journal(directory) as journal:
         names = rollout_nodes(journal)
     if not names:
         pending = describe_pending_changes(MemberRegistry(directory).pending_changes())
