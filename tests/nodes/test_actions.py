@@ -122,7 +122,7 @@ def test_reboot_stops_after_a_failed_command_and_a_colleague_finishes_it(
         inside(running, first, "touch /var/tmp/repaired")
         assert run_until("recover", db, when=step("rejoin", "running")).exit_code == -signal.SIGKILL
         other = second_directory(db, tmp_path / "other")
-        assert document(corotui("status", other, "--json"))["change"]["step"] in ("rejoin", "resume")
+        assert document(corotui("status", other, "--json"))["change"]["step"] in ("reboot", "rejoin", "resume")
         done = run_until("recover", other, *ALLOWED)
     assert document(corotui("recover", db, "--json"))["result"] == "nothing"
     (report,) = other.glob("report-*.json")

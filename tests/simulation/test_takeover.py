@@ -40,7 +40,7 @@ def test_recover_updates_nodes_that_missed_the_end_of_a_change(start: Start) -> 
     driver = start("promotable")
     driver.at("killed", request="after-crm_attribute")
     driver.accept("standby node3", code=KILLED)
-    nodes = driver.cluster.nodes.values()
+    nodes = [driver.cluster.nodes[name] for name in ("node1", "node2", "node3")]
     earlier = [dict(node.records) for node in nodes]
     driver.accept("recover")
     for node, records in zip(nodes, earlier, strict=True):

@@ -315,7 +315,7 @@ def test_status_does_not_print_healthy_while_a_service_is_down() -> None:
         )
 
     recorded = read_only("status {directory}")
-    assert "healthy" in run(recorded).stdout.splitlines()[0]
+    assert run(recorded).stdout.startswith("guests: healthy")
     result = run(failing(recorded, "pacemaker", "status", stopped))
-    assert "healthy" not in result.stdout.splitlines()[0]
+    assert result.stdout.startswith("guests: not healthy")
     assert "down" in result.stdout.splitlines()[0]

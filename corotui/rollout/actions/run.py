@@ -74,7 +74,7 @@ class ActionRun:
             plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="", on_sample=self._watch_target
         )
         self._supervisor = Supervisor(watched, steps.shells, steps.report, stop)
-        self._is_blind = False  # True if the last outlook has failed
+        self._is_blind = False  # True if the last query has failed
         self._result = ActionResult()
         self._before = History()
         self._target: MoveTarget | None = None
