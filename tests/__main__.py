@@ -1,9 +1,9 @@
-"""`python3 -m tests [--yes] [--fast | --builds | --vms] [PYTEST_ARGUMENTS]`: install dependencies and run the tests.
+"""`python3 -m tests [--yes] [--fast | --builds | --vms | --acceptance] [PYTEST_ARGUMENTS]`: install and run the tests.
 
 --fast skips slow tests and tests that need practice nodes. --builds runs only the tests that build corosync from
 release archives. Without --builds, those tests run only if the build code has changed since they last passed. --vms
-runs only the tests with real SBD, DLM and DRBD in virtual machines, which no other run includes. All other arguments
-are passed to pytest.
+runs only the tests with real SBD, DLM and DRBD in virtual machines, and --acceptance only those on clusters that pcs
+and crmsh have built. No other run includes these two. All other arguments are passed to pytest.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ PACKAGES = (
     "ansible-core",
 )
 VM_PACKAGES = ("qemu-system-x86", "qemu-utils", "libfaketime", "e2fsprogs")
+OWN_OPTIONS = ("--fast", "--builds", "--vms", "--acceptance", "--yes")
 WORKERS = 6  # upper limit, because each worker runs three or more nodes
 BUILD_CODE_PATTERNS = (
     "corotui/source",
@@ -52,13 +53,14 @@ def main() -> int:
     fast = "--fast" in arguments
     builds = "--builds" in arguments
     vms = "--vms" in arguments
+    acceptance = "--acceptance" in arguments
     if not bootstrap.is_running_in_venv("dev"):
         packages = (*PACKAGES, *VM_PACKAGES) if vms else PACKAGES
         bootstrap.run_in_venv("tests", arguments, extra="dev", packages=() if fast else packages)
     import pytest
 
-    pytest_arguments = [argument for argument in arguments if argument not in ("--fast", "--builds", "--vms", "--yes")]
-    if not vms and not any(argument.startswith("-n") for argument in pytest_arguments):
+    pytest_arguments = [argument for argument in arguments if argument not in OWN_OPTIONS]
+    if not (vms or acceptance) and not any(argument.startswith("-n") for argument in pytest_arguments):
         # Tests spend much time waiting for nodes, so two more workers than CPUs keep the CPUs busy without overload.
         # Each worker has its own practice clusters.
         workers = min((os.cpu_count() or 1) + 2, WORKERS)
@@ -68,6 +70,8 @@ def main() -> int:
         pytest_arguments += ["-m", "not nodes and not slow"]
     elif vms:
         pytest_arguments += ["-m", "vms"]
+    elif acceptance:
+        pytest_arguments += ["-m", "acceptance"]
     elif builds:
         pytest_arguments += ["-m", "builds"]
     elif BUILT.exists() and BUILT.read_text() == build_code_digest():

@@ -50,6 +50,7 @@ LONGEST = (
     "test_source_rpm.py",
     "test_disturbed.py",
     "test_rollout.py",
+    "test_hardened.py",
     "test_lifecycle.py",
     "test_qdevice.py",
     "test_doctor.py",
@@ -62,16 +63,17 @@ LONGEST = (
 FAST_LIMIT = 180  # timeout in seconds for tests without nodes; the slowest takes 30 s under load
 
 
-def _deselect_vm_tests(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Keep the tests in virtual machines only if `-m vms` selects them. They take hours."""
-    if config.option.markexpr != "vms":
-        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("vms")])
-        items[:] = [item for item in items if not item.get_closest_marker("vms")]
+def _deselect_long_series(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Keep a series that is too long for CI only if `-m` selects it."""
+    for series in ("vms", "acceptance"):
+        if config.option.markexpr != series:
+            config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker(series)])
+            items[:] = [item for item in items if not item.get_closest_marker(series)]
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Run long files first, then the other node tests. Give tests without nodes a short timeout."""
-    _deselect_vm_tests(config, items)
+    _deselect_long_series(config, items)
     on_nodes = {item.path for item in items if item.get_closest_marker("nodes")}
 
     def rank(item: pytest.Item) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import product
 from pathlib import Path
 
 from corotui.cli.output import Output
@@ -93,17 +94,29 @@ class FormPrompter:
         form = self._form
         for key in secrets:
             await self._prompt_secret(key, is_needed=True)
+        if not self.request.values and not self.request.secrets:
+            await self._offer_remote_nodes()
         for item in form.fields:
             unset = form.unset_nodes(item, self.request)
             nodes = [node for node in unset if item.is_needed or node not in form.current]
             if not item.is_usual or not nodes or (item.parameter.is_secret and not item.parameter.script):
                 continue
-            if not item.is_per_node and len(nodes) == len(form.nodes):
+            if not item.is_per_node and len(nodes) == len(form.targets(self.request)):
                 nodes = [""]
             for node in nodes:
                 await self._prompt_field(item, FieldKey(item.name, node))
         while offers_more and await self._prompt_more():
             pass
+
+    async def _offer_remote_nodes(self) -> None:
+        form = self._form
+        for node, item in product(form.remote_nodes, form.fields):
+            if node in form.current or not item.is_per_node:
+                continue
+            key = FieldKey(item.name, node)
+            question = f"The {item.name} that fences the remote node {node} (Enter omits the node) [{key}]: "
+            while not self._accept(key, await self._answer(question)):
+                pass
 
     async def _prompt_field(self, item: FormField, key: FieldKey) -> None:
         if item.parameter.is_secret:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable
 
 
 def short_name(host: str) -> str:
@@ -10,10 +10,15 @@ def short_name(host: str) -> str:
     return host if host.replace(".", "").isdigit() else host.partition(".")[0]
 
 
-def table_names(names: Sequence[str]) -> tuple[str, ...]:
-    """Return the names without their domains, unless two of them would then be equal."""
-    short = tuple(map(short_name, names))
-    return short if len(set(short)) == len(names) else tuple(names)
+def comparable_name(host: str) -> str:
+    """Return a host name in the form that is equal in all logs of the host."""
+    return short_name(host).lower()
+
+
+def table_labels(names: Iterable[str]) -> dict[str, str]:
+    """Map each name to its form without the domain, unless two of them would then be equal."""
+    labels = {name: short_name(name) for name in names}
+    return labels if len(set(labels.values())) == len(labels) else {name: name for name in labels}
 
 
 def full_name(word: str, names: Collection[str]) -> str:

@@ -94,7 +94,8 @@ class FenceDeviceChanges:
     def change(self, device: FenceDevice) -> None:
         """Open the form of a device, which also covers the other nodes' devices of the same name."""
         cib = monitored_cib(self._console.state)
-        self._start(device.agent, family_name(device.name, cib.node_names.values() if cib else ()))
+        nodes = (*cib.node_names.values(), *cib.remote_machines) if cib else ()
+        self._start(device.agent, family_name(device.name, nodes))
 
     async def _install(self, agent: str, name: str) -> None:
         """Open the agent's form, after its installation if a node lacks it."""

@@ -11,11 +11,11 @@ from typing import Final
 
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_count
+from corotui.cluster.short_names import comparable_name
 from corotui.conf.document import conf_nodes, parse
 from corotui.doctor.archives import ArchivedNode
 from corotui.logs.conditions import COROSYNC_UNIT, QDEVICE_UNIT, LoggedCondition, follow_lines, is_ended_by
 from corotui.logs.kinds import LogKind
-from corotui.logs.known_lines import short_name
 from corotui.logs.model import LogEvent, LogLine
 from corotui.ring.tools import QuorumStatus, parse_links, parse_quorum
 from corotui.ssh.remote_script import text_of
@@ -48,7 +48,7 @@ def split_ended(nodes: Sequence[ArchivedNode]) -> tuple[list[ArchivedNode], list
         conditions = follow_lines(node.log)
         hosts = {condition.known.host for condition in conditions if condition is not None}
         # A log that has lines of other hosts may be that of a log server.
-        own_hosts = hosts if len(hosts - {""}) <= 1 else {short_name(node.name)}
+        own_hosts = hosts if len(hosts - {""}) <= 1 else {comparable_name(node.name)}
         lines = []
         for line, condition in zip(node.log, conditions, strict=True):
             if condition is None or not (end := _end(condition, status if condition.known.host in own_hosts else None)):
@@ -135,7 +135,7 @@ def _status(node: ArchivedNode) -> _Status:
 def _is_present(node: ArchivedNode) -> bool:
     """True if Pacemaker's status lists the node as a member."""
     members = node.status.state.members if node.status else ()
-    return any(short_name(member.name) == short_name(node.name) and member.online for member in members)
+    return any(comparable_name(member.name) == comparable_name(node.name) and member.online for member in members)
 
 
 def _link_events(node: ArchivedNode) -> Iterator[LogEvent]:

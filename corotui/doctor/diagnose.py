@@ -404,7 +404,8 @@ def rule_out(context: DiagnosisContext, finding: Finding) -> tuple[str, ...]:
     may_use_old_key = any(other.loaded.may_differ_since_start("corosync", AUTHKEY_PATH) for other in context.nodes)
     if key is not None and key.sha256 and other_hashes == {key.sha256} and not may_use_old_key:
         excluded.append("wrong authkey (the hashes match)")
-    if node.conf and node.conf == context.reference_conf:
+    has_same_conf = any(other.conf == node.conf for other in context.nodes if other is not node)
+    if node.conf and node.conf == context.reference_conf and has_same_conf:
         excluded.append("different corosync.conf (the files are identical)")
     if present and len(present) >= len(own):
         excluded.append(f"missing address ({present[0]} is assigned)")

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from ipaddress import ip_address
 
+from corotui.cluster.short_names import comparable_name
 from corotui.conf.document import ConfNode, conf_nodes, parse
 from corotui.doctor.archives import ArchivedNode
-from corotui.logs.known_lines import short_name
 from corotui.pacemaker.status import Pacemaker
 
 
@@ -42,10 +42,10 @@ def surplus_nodes(present: Sequence[str], absent: Sequence[str], confs: Iterable
 
 def _is_excluded(name: str, present: Sequence[str], entries: Sequence[ConfNode]) -> bool:
     configured = [_name_of(entry) for entry in entries]
-    if not entries or short_name(name) in configured:
+    if not entries or comparable_name(name) in configured:
         return False
     # An entry without a name belongs to a host that only its address identifies, which the status does not show.
-    unmatched = [other for other in present if short_name(other) not in configured]
+    unmatched = [other for other in present if comparable_name(other) not in configured]
     return len(unmatched) == configured.count("")
 
 
@@ -55,5 +55,5 @@ def _name_of(entry: ConfNode) -> str:
     try:
         ip_address(name)
     except ValueError:
-        return short_name(name)
+        return comparable_name(name)
     return entry.name

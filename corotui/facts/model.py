@@ -5,7 +5,7 @@ These types hold only data; higher layers interpret it. Text that the parsers do
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from ipaddress import (
@@ -22,6 +22,7 @@ from typing import cast
 
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.dataclass_json import decode, encode
+from corotui.conf.platforms import CloudPlatform, platform_for
 from corotui.conf.version import Version, version_or_none
 from corotui.facts.daemons import DaemonProcess, Service
 from corotui.facts.pmxcfs import Pmxcfs
@@ -415,3 +416,8 @@ def from_json(document: Mapping[str, object]) -> NodeFacts:
         return decode(NodeFacts, document)
     except ValueError as error:
         raise ValueError(f"invalid node facts: {error}") from error
+
+
+def cloud_platform(nodes: Iterable[NodeFacts]) -> CloudPlatform | None:
+    """Return the vendor values for the cloud in which the nodes run, or None outside a cloud."""
+    return platform_for(next((facts.cloud.provider for facts in nodes if facts.cloud), ""))

@@ -173,6 +173,7 @@ def predict_case(choice: CaseChoice, inputs: FailoverInputs, standby: NodeCycle 
         ports=BlockedPorts(all_ports, device) if choice.case is FailoverCase.ISOLATE else BlockedPorts(),
         lifetime=lifetime,
         fencing_timeout=timeout,
+        fencing_action=cib.fencing_action,
         fencing=fencing,
         moves=tuple(_moves(outcome, inputs.sample.state)),
         recovery=outcome.recovery_seconds,

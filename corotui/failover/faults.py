@@ -134,7 +134,8 @@ async def force_reboot(shell: Shell) -> None:
 
 async def request_fencing(shell: Shell, plan: CasePlan, operator: str) -> CommandResult:
     """Let Pacemaker fence the target, and wait for its result. The fencing continues without corotui."""
+    action = "--fence" if plan.fencing_action == "off" else "--reboot"  # stonith_admin ignores stonith-action
     line = command(
-        "stonith_admin", "--reboot", plan.pacemaker_name, "--timeout", str(plan.fencing_timeout), "--tag", "corotui"
+        "stonith_admin", action, plan.pacemaker_name, "--timeout", str(plan.fencing_timeout), "--tag", "corotui"
     )
     return await shell.run(f"{_announcement(plan, operator)}; {line}", privileged=True, timeout=2.0 * plan.lifetime)

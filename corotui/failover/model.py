@@ -102,6 +102,8 @@ class CasePlan:
     lifetime: int = 0
     """The time after which the fault ends without corotui."""
     fencing_timeout: int = 0
+    fencing_action: str = "reboot"
+    """The action that the cluster requests: "reboot" or "off"."""
     detection: int = 0
     """The time that corosync needs to remove a failed node from the membership."""
     fencing: PredictedFencing | None = None

@@ -19,11 +19,12 @@ from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.moves import SimulatedCycles, move_warnings, refuse_unmanaged, simulate_cycles
+from corotui.rollout.cycle.remote_nodes import describe_untested_remotes
 from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import known_failures
 from corotui.rollout.plan.data import data_impacts, with_replicas_of
-from corotui.rollout.plan.prediction import failed_simulation, fault_impact
+from corotui.rollout.plan.prediction import failed_simulation, fault_impact, release_risks
 from corotui.rollout.plan.takeovers import former_primary_risks
 from corotui.ssh.fanout import Shells
 from corotui.stack.consequences import Reset, ResetReason, StackRisk
@@ -56,6 +57,8 @@ async def plan_failover(
     if inputs.sample is not None:
         checks += refuse_unmanaged(emptied, inputs.sample.state)
         warnings += move_warnings(emptied, inputs.sample.state)
+        if not request.nodes and (remote := inputs.sample.cib.config.remote_machines):
+            warnings.append(describe_untested_remotes(remote))
     # A device that has failed no longer covers its node, and only a query shows why it has failed.
     may_run = all(check.override is not None for check in checks)
     if inputs.sample is not None and (may_run or refusals.has_failed_device(inputs)):
@@ -64,6 +67,7 @@ async def plan_failover(
     impact = _impact(cases, inputs, standbys)
     if impact.risks and len(cases) > 1:
         warnings.append("After the first takeover, no further case can run until the former primary is a standby.")
+    impact = replace(impact, risks=(*impact.risks, *release_risks(inputs.evidence.stack.status)))
     return FailoverPlan(
         request,
         tuple(cases),

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
+from corotui.cluster.short_names import table_labels
 from corotui.cluster.text import display_width, truncate_to_width, visible_line
 from corotui.fencing.matrix import PowerCell, PowerMatrix, PowerState
 
@@ -35,6 +37,7 @@ def matrix_lines(matrix: PowerMatrix, width: int) -> list[str]:
 
     If the table would exceed `width`, nodes are numbered and the cells have short marks.
     """
+    matrix = _with_table_names(matrix)
     rows: _Rows = {}
     for target in matrix.targets:
         cells = [cell for cell in matrix.cells if cell.target == target]
@@ -49,6 +52,16 @@ def matrix_lines(matrix: PowerMatrix, width: int) -> list[str]:
     if max(map(display_width, lines)) <= width:
         return lines
     return _compact(matrix, rows, width)
+
+
+def _with_table_names(matrix: PowerMatrix) -> PowerMatrix:
+    labels = table_labels((*matrix.targets, *matrix.nodes))
+    return replace(
+        matrix,
+        nodes=tuple(labels[node] for node in matrix.nodes),
+        targets=tuple(labels[target] for target in matrix.targets),
+        cells=tuple(replace(cell, node=labels[cell.node], target=labels[cell.target]) for cell in matrix.cells),
+    )
 
 
 def _word(cell: PowerCell | None) -> str:

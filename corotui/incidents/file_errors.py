@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from corotui.cluster.short_names import comparable_name
 from corotui.incidents.background import error_period, failed_daemon, has_errors, with_background
 from corotui.incidents.index import EventIndex
 from corotui.incidents.model import Incident, LastError, LoggedChange, TriggerKind
@@ -12,7 +13,6 @@ from corotui.logs.error_lines import ErrorCollector
 from corotui.logs.error_ranking import LoggedError, best_first, read_errors, related_errors, yearless_time
 from corotui.logs.error_rating import Author
 from corotui.logs.kinds import LogKind
-from corotui.logs.known_lines import short_name
 from corotui.logs.last_errors import Gravity
 from corotui.logs.model import LogEvent, LogLine
 
@@ -58,7 +58,7 @@ def _errors_of(incident: Incident, index: EventIndex, errors: Sequence[LoggedErr
 def _may_explain(error: LoggedError, incident: Incident, index: EventIndex) -> bool:
     message = error.message
     trigger = incident.trigger
-    if error.host and short_name(index.names.canonical(error.host)) != short_name(trigger.node):
+    if error.host and comparable_name(index.names.canonical(error.host)) != comparable_name(trigger.node):
         return False
     if failed_daemon(incident):
         return message.gravity >= Gravity.ERROR and error.is_convincing and message.author is not Author.AGENT

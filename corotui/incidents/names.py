@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from corotui.cluster.short_names import comparable_name
 from corotui.logs.event_text import name_of_id
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent, LogSet
@@ -38,12 +39,12 @@ class NodeNames:
 
     def _add_aliases(self, pairs: Iterable[tuple[str, str]]) -> None:
         for alias, host in pairs:
-            if alias not in self._aliases and _short(alias) not in self._by_short_name:
+            if alias not in self._aliases and comparable_name(alias) not in self._by_short_name:
                 self._aliases[alias] = host
 
     def canonical(self, name: str) -> str:
         """Return the node's name for a name or node ID in a message."""
-        return self._aliases.get(name) or self._by_short_name.get(_short(name), name)
+        return self._aliases.get(name) or self._by_short_name.get(comparable_name(name), name)
 
     def of_id(self, node_id: int) -> str:
         """Return the name of a node ID, or "node ID" if it is not known."""
@@ -71,13 +72,9 @@ class NodeNames:
         return replace(event, target=names[0], actor=names[1], origin=names[2])
 
 
-def _short(name: str) -> str:
-    return name.partition(".")[0].lower()
-
-
 def _unique_short_names(hosts: set[str]) -> dict[str, str]:
-    counts = Counter(map(_short, hosts))
-    return {_short(host): host for host in hosts if counts[_short(host)] == 1}
+    counts = Counter(map(comparable_name, hosts))
+    return {comparable_name(host): host for host in hosts if counts[comparable_name(host)] == 1}
 
 
 def _own_ids(events: Sequence[LogEvent]) -> dict[int, str]:
@@ -182,6 +179,6 @@ def _last_pair(events: Sequence[LogEvent], known: Mapping[int, str]) -> dict[int
     names |= {event.node for event in events if event.line.program == "corosync"}
     witnesses |= {event.node for event in events if event.members and node_ids.isdisjoint(event.members)}
     names -= witnesses
-    known_names = {_short(name) for name in known.values()}
-    remaining = [name for name in names if _short(name) not in known_names]
+    known_names = {comparable_name(name) for name in known.values()}
+    remaining = [name for name in names if comparable_name(name) not in known_names]
     return {node_ids.pop(): remaining[0]} if len(node_ids) == len(remaining) == 1 else {}

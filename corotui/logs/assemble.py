@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta, timezone, tzinfo
 
-from corotui.cluster.short_names import short_name
+from corotui.cluster.short_names import comparable_name, short_name
 from corotui.logs.boots import BootStart, boot_starts, with_boots
 from corotui.logs.copies import merge_copies
 from corotui.logs.dating import DatedLog, LogClock, RawLog, date_logs
@@ -122,9 +122,9 @@ def _node_names(logs: Sequence[RawLog], preferred: Sequence[str]) -> dict[str, s
     hosts = sorted({line.host for log in logs for line in log.lines})
     spellings = defaultdict(list)
     for host in hosts:
-        spellings[short_name(host).lower()].append(host)
+        spellings[comparable_name(host)].append(host)
     names: dict[str, str] = {}
-    by_short_name = {short_name(name).lower(): name for name in preferred}
+    by_short_name = {comparable_name(name): name for name in preferred}
     for short, same in spellings.items():
         is_one_machine = len({host.lower() for host in same if host != short_name(host)}) <= 1
         name = by_short_name.get(short) or max(same, key=len)

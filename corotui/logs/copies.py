@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from corotui.cluster.short_names import short_name
+from corotui.cluster.short_names import comparable_name
 from corotui.logs.model import LogLine
 
 MAX_DELAY = 5.0
@@ -20,7 +20,7 @@ def message_key(node: str, program: str, text: str) -> MessageKey:
     """Return a value that is equal for the copies of a message. Only pacemaker.log has the text after " | "."""
     decoration = _DECORATION.match(text)
     message = text[decoration.end() if decoration else 0 :].partition(" | ")[0]
-    return short_name(node).lower(), program, " ".join(message.replace("#011", " ").split())
+    return comparable_name(node), program, " ".join(message.replace("#011", " ").split())
 
 
 @dataclass(slots=True)

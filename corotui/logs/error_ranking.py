@@ -15,11 +15,11 @@ from dataclasses import dataclass, replace
 
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.redaction import redact
+from corotui.cluster.short_names import comparable_name
 from corotui.logs.error_lines import ErrorLine
 from corotui.logs.error_rating import Author, RatedMessage, rate
 from corotui.logs.failure_logs import DAEMON_TAGS
 from corotui.logs.formats import split_message
-from corotui.logs.known_lines import short_name
 from corotui.logs.last_errors import Gravity, explanatory_weight, stated_gravity
 from corotui.logs.timestamps import Stamp, stamp_of
 from corotui.messages.scope import is_pacemaker_program
@@ -287,8 +287,8 @@ class _Context:
         last = bisect_left(self._times, error.at + _LEAD)
         found = None
         for failure in self._failures[first : min(last, first + 20)]:
-            hosts = (short_name(failure.host), short_name(failure.message.node))
-            if error.host and failure.host and short_name(error.host) not in hosts:
+            hosts = (comparable_name(failure.host), comparable_name(failure.message.node))
+            if error.host and failure.host and comparable_name(error.host) not in hosts:
                 continue
             if is_pacemaker_program(error.message.program) and _is_after(error, failure):
                 continue

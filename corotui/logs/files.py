@@ -16,7 +16,7 @@ from pathlib import PurePosixPath
 from typing import IO
 
 from corotui.cluster.limits import bounded_conf
-from corotui.cluster.short_names import short_name
+from corotui.cluster.short_names import comparable_name
 from corotui.conf.constants import MAX_NODES
 from corotui.conf.document import numbered_nodes, parse
 from corotui.errors import FileError
@@ -299,8 +299,8 @@ def _cluster_nodes(nodes: Sequence[NodeLines], configured: Collection[str]) -> l
 
 def _nodes_without_log(found: Sequence[NodeLogs], node_names: Mapping[int, str]) -> list[NodeLogs]:
     """Return the nodes of corosync.conf that have no log, unless the file uses other names than the logs."""
-    logged = {short_name(node.node).lower() for node in found}
-    configured = {short_name(name).lower(): name for name in node_names.values()}
+    logged = {comparable_name(node.node) for node in found}
+    configured = {comparable_name(name): name for name in node_names.values()}
     missing = [name for short, name in configured.items() if short not in logged]
     if len(logged - configured.keys()) >= len(missing):
         return []

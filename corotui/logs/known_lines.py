@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from corotui.cluster.redaction import redact
+from corotui.cluster.short_names import comparable_name
 from corotui.logs.formats import parse_line, split_message
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
@@ -56,7 +57,7 @@ def look_up_line(line: str) -> KnownLine:
     event = line_event(line)
     if event is not None and _is_table_better(explanation, event):
         explanation = explain_event(program, text, event.kind, event.ok) or explanation
-    host = "" if parsed is None else short_name(parsed.host)
+    host = "" if parsed is None else comparable_name(parsed.host)
     pid = None if parsed is None else parsed.pid
     return KnownLine(host, pid, explanation, event, _subject(explanation, event), _signals(explanation, event))
 
@@ -65,7 +66,7 @@ def event_subject(event: LogEvent) -> Subject:
     """Return what an event is about."""
     link = "" if event.link is None else str(event.link)
     if event.target:
-        return Subject(frozenset({short_name(event.target)}), resource=event.resource)
+        return Subject(frozenset({comparable_name(event.target)}), resource=event.resource)
     if event.kind is LogKind.LEAVE_MISSING:
         return Subject(frozenset(map(str, event.left)))
     if event.node_id is not None:
@@ -73,12 +74,6 @@ def event_subject(event: LogEvent) -> Subject:
     if event.kind is LogKind.SBD_UNHEALTHY:
         return Subject(device=event.unit)  # SBD's messages name a disk and another watcher in the same place
     return Subject(link=link, device=event.device)
-
-
-def short_name(host: str) -> str:
-    """Return a host name in the form that is equal in all logs of the host. An address is not shortened."""
-    name = host.partition(".")[0].lower()
-    return host if name.isdecimal() else name
 
 
 def _is_table_better(explanation: ExplainedMessage | None, event: LogEvent) -> bool:
@@ -94,7 +89,7 @@ def _subject(explanation: ExplainedMessage | None, event: LogEvent | None) -> Su
         return subject
     values = {} if explanation is None else explanation.values
     words = values.get("node", "").split()
-    nodes = frozenset({short_name(words[0].strip("'"))} if words else ())
+    nodes = frozenset({comparable_name(words[0].strip("'"))} if words else ())
     return Subject(nodes, values.get("link", ""), values.get("device", ""), values.get("resource", ""))
 
 

@@ -162,6 +162,11 @@ class Cib:
         return f"{self.option_prefix}-{suffix}"
 
     @property
+    def remote_machines(self) -> tuple[str, ...]:
+        """The remote nodes that need a fence device. A guest node or a bundle is fenced by stopping its resource."""
+        return tuple(name for name in self.remote_nodes if name in self.agents)
+
+    @property
     def timeout_option(self) -> str:
         """The name of the device option that overrides stonith-timeout. It depends on stonith-action."""
         return f"pcmk_{self.fencing_action}_timeout"

@@ -190,6 +190,8 @@ class Pacemaker:
     """Why the CIB could not be read although the status could. Dependencies and probes are then unknown."""
     dc: str = ""
     """The name of the designated controller."""
+    version: str = ""
+    """The version of Pacemaker on the designated controller, such as "2.1.5-a3f44794f94"."""
 
     @property
     def is_unread(self) -> bool:

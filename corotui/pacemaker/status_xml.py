@@ -62,6 +62,7 @@ def parse_status(text: bytes | str, now: float, copy: CibCopy | None = None) -> 
         ban_constraints=bans,
         tickets=tuple(_tickets(root)),
         dc=attribute_of(coordinator, "name"),
+        version=attribute_of(coordinator, "version"),
     )
     cib = None if copy is None else copy.config
     if cib is not None:

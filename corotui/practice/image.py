@@ -13,6 +13,7 @@ import platform
 import shutil
 import time
 import uuid
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -73,8 +74,9 @@ PACKAGES = (
     "systemd",
     "systemd-sysv",
 )
-_DEBIAN = ("trixie", "bookworm", "forky")  # the current stable release comes first
-_POCKETS = ("", "security", "updates")  # the archives that exist for every release
+_DEBIAN = ("trixie", "bookworm", "bullseye", "forky", "unstable")  # the current stable release comes first
+_POCKETS = ("", "security", "updates")  # the archives that exist for every supported release
+_WITHOUT_POCKETS = ("bullseye", "unstable")  # Debian removes the security updates of a release after its end of life
 _SETTINGS = ("Acquire::http", "Acquire::Check", "Acquire::Languages", "APT::Get::AllowUnauthenticated")
 """Prefixes of the apt settings that affect package downloads. They are copied from the host into the image."""
 _KEYRINGS = ("/etc/apt/trusted.gpg.d", "/etc/apt/keyrings")
@@ -130,6 +132,8 @@ def spec_of_this_machine(release: str) -> ImageSpec:
             "Cannot build practice nodes, because apt on this machine has no Debian or Ubuntu archive.",
             next_step="Add an archive in /etc/apt/sources.list.d, run `apt-get update`, then run the command again.",
         )
+    if release in _WITHOUT_POCKETS:
+        archives = [archive for archive in archives if not archive.pocket]
     keys: dict[str, bytes] = {}
     for keyring in _KEYRINGS:
         for pattern in ("*.gpg", "*.asc"):
@@ -454,8 +458,19 @@ def set_up_node(cluster: InstanceRecord, node: PracticeNode, host_key: KeyPair) 
         run(["chroot", str(root), "/usr/sbin/chpasswd"], stdin=f"{shape.user}:{cluster.password}\n")
 
 
+def announce_nodes(cluster: InstanceRecord, new: Sequence[PracticeNode]) -> None:
+    """Append new nodes to /etc/hosts of the other machines. The user may have edited that file."""
+    for machine in cluster.machines:
+        if machine in new:
+            continue
+        root = cluster.resources_of(machine.name).root
+        run(["chroot", root, "sh", "-c", "cat >>/etc/hosts"], stdin=_host_lines(new), check=False)
+
+
+def _host_lines(nodes: Sequence[PracticeNode]) -> str:
+    return "".join(f"{node.host}\t{node.name}\n" for node in nodes)
+
+
 def hosts(all_nodes: tuple[PracticeNode, ...]) -> str:
     """Return an /etc/hosts that resolves each node's name to its address on link 0."""
-    lines = ["127.0.0.1\tlocalhost", "::1\tlocalhost ip6-localhost ip6-loopback"]
-    lines += [f"{node.host}\t{node.name}" for node in all_nodes]
-    return "\n".join(lines) + "\n"
+    return "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n" + _host_lines(all_nodes)

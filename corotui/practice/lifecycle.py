@@ -127,6 +127,7 @@ def add_nodes(record: InstanceRecord, shape: Shape, report: EventSink) -> Instan
         network.disconnect(grown, new)
         instances.save(record)
         raise
+    image.announce_nodes(grown, new)
     grown = replace(grown, complete=True)
     instances.save(grown)
     for machine in new:

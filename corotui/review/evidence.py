@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from corotui.conf.platforms import CloudPlatform, platform_for
-from corotui.facts.model import NodeFacts
+from corotui.conf.platforms import CloudPlatform
+from corotui.facts.model import NodeFacts, cloud_platform
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import PacemakerNode
@@ -78,7 +78,7 @@ class ReviewEvidence:
     @property
     def platform(self) -> CloudPlatform | None:
         """The vendor values for the cloud in which the nodes run, or None outside a cloud."""
-        return platform_for(next((facts.cloud.provider for facts in self.facts.values() if facts.cloud), ""))
+        return cloud_platform(self.facts.values())
 
     def pacemaker_name(self, node: str) -> str:
         """Return a node's name in Pacemaker."""

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 from corotui.cluster.phrasing import FEW_NAMES, format_date, format_list
+from corotui.cluster.short_names import table_labels
 from corotui.pacemaker.data_loss import describe_data
 from corotui.review.model import (
     Caveat,
@@ -48,6 +50,30 @@ class Phrase(NamedTuple):
 
     text: str
     is_bad: bool = False
+
+
+def with_table_names(outcomes: Sequence[FailureOutcome]) -> list[FailureOutcome]:
+    """Return the outcomes for display, without the domains of the nodes."""
+    labels = table_labels(name for item in outcomes for name in (*item.failure.lost, *item.failure.survivors))
+
+    def label(name: str) -> str:
+        return labels.get(name, name)
+
+    def shorten(outcome: FailureOutcome) -> FailureOutcome:
+        failure = outcome.failure
+        fencing = [
+            replace(item, node=label(item.node), executors=tuple(map(label, item.executors)))
+            for item in outcome.fencing
+        ]
+        return replace(
+            outcome,
+            failure=replace(failure, subject=label(failure.subject), survivors=tuple(map(label, failure.survivors))),
+            fencing=tuple(fencing),
+            resets=tuple(replace(item, node=label(item.node)) for item in outcome.resets),
+            services=tuple(replace(item, node=label(item.node)) for item in outcome.services),
+        )
+
+    return list(map(shorten, outcomes))
 
 
 def outcome_cells(outcome: FailureOutcome) -> tuple[tuple[Phrase, ...], ...]:

@@ -347,7 +347,7 @@ def _hosts(resource: Resource, state: Pacemaker) -> list[str]:
 
 def _cluster_problems(ring: Ring) -> Iterator[HealthProblem]:
     if not ring.any_reachable:
-        yield HealthProblem(HealthKind.NO_RESPONSE, text="no node is responding")
+        yield HealthProblem(HealthKind.NO_RESPONSE, text=ring.silence_text)
     elif not ring.is_quorum_known:
         yield HealthProblem(HealthKind.QUORUM_UNKNOWN, text="quorum is unknown")
     elif not ring.quorate and any(view.reachable and view.running for view in ring.nodes):
@@ -358,8 +358,10 @@ def _cluster_problems(ring: Ring) -> Iterator[HealthProblem]:
         yield HealthProblem(HealthKind.SPLIT, text="the cluster is split")
     if ring.pmxcfs_severity is Severity.ERROR:
         yield HealthProblem(HealthKind.PMXCFS_FAILED, text="/etc/pve is not working")
-    for name in ring.unreachable:
-        yield HealthProblem(HealthKind.NO_SSH, node=name, text=f"no SSH to {name}")
+    for view in ring.nodes:
+        if view.name in ring.unreachable:
+            text = f"sudo refuses on {view.name}" if view.sudo_advice else f"no SSH to {view.name}"
+            yield HealthProblem(HealthKind.NO_SSH, node=view.name, text=text)
     if ring.change is not None:
         yield HealthProblem(HealthKind.CHANGE_UNFINISHED, text=ring.change.summary)
 

@@ -253,7 +253,12 @@ def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked:
         if view.name in unchecked:
             continue
         findings += beyond_limits(view.name, view.left_out)
-        if not view.reachable:
+        if view.sudo_advice:
+            findings.append(sudo_refusal(view))
+        elif view.is_connecting:
+            what = f"Waiting for the login to {view.name}, or for your answer to its prompt."
+            findings.append(Finding(Severity.WARNING, NODE_UNREACHABLE, what, node=view.name))
+        elif not view.reachable:
             findings.append(_error(NODE_UNREACHABLE, view.name, f"{view.name} is unreachable: {view.error}"))
         elif view.hung:
             what = f"corosync on {view.name} is running but did not respond within 5 s."
@@ -281,6 +286,12 @@ def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked:
                 )
             )
     return findings
+
+
+def sudo_refusal(view: NodeView) -> Finding:
+    """Return the finding for a node on which SSH works, but sudo does not."""
+    remedy = Remedy(f"allow sudo on {view.name}", view.name, privileged=False, manual=view.sudo_advice)
+    return replace(_error(NODE_UNREACHABLE, view.name, f"On {view.name}, {view.error}"), remedies=(remedy,))
 
 
 def _describe_stopped(view: NodeView) -> str:

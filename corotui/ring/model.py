@@ -8,6 +8,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
 from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.phrasing import format_list
 from corotui.facts.pmxcfs import Pmxcfs
 from corotui.pacemaker.services import PacemakerService
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
@@ -142,6 +143,10 @@ class NodeView:
     """The state of /etc/pve; None if the node does not run Proxmox VE."""
     login_failed: bool = field(default=False, metadata=TRANSIENT)
     """Whether sshd responded, but rejected the login or did not complete it."""
+    sudo_advice: str = field(default="", metadata=TRANSIENT)
+    """What to do if the login worked, but sudo refused. The node then does not count as reachable."""
+    is_connecting: bool = field(default=False, metadata=TRANSIENT)
+    """Whether the first login has neither succeeded nor failed, for example during a prompt."""
     settings: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False, metadata=TRANSIENT)
     """The running configuration, by cmap key; empty if unknown."""
     last_pause: tuple[int, float] | None = field(default=None, metadata=TRANSIENT)
@@ -324,8 +329,22 @@ class Ring:
         return "no quorum" if self.is_quorum_known else "quorum unknown"
 
     @property
+    def silence_text(self) -> str:
+        """Why nothing is known if no node is reachable."""
+        if refusing := [view.name for view in self.nodes if view.sudo_advice]:
+            return f"membership unknown, sudo refuses on {format_list(refusing, most=2)}"
+        return "no node is responding"
+
+    @property
+    def is_membership_known(self) -> bool:
+        """False if no node has reported its members, although corosync may be running."""
+        return self.is_quorum_known or any(view.members for view in self.nodes if view.is_responding)
+
+    @property
     def member_count(self) -> str:
         """The size of the quorate or else the largest partition, such as "2 of 3". Includes a member being added."""
+        if not self.is_membership_known:
+            return f"? of {self.expected_count}"
         count = len(self.members) or max((len(view.members) for view in self.nodes if view.is_responding), default=0)
         return f"{count} of {max(self.expected_count, count)}"
 

@@ -113,9 +113,15 @@ def unreachable_view(name: str, error: CorotuiError) -> NodeView:
 
 def as_unreachable(view: NodeView, error: CorotuiError) -> NodeView:
     """Return the view marked as unreachable because of the error."""
-    login_failed = isinstance(error, NodeUnreachableError) and error.stage == "authenticate"
+    stage = error.stage if isinstance(error, NodeUnreachableError) else ""
     return replace(
-        view, reachable=False, error=error.what, error_reason=ErrorReason.UNREACHABLE, login_failed=login_failed
+        view,
+        reachable=False,
+        error=error.what,
+        error_reason=ErrorReason.UNREACHABLE,
+        login_failed=stage == "authenticate",
+        sudo_advice=error.next_step if stage == "sudo" else "",
+        is_connecting=False,
     )
 
 

@@ -268,7 +268,7 @@ def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool) -> Findi
         uses = "uses" if state.watchdog_fencing else "appears to use"
         why = (
             f"The cluster {uses} diskless SBD, so the node's watchdog resets it. Pacemaker continues automatically "
-            "after `stonith-watchdog-timeout`."
+            "after its watchdog timeout."
         )
         remedies = ()
     else:

@@ -135,7 +135,9 @@ class _WatchState:
     def views(self, names: Mapping[int, str]) -> list[NodeView]:
         """Return the views of all nodes. A node without a current report has an error. `names` maps IDs to names."""
         placeholders = [
-            NodeView(name, False, 0.0, error="no response yet", error_reason=ErrorReason.UNREACHABLE)
+            NodeView(
+                name, False, 0.0, error="no response yet", error_reason=ErrorReason.UNREACHABLE, is_connecting=True
+            )
             for name in self._order
         ]
         views = named_views([self._reports.get(view.name, view) for view in placeholders], {**self._ids, **names})

@@ -179,6 +179,8 @@ def _describe_outcome(service: ServiceImpact, impact: Impact, nodes: Sequence[st
             return f"{{}} will restart{on_place}, which interrupts clients."
         case ServiceEffect.STARTS:
             return f"{{}} will start{on_place}."
+        case ServiceEffect.ALREADY_DOWN if any(action.kind is ActionKind.START for action in impact.actions):
+            return "{} will still be down, unless an agent that starts sets a missing attribute or promotion score."
         case ServiceEffect.ALREADY_DOWN:
             return "{} will still be down."
         case ServiceEffect.KEEPS_RUNNING if service.writes_wait:
@@ -210,7 +212,7 @@ def impact_rows(impact: Impact) -> Iterator[tuple[str, str]]:
     elif impact.layers and not impact.resets:
         yield "Fencing", f"none expected ({describe_layers(impact.layers)})"
     for risk in impact.risks:
-        yield "Risk", risk.message if risk.severity is Severity.ERROR else f"{risk.message} {risk.advice}"
+        yield "Risk", risk.message if risk.severity is Severity.ERROR else f"{risk.message} {risk.advice}".rstrip()
     if impact.duration is not None:
         more = ", plus the time for Pacemaker's actions" if impact.actions else ""
         yield "Duration", f"about {impact.duration} to restart corosync{more}"

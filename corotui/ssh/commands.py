@@ -588,14 +588,16 @@ class CommandShell(ABC):
         printed = bounded_text(bytes(command.startup_output))
         output = one_line(printed if is_sudo else last_part(printed, 300), limit=300).strip() or "no output"
         if is_sudo:
-            return AuthenticationError(
-                f"sudo refused to run `sh` for {self._user}: {output}",
-                node=self.node,
-                stage="sudo",
-                next_step="corotui runs `sh` through sudo without a terminal. If sudo demands one, add "
-                f"`Defaults:{self._user} !requiretty` with visudo on this node. Otherwise, check the password and the "
-                "node's sudoers file, or log in as root.",
-            )
+            terminal = f"add `Defaults:{self._user} !requiretty` with visudo on {self.node}"
+            if re.search(r"\btty\b|terminal", output, re.IGNORECASE):  # most translations keep one of these words
+                next_step = f"sudo demands a terminal, which corotui does not use. In sudoers, {terminal}."
+            else:
+                next_step = (
+                    f"Check the password. sudoers must allow `sh`, as with `{self._user} ALL=(root) /bin/sh`. If sudo "
+                    f"demands a terminal, {terminal}. Alternatively, log in as root."
+                )
+            what = f"sudo refused to run `sh` for {self._user}: {output}"
+            return AuthenticationError(what, node=self.node, stage="sudo", next_step=next_step)
         if command.process:
             what = f"the login shell of {self._user} did not run the command"
         else:

@@ -53,8 +53,8 @@ _STOP_ALL = "Start more nodes first, or stop or restart all nodes together."
 _PROCEDURES = {
     ResetReason.SBD_QUORUM_DEVICE: (
         "The watchdog timeout must be at least sync_timeout + 5 s, which is 35 s by default. Set "
-        "stonith-watchdog-timeout to twice that time, then set SBD_WATCHDOG_TIMEOUT on all nodes, run `corotui restart "
-        "--together`, and try again."
+        "stonith-watchdog-timeout (since Pacemaker 3.0.2, fencing-watchdog-timeout) to twice that time, then set "
+        "SBD_WATCHDOG_TIMEOUT on all nodes, run `corotui restart --together`, and try again."
     ),
     ResetReason.QUORUM_POLICY: _STOP_ALL,
     ResetReason.SBD_QUORUM: _STOP_ALL,

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_duration, format_list
 from corotui.facts.pmxcfs import PmxcfsState
+from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.fencing import CoverageKind
 from corotui.stack.consequences import ResetReason, StackRisk
 from corotui.stack.model import Stack
@@ -61,7 +62,7 @@ def _device_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[StackRis
     times = (
         f"SBD's watchdog timeout is {sbd.watchdog_timeout} s, and the quorum device's sync_timeout is {sync_timeout} s."
     )
-    advice = _raise_watchdog(sbd, needed)
+    advice = _raise_watchdog(stack, sbd, needed)
     if not sbd.is_in_use:
         message = f"{times} SBD is not enabled, but enabling it with these settings would reset nodes."
         yield StackRisk("sbd-quorum-device-unused", Severity.WARNING, message, advice)
@@ -78,9 +79,14 @@ def _device_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[StackRis
         yield StackRisk("sbd-quorum-device", Severity.ERROR, message, advice)
 
 
-def _raise_watchdog(sbd: Sbd, seconds: int) -> str:
+def _option_name(stack: Stack, suffix: str) -> str:
+    return (stack.cib or Cib()).option_name(suffix)
+
+
+def _raise_watchdog(stack: Stack, sbd: Sbd, seconds: int) -> str:
     if sbd.is_diskless:
-        change = f"Set stonith-watchdog-timeout to {2 * seconds} and SBD_WATCHDOG_TIMEOUT={seconds} in {sbd.path}"
+        option = _option_name(stack, "watchdog-timeout")
+        change = f"Set {option} to {2 * seconds} and SBD_WATCHDOG_TIMEOUT={seconds} in {sbd.path}"
     else:
         change = f"Create the SBD disks again with `sbd -d DISK -1 {seconds} -4 {2 * seconds} create`"
     return f"{change}, then run `corotui restart --together`."
@@ -115,8 +121,8 @@ def _changed_timeouts(stack: Stack, transition: Transition) -> Iterator[StackRis
     yield StackRisk(
         "sbd-timeouts-follow-token",
         Severity.WARNING,
-        f"Detecting a failed node (token + consensus) will take {increase} longer. stonith-timeout and SBD_DELAY_START "
-        "depend on that time.",
+        f"Detecting a failed node (token + consensus) will take {increase} longer. "
+        f"{_option_name(stack, 'timeout')} and SBD_DELAY_START depend on that time.",
         f"Increase both by {increase}.",
     )
 

@@ -31,11 +31,21 @@ from corotui.workflow.imported_nodes import shared_address_warnings
 from corotui.workflow.peer_hosts import ListedNode, listed_nodes, node_names, shared_settings
 from corotui.workflow.pull import complete_conf
 
-# -k ignores a cached sudo password, as it does for all privileged commands.
+# -k ignores a cached sudo password, as it does for all privileged commands. If sudo refuses without wanting a
+# password, it is still used unless the user can query corosync. Each node then reports its own refusal.
 _FIRST_CONTACT = f"""
 access=user
 if [ "$(id -u)" = 0 ]; then access=root
-elif timeout 5 sudo -n -k -- sh -c : </dev/null >/dev/null 2>&1; then access=sudo; fi
+elif reason=$(LC_ALL=C timeout 5 sudo -n -k -- sh -c : </dev/null 2>&1); then access=sudo
+else
+  case $?:$reason in
+    *" is required"*) ;;
+    1:*) timeout 5 corosync-cmapctl totem.version </dev/null >/dev/null 2>&1 || access=refused ;;
+  esac
+fi
+if command -v pacemaker-remoted >/dev/null && systemctl -q is-active pacemaker_remote 2>/dev/null; then
+  access=remote
+fi
 echo "$access $(uname -n)"
 head -c {MAX_CONF_SIZE} {CONF_PATH}
 """
@@ -90,6 +100,10 @@ async def query_seed(connections: Connections, seed: Node) -> tuple[Node, NodeFa
     first = await (await connections.shell(seed.name)).run("sh -s access", stdin=_FIRST_CONTACT.encode())
     head, _, conf = first.stdout.partition(b"\n")
     access, _, hostname = head.decode(errors="replace").partition(" ")
+    if access == "remote":
+        what = "This machine is a Pacemaker Remote node, which does not know the cluster's nodes."
+        next_step = "Name a node that runs corosync. Its answers include the remote nodes."
+        raise WorkError(what, node=seed.name, next_step=next_step)
     if access == "sudo":
         seed = replace(seed, ssh=replace(seed.ssh, sudo=True))
     seed = _named(seed, hostname, conf)
@@ -98,6 +112,8 @@ async def query_seed(connections: Connections, seed: Node) -> tuple[Node, NodeFa
     facts = await gather_identity(shell, _host_names(conf))
     if not conf and facts.corosync.conf:  # only root can read the file
         facts = await gather_identity(shell, _host_names(facts.corosync.conf.encode("latin-1")))
+    if access == "refused":
+        seed = replace(seed, ssh=replace(seed.ssh, sudo=True))
     return seed, facts
 
 

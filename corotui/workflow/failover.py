@@ -21,6 +21,7 @@ from corotui.rollout.approval import Approved
 from corotui.rollout.change.engine import run_change
 from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
 from corotui.rollout.change.unfinished import refuse_unfinished
+from corotui.rollout.cycle.remote_nodes import describe_untested_remotes
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import take_situation
@@ -29,7 +30,7 @@ from corotui.rollout.report.file import check_report_path, replacement_warnings
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
-from corotui.workflow.reboots import chosen_nodes, node_access
+from corotui.workflow.reboots import chosen_nodes, node_access, refuse_remote_nodes
 from corotui.workflow.review import running_conf
 from corotui.workflow.rollout import Rollout
 from corotui.workflow.state import FAILOVER_VIEW
@@ -53,6 +54,7 @@ class FailoverTests(Operations):
             check_report_path(Path(request.report_path))
         cluster = self.state.cluster
         probe = request.probe or configured_probe(cluster.services)
+        await refuse_remote_nodes(cluster, request.nodes, self.shells, describe_untested_remotes)
         request = replace(request, nodes=chosen_nodes(cluster, request.nodes), probe=probe)
         async with self.store.busy("predicting the failures"):
             refusal = await refuse_unfinished(self.directory, await self.shells.open())

@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
 from corotui.cluster.events import Event, StepChanged
 from corotui.cluster.model import Cluster
+from corotui.cluster.short_names import full_name
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, UsageError
+from corotui.pacemaker.query import fetch_cib
 from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.rollout.approval import Approved
 from corotui.rollout.change.engine import run_change
 from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
 from corotui.rollout.change.site import Site
 from corotui.rollout.change.unfinished import refuse_unfinished
+from corotui.rollout.cycle.remote_nodes import describe_unpatched_remotes
 from corotui.rollout.cycle.run import NodeAccess
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
@@ -31,7 +34,7 @@ from corotui.rollout.reboot.recovery import check_reboot_takeover, plan_reboot_r
 from corotui.rollout.reboot.result import describe_leftovers
 from corotui.rollout.report.file import replacement_warnings
 from corotui.rollout.requests import PlanOptions
-from corotui.ssh.fanout import Shells
+from corotui.ssh.fanout import Shells, on_nodes
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
@@ -48,6 +51,20 @@ def chosen_nodes(cluster: Cluster, words: Sequence[str]) -> tuple[str, ...]:
     if unknown := [name for name in chosen if name not in names]:
         raise UsageError(f"cluster.toml has no node {unknown[0]!r}. Its nodes are {', '.join(names)}.", changed="")
     return chosen
+
+
+async def refuse_remote_nodes(
+    cluster: Cluster, words: Sequence[str], nodes: NodeShells, describe: Callable[[Sequence[str]], str]
+) -> None:
+    """Raise UsageError if a word names a remote node. Pacemaker is queried only for a word that is not a member."""
+    members = [node.name for node in cluster.nodes]
+    unknown = [word for word in words if cluster.name_of(word) not in members]
+    if not unknown:
+        return
+    copies = await on_nodes(await nodes.open(), fetch_cib)
+    remote = {name for copy in copies.ok.values() for name in copy.config.remote_machines}
+    if named := remote.intersection(full_name(word, remote) for word in unknown):
+        raise UsageError(describe(sorted(named)))
 
 
 async def node_access(shells: NodeShells) -> NodeAccess:
@@ -70,6 +87,7 @@ class Reboots(Operations):
         Raises UsageError for an unknown node, and the error of a node that is unreachable.
         """
         names = self.state.node_names
+        await refuse_remote_nodes(self.state.cluster, request.nodes, self.shells, describe_unpatched_remotes)
         chosen = chosen_nodes(self.state.cluster, request.nodes)
         request = replace(request, nodes=chosen, probe=request.probe or configured_probe(self.state.cluster.services))
         async with self.store.busy("planning the reboot"):

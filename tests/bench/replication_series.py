@@ -16,7 +16,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from functools import partial
 from itertools import count
 
@@ -61,23 +61,8 @@ class Series:
                 process.terminate()
                 reader.join()
 
-    @contextmanager
-    def writing(self) -> Iterator[None]:
-        def write() -> None:
-            while not ended.wait(self.workload.pause):
-                number = next(self._numbers)
-                with suppress(OSError):
-                    if self.workload.write(number):
-                        self.acknowledged.append(number)
-
-        ended = threading.Event()
-        writer = threading.Thread(target=write)
-        writer.start()
-        try:
-            yield
-        finally:
-            ended.set()
-            writer.join()
+    def writing(self) -> AbstractContextManager[None]:
+        return self.workload.writing(self._numbers, self.acknowledged, [])
 
     def run(self, command: str, *words: str) -> RebootResult:
         return run_until(command, self.cluster.directory, *words)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from corotui.cluster.model import Cluster, Node
-from corotui.cluster.short_names import table_names
+from corotui.cluster.short_names import table_labels
 
 
 @pytest.mark.parametrize(
@@ -24,5 +24,5 @@ def test_short_name_selects_a_node_only_if_it_is_unique(names: str, word: str, f
 
 
 def test_tables_keep_the_domains_that_tell_nodes_apart() -> None:
-    assert table_names(["db1.example", "db2.example", "app"]) == ("db1", "db2", "app")
-    assert table_names(["db.east", "db.west"]) == ("db.east", "db.west")
+    assert tuple(table_labels(["db1.example", "db2.example", "app"]).values()) == ("db1", "db2", "app")
+    assert tuple(table_labels(["db.east", "db.west"]).values()) == ("db.east", "db.west")

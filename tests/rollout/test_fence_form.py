@@ -19,7 +19,7 @@ from corotui.rollout.fencing.addition import with_cloud_timeout
 from corotui.rollout.fencing.advice import level_advice
 from corotui.rollout.fencing.delay import default_survivor, with_delay
 from corotui.rollout.fencing.form import FenceForm, FormProblemKind
-from corotui.rollout.fencing.layout import DeviceFamily, PasswordScripts, node_values
+from corotui.rollout.fencing.layout import DeviceFamily, PasswordScripts, family_name, node_values
 from corotui.rollout.fencing.requests import AddDevicesRequest, FieldKey
 from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY, is_secret_path, password_in, secret_script
 from corotui.rollout.plan.prediction import leftover_fencing
@@ -227,6 +227,45 @@ def test_one_crmsh_command_has_the_levels_of_all_nodes() -> None:
 def test_request_takes_short_names_but_not_two_names_of_one_node() -> None:
     cluster = Cluster("shop", (Node("db1.example", "10.0.0.1"), Node("db2.example", "10.0.0.2")))
     short = replace(request("db1:ip=a lanplus=1"), survivor="db2")
-    assert short.with_full_names(cluster) == replace(request("db1.example:ip=a lanplus=1"), survivor="db2.example")
+    assert short.with_full_names(cluster.name_of) == replace(
+        request("db1.example:ip=a lanplus=1"), survivor="db2.example"
+    )
     with pytest.raises(UsageError):
-        request("db1:ip=a db1.example:ip=b").with_full_names(cluster)
+        request("db1:ip=a db1.example:ip=b").with_full_names(cluster.name_of)
+
+
+WITH_REMOTE = CibCopy(cib('<primitive id="app1" class="ocf" provider="pacemaker" type="remote"/>', devices="").encode())
+
+
+def test_remote_node_gets_a_device_only_with_an_address_and_keeps_it() -> None:
+    nodes = (*NODES, "app1")
+    assert len(devices_of(BMC, request(f"{ADDRESSES} app1:ip="), WITH_REMOTE, nodes)) == 3
+    devices = devices_of(BMC, request(f"{ADDRESSES} app1:ip=d app1:pcmk_delay_base=3"), WITH_REMOTE, nodes)
+    assert (devices[3].name, devices[3].parameters["pcmk_host_list"]) == ("fence-bmc-app1", "app1")
+    assert with_delay(devices, "node1", "node2", WITH_REMOTE)[0][3] == devices[3]
+    changed = devices_of(BMC, request("lanplus=1"), with_fence_edit(WITH_REMOTE, FenceEdit(tuple(devices))), nodes)
+    assert changed[3].parameters == {**devices[3].parameters, "lanplus": "1"}
+
+
+def test_shared_device_lists_a_remote_node_only_with_a_plug_and_keeps_it() -> None:
+    copy = WITH_REMOTE
+    for words, is_listed in (("ip=a node1:plug=1", False), ("ip=b", False), ("app1:plug=7", True), ("ip=c", True)):
+        (shared,) = devices_of(PDU, request(words), copy, (*NODES, "app1"))
+        assert shared.parameters["pcmk_host_map"] == "node1:1;node2:node2;node3:node3" + ";app1:7" * is_listed
+        copy = with_fence_edit(copy, FenceEdit((shared,)))
+
+
+@pytest.mark.parametrize(
+    ("nodes", "existing", "suffixes"),
+    [
+        ("a.east b.east", "", "a b"),
+        ("a.east a.west", "", "a.east a.west"),
+        ("a.east b.east", "a.east", "a.east b"),
+        ("a.east a.west", "a", "a a.west"),
+    ],
+)
+def test_new_device_omits_the_domain_and_an_existing_one_keeps_its_name(nodes, existing, suffixes) -> None:
+    old = device(f"fence-bmc-{existing}", "fence_bmc", {"pcmk_host_list": "a.east"}) if existing else ""
+    devices = devices_of(BMC, request("ip=a"), CibCopy(cib(old, devices="").encode()), nodes.split())
+    assert [item.name for item in devices] == [f"fence-bmc-{suffix}" for suffix in suffixes.split()]
+    assert {family_name(item.name, nodes.split()) for item in devices} == {"fence-bmc"}

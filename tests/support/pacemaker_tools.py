@@ -1,4 +1,4 @@
-"""Run Pacemaker's real tools on CIB files, with the releases of Debian 12 and 13. No daemon is started."""
+"""Run Pacemaker's real tools on CIB files, in each tested release. No daemon is started."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ import pytest
 from corotui.practice import host_requirements
 from corotui.practice.image import Image, ensure_image
 
-RELEASES = {"2.1": "bookworm", "3.0": "trixie"}
+RELEASES = {"2.0": "bullseye", "2.1": "bookworm", "3.0": "trixie", "3.0.3": "unstable"}
 _TOOLS = ("cibadmin", "crm_attribute", "crm_mon", "crm_simulate", "crm_verify")
 _WRAPPER = """\
 #!/bin/sh

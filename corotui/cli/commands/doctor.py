@@ -37,6 +37,8 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
     failed = interrupted = False
     async with open_cluster(args, out, evaluate=bool(args.prove or args.fix)) as workflow:
         began = time.monotonic()
+        if args.node is not None:
+            args.node = workflow.state.cluster.name_of(args.node)
         workflow.doctor.runs_agents = args.run_agents
         workflow.doctor.offers_failed_fixes = args.fix is not None
         if args.prove:

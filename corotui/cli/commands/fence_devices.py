@@ -11,6 +11,7 @@ from corotui.cli.gate import PROCEED, Change, Gate, run_command
 from corotui.cli.output import Output, has_terminal
 from corotui.cli.plan_output import print_summary
 from corotui.cli.session import open_workflow, take_directory
+from corotui.cluster.short_names import full_name
 from corotui.errors import UsageError
 from corotui.rollout.fencing.advice import SBD_ADVICE, refuse_agent
 from corotui.rollout.fencing.form import FormProblemKind, form_error
@@ -87,7 +88,7 @@ async def _list_agents(args: argparse.Namespace, out: Output) -> int:
 async def _add(args: argparse.Namespace, out: Output, request: AddDevicesRequest, gate: Gate) -> Outcome:
     workflow = gate.workflow
     await _connect(workflow)
-    request = request.with_full_names(workflow.state.cluster)
+    request = request.with_full_names(workflow.state.cluster.name_of)
     installation = InstallAgentRequest(request.agent)
     plan = await workflow.fence_devices.plan(installation)
     if not plan.is_empty:
@@ -115,7 +116,12 @@ async def _prompt(
     form = await workflow.fence_devices.form(request.agent, request.name)
     if refuse_agent(form.metadata):
         return request
-    keys = [parse_key(name).with_full_name(workflow.state.cluster) for name in args.prompt]
+
+    def name_of(word: str) -> str:
+        return full_name(workflow.state.cluster.name_of(word), form.nodes)
+
+    request = request.with_full_names(name_of)
+    keys = [parse_key(name).with_full_name(name_of) for name in args.prompt]
     problems = [*form.problems(request), *filter(None, map(form.check_secret, keys))]
     if errors := [problem for problem in problems if problem.kind is not FormProblemKind.MISSING]:
         raise form_error(*errors)

@@ -34,6 +34,7 @@ from corotui.directory.hosts import is_destination
 from corotui.directory.known_clusters import known_clusters
 from corotui.errors import UsageError, WorkError
 from corotui.logs.past_times import parse_past
+from corotui.pacemaker.releases import describe_untested
 from corotui.ring.event_kinds import EventFields, EventKind
 from corotui.ring.health import HealthKind, HealthState, cluster_health, ring_document
 from corotui.ring.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history
@@ -363,6 +364,8 @@ def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     rows = takewhile(lambda row: row.line != context.rule(), page)
     headline = textwrap.wrap(f"{cluster}: {_summary(ring)}", context.width, break_on_hyphens=False)
     summary = [*headline, *describe_votes(ring)]
+    if ring.pacemaker and (untested := describe_untested(ring.pacemaker.version)):
+        summary.append(untested)
     out.lines(summary, _overview_lines(ring, context), lines_of(plain_text(rows).rstrip()))
 
 
@@ -383,5 +386,7 @@ def event_line(event: RingEvent, out: Output) -> str:
 def _summary(ring: Ring) -> str:
     """Describe the health, the number of members and the quorum state."""
     if not ring.any_reachable:
-        return "no node is responding"
+        return ring.silence_text
+    if not ring.is_membership_known:
+        return f"{describe_health(ring)}, membership unknown"
     return f"{describe_health(ring)}, {ring.member_count} nodes in the cluster, {ring.quorum_text}"

@@ -111,7 +111,7 @@ class FenceDeviceForm(Form):
         draft = self._draft
         hints = {}
         values = {NAME: draft.name, SURVIVOR: draft.survivor}
-        choices: dict[str, Sequence[str]] = {SURVIVOR: (*draft.form.nodes, "")}
+        choices: dict[str, Sequence[str]] = {SURVIVOR: (*draft.form.members, "")}
         masked = []
         for label, (key, item) in self._inputs.items():
             parameter = item.parameter
@@ -123,7 +123,7 @@ class FenceDeviceForm(Form):
                 choices[label] = (*(parameter.choices or ("1", "0")), "")
         if not draft.form.current:
             hints[NAME] = _OWN_HINTS[NAME]
-        if len(draft.form.nodes) == 2:
+        if len(draft.form.members) == 2:
             hints[SURVIVOR] = _OWN_HINTS[SURVIVOR]
         return FormFields(hints, values, choices=choices, masked=masked)
 
@@ -134,6 +134,8 @@ class FenceDeviceForm(Form):
         current = self._draft.form.current.get(key.node or self._draft.form.nodes[0], {})
         if parameter.is_secret and parameter.script in current:
             return "unchanged; type to replace it"
+        if item.is_per_node and key.node in self._draft.form.remote_nodes and not current:
+            return "remote node; leave empty to omit it"
         return parameter.description
 
     def body(self, context: RenderContext) -> Sequence[Row]:
@@ -173,8 +175,8 @@ class FenceDeviceForm(Form):
             draft.secrets.pop(problem.key, None)
             key = draft.find_key(problem.key)
             raise self.refuse(self.form.focused_label if key is None else str(key), _describe_problem(problem))
-        if draft.survivor not in ("", *draft.form.nodes):
-            raise self.refuse(SURVIVOR, f"The {SURVIVOR} must be {' or '.join(draft.form.nodes)}.")
+        if draft.survivor not in ("", *draft.form.members):
+            raise self.refuse(SURVIVOR, f"The {SURVIVOR} must be {' or '.join(draft.form.members)}.")
         self._submit()
 
     def action_toggle_per_node(self) -> None:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
 from corotui.cluster.phrasing import excerpt, format_count, format_list
-from corotui.cluster.short_names import table_names
+from corotui.cluster.short_names import table_labels
 from corotui.cluster.text import display_width
 from corotui.console.render.layout import (
     EMPTY_LINE,
@@ -132,28 +132,31 @@ class _Layout:
     kind: int
     place: int
     cell: int
+    labels: Mapping[str, str]
+    """The displayed name of each node."""
 
 
 def _fit(overview: Overview, width: int) -> _Layout:
     """Return the widest layout that fits. The place of a service is never cut to make room for cells."""
     nodes = tuple(node.name for node in overview.nodes)
+    labels = table_labels(nodes)
     names = [display_width(row.name) + 4 for row in overview.rows]
     names += [display_width(row.name + _FENCE) + 2 for row in overview.rows if row.kind is RowKind.FENCE_DEVICE]
     names += [display_width(part.name) + 4 for row in overview.rows for part in row.parts]
     name = min(max(len("service") + 2, *names), _MAX_NAME, width // 3)
-    longest = max(map(display_width, table_names(nodes)), default=0)
+    longest = max(map(display_width, labels.values()), default=0)
     room = width - name - len(_GAP) - _STATE
     count = max(1, len(nodes))
     cell = room // count - len(_GAP)
     if cell >= max(_MIN_CELL, longest):
         cell = min(cell, max(_MAX_CELL, longest))
         has_room = room - count * (cell + len(_GAP)) >= _KIND + len(_GAP)
-        return _Layout(nodes, name, _KIND if has_room else 0, 0, cell)
-    place = max([len("32 nodes"), *(display_width(node) + 2 for node in nodes)])
+        return _Layout(nodes, name, _KIND if has_room else 0, 0, cell, labels)
+    place = max(len("32 nodes"), longest + 2)
     cell = min((room - place - 2 * len(_GAP)) // count, longest + 1)
     if cell < 1:
-        return _Layout((), name, 0, max(place, room - len(_GAP)), 0)
-    return _Layout(nodes, name, 0, place, cell)
+        return _Layout((), name, 0, max(place, room - len(_GAP)), 0, labels)
+    return _Layout(nodes, name, 0, place, cell, labels)
 
 
 def render_grid(overview: Overview, context: RenderContext, is_open: Callable[[GridRow], bool]) -> list[Row]:
@@ -183,7 +186,7 @@ def _render_heading(layout: _Layout) -> StyledLine:
     if layout.kind:
         columns.append(StyledLine("kind").pad(layout.kind))
     if not layout.place:
-        columns += [StyledLine(name).pad(layout.cell) for name in table_names(layout.nodes)]
+        columns += [StyledLine(name).pad(layout.cell) for name in layout.labels.values()]
         return _joined(columns).styled("context")
     letters = max(1, layout.cell - 1)
     ends = [StyledLine(name.partition(".")[0][-letters:]).pad(layout.cell) for name in layout.nodes]
@@ -198,15 +201,15 @@ def _render_row(label: StyledLine, row: GridRow, layout: _Layout) -> StyledLine:
     if not layout.place:
         return _joined([*columns, *(render_cell(cell, layout.cell).pad(layout.cell) for cell in cells)])
     glyphs = [StyledLine(GLYPHS["todo" if cell is None else _look(cell)[0]]).pad(layout.cell) for cell in cells]
-    return _joined([*columns, _render_place(row).pad(layout.place), StyledLine(*glyphs)])
+    return _joined([*columns, _render_place(row, layout.labels).pad(layout.place), StyledLine(*glyphs)])
 
 
-def _render_place(row: GridRow) -> StyledLine:
+def _render_place(row: GridRow, labels: Mapping[str, str]) -> StyledLine:
     """Return the node of the primary, or else the node of the only instance, or else the number of nodes."""
-    promoted = [name for name, cell in row.cells.items() if cell.state is InstanceState.PROMOTED]
+    promoted = [labels.get(name, name) for name, cell in row.cells.items() if cell.state is InstanceState.PROMOTED]
     if len(promoted) == 1:
         return StyledLine(mark("primary"), (promoted[0], "strong"))
-    active = [name for name, cell in row.cells.items() if cell.is_active]
+    active = [labels.get(name, name) for name, cell in row.cells.items() if cell.is_active]
     if not active:
         return faint("no node")
     return StyledLine(active[0] if len(active) == 1 else format_count(len(active), "node"))

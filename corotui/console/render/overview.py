@@ -8,6 +8,7 @@ from typing import Final
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_clock, format_count
+from corotui.cluster.short_names import table_labels
 from corotui.console.render.layout import (
     EMPTY_LINE,
     STALE_AFTER,
@@ -104,7 +105,8 @@ def _render_remarks(node: OverviewNode, *, is_proxmox: bool) -> StyledLine:
         role = "guest" if node.pacemaker.host_resource else "remote"
     if not node.is_unreachable:
         return faint(role)
-    return StyledLine(faint(f"{role}, " if role else ""), ("no SSH", "needs" if node.has_ssh_fault else "context"))
+    missing = "no sudo" if node.is_sudo_refused else "no SSH"
+    return StyledLine(faint(f"{role}, " if role else ""), (missing, "needs" if node.has_ssh_fault else "context"))
 
 
 def render_nodes(
@@ -124,8 +126,9 @@ def render_nodes(
     first_count = len(listed)
     if is_large and is_open:
         listed += healthy
+    labels = table_labels(node.name for node in nodes)
     columns: list[Column[OverviewNode]] = [
-        Column("node", lambda node: StyledLine((node.name, "strong"))),
+        Column("node", lambda node: StyledLine((labels[node.name], "strong"))),
         Column("state".ljust(len("! in standby")), condition),
     ]
     numbers = sorted({link.link for node in nodes for link in node.links})

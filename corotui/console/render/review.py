@@ -17,18 +17,19 @@ from corotui.console.render.layout import (
     table_row,
 )
 from corotui.review.model import FailureOutcome, Review
-from corotui.review.text import HEADINGS, TEST_HEADINGS, Phrase, last_test_cells, outcome_cells
+from corotui.review.text import HEADINGS, TEST_HEADINGS, Phrase, last_test_cells, outcome_cells, with_table_names
 
 
 def render_outcomes(outcomes: Sequence[FailureOutcome], context: RenderContext) -> list[Row]:
     """Return a table with one item per failure, and below it the last failover tests if they are known."""
     if not outcomes:
         return []
-    head, *body = _table(HEADINGS, [outcome_cells(outcome) for outcome in outcomes], context)
+    shown = with_table_names(outcomes)
+    head, *body = _table(HEADINGS, [outcome_cells(outcome) for outcome in shown], context)
     rows = list(head)
     for outcome, lines in zip(outcomes, body, strict=True):
         rows += item(outcome.failure, lines)
-    if tests := last_test_cells(outcomes):
+    if tests := last_test_cells(shown):
         rows.append(Row(EMPTY_LINE))
         rows += chain.from_iterable(_table(TEST_HEADINGS, tests, context))
     return rows

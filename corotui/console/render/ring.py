@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_age, format_clock, format_count, format_latency
-from corotui.cluster.short_names import table_names
+from corotui.cluster.short_names import table_labels
 from corotui.console.render.findings import render_finding
 from corotui.console.render.layout import (
     GLYPHS,
@@ -90,11 +90,12 @@ def render_corosync(ring: Ring, context: RenderContext) -> list[Row]:
     """Return the link matrix, the quorum device and /etc/pve, without the figures that change in a quiet cluster."""
     rows: list[Row] = []
     names = [node.name for node in ring.nodes]
-    width = max([len("◐ 1 of 2"), *map(len, names)])
+    labels = table_labels(names)
+    width = max([len("◐ 1 of 2"), *map(len, labels.values())])
     if 1 < len(names) <= _MAX_COLUMNS and (len(names) + 1) * (width + _GAP) <= context.width:
-        columns: list[Column[NodeView]] = [Column("to →", partial(_render_name, ring=ring))]
+        columns: list[Column[NodeView]] = [Column("to →", partial(_render_name, ring=ring, labels=labels))]
         peer = partial(_render_peer, wide=True, has_latency=False)
-        columns += [Column(name.ljust(width), partial(peer, peer=name)) for name in names]
+        columns += [Column(labels[name].ljust(width), partial(peer, peer=name)) for name in names]
         rows += render_table(columns, ring.nodes, context)
     return [*rows, *render_device(ring), *render_pmxcfs(ring, context)]
 
@@ -130,8 +131,8 @@ def _peer_column(peer: str, label: str, width: int) -> Column[NodeView]:
     return Column(heading, partial(_render_peer, peer=peer, wide=is_wide))
 
 
-def _render_name(node: NodeView, ring: Ring) -> StyledLine:
-    return StyledLine((node.name, "strong" if node.name in ring.members else ""))
+def _render_name(node: NodeView, ring: Ring, labels: Mapping[str, str]) -> StyledLine:
+    return StyledLine((labels[node.name], "strong" if node.name in ring.members else ""))
 
 
 def render_matrix(ring: Ring, context: RenderContext) -> list[Row]:
@@ -141,7 +142,8 @@ def render_matrix(ring: Ring, context: RenderContext) -> list[Row]:
     problems come first. Remaining room goes to the optional columns.
     """
     names = [node.name for node in ring.nodes]
-    name_width = max([9, *map(len, names[:_MAX_ROWS])])
+    labels = table_labels(names)
+    name_width = max([9, *(len(labels[name]) for name in names[:_MAX_ROWS])])
     room = context.width - name_width - _FIXED_WIDTH
     peer_width = min(_WIDE_CELL, room // max(1, len(names)) - _GAP)
     nodes: Sequence[NodeView] = ring.nodes
@@ -150,12 +152,10 @@ def render_matrix(ring: Ring, context: RenderContext) -> list[Row]:
         link_columns = [Column("links", partial(_render_folded, ring=ring))]
         room -= _FOLDED_WIDTH
     else:
-        link_columns = [
-            _peer_column(name, label, peer_width) for name, label in zip(names, table_names(names), strict=True)
-        ]
+        link_columns = [_peer_column(name, label, peer_width) for name, label in labels.items()]
         room -= len(names) * (peer_width + _GAP)
     columns: list[Column[NodeView]] = [
-        Column("to →", partial(_render_name, ring=ring)),
+        Column("to →", partial(_render_name, ring=ring, labels=labels)),
         *link_columns,
         Column("   age", partial(_render_age, context=context), right_aligned=True),
         Column("votes", lambda node: node.votes, right_aligned=True),

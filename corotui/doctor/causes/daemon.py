@@ -35,6 +35,7 @@ from corotui.messages.start_reasons import Reason, match_reason
 from corotui.network.names import correct_names_remedy
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.prerequisites.packages import reinstall_corosync, restore_library
+from corotui.ring.membership import sudo_refusal
 from corotui.ring.resources import STOPPED as PACEMAKER_STOPPED
 from corotui.ssh.remote_script import MISSING_SECTION
 
@@ -73,6 +74,9 @@ CONF_REASONS = (start_reasons.CONF, start_reasons.NODELIST, start_reasons.VERSIO
 def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     """`node-unreachable`: SSH fails. The node's cluster membership distinguishes a dead host from a stopped sshd."""
     if node.name in context.ring.unchecked:
+        return
+    if node.view.sudo_advice:
+        yield sudo_refusal(node.view)
         return
     links = [
         (peer.name, link)
@@ -554,6 +558,12 @@ def _explain_failure(
             return (
                 f"corosync exited on {name} because its corosync.conf is older than the cluster's.",
                 f"The cluster uses config_version {failure.subject}. A node with a different version cannot join.",
+                _conf_remedy(context, node),
+            )
+        case start_reasons.NAME if not failure.subject:
+            return (
+                f"A node's address is empty in the corosync.conf on {name}.",
+                "Each ringX_addr in the nodelist needs an address or a host name.",
                 _conf_remedy(context, node),
             )
         case start_reasons.NAME:

@@ -36,7 +36,7 @@ class Trouble:
     condition: NodeCondition | None = None
     """The condition of the affected nodes."""
     text: str = ""
-    """The headline of a trouble without names."""
+    """The headline of a trouble without names. With names, a template that replaces the kind's own."""
 
     @property
     def severity(self) -> Severity:
@@ -143,8 +143,10 @@ def _node_troubles(ring: Ring, nodes: Sequence[OverviewNode]) -> Iterator[Troubl
     members = [node for node in nodes if node.name in ring.members]
     if down := {link.link for node in members for link in node.links if link.connected < link.peers}:
         yield Trouble(HealthKind.LINK, tuple(map(str, sorted(down))))
-    if unreachable := tuple(node.name for node in members if node.has_ssh_fault):
+    if unreachable := tuple(node.name for node in members if node.has_ssh_fault and not node.is_sudo_refused):
         yield Trouble(HealthKind.NO_SSH, unreachable)
+    if refusing := tuple(node.name for node in members if node.has_ssh_fault and node.is_sudo_refused):
+        yield Trouble(HealthKind.NO_SSH, refusing, text="sudo refuses on {names}")
 
 
 def _service_troubles(problems: Sequence[HealthProblem], rows: Sequence[GridRow]) -> list[Trouble]:

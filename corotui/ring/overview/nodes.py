@@ -67,6 +67,8 @@ class OverviewNode:
     """True if SSH fails."""
     is_unchecked: bool = False
     """True if SSH fails, but that is not a fault."""
+    is_sudo_refused: bool = False
+    """True if the node is unreachable only because of sudo."""
 
     @property
     def has_ssh_fault(self) -> bool:
@@ -107,7 +109,11 @@ def overview_nodes(ring: Ring) -> tuple[OverviewNode, ...]:
         is_dc = leader == (peer.name if peer else view.name) and view.name in ring.members
         is_unchecked = view.name in ring.unchecked
         links = _links(ring, view)
-        nodes.append(OverviewNode(view.name, condition, peer, links, is_dc, not view.reachable, is_unchecked))
+        nodes.append(
+            OverviewNode(
+                view.name, condition, peer, links, is_dc, not view.reachable, is_unchecked, bool(view.sudo_advice)
+            )
+        )
     if state is not None:
         nodes += _other_nodes(state, {node.pacemaker_name for node in nodes})
     return tuple(nodes)

@@ -58,7 +58,7 @@ def describe_trouble(trouble: Trouble, *, counts: bool = False) -> str:
     if not trouble.names:
         return _SENTENCES.get(trouble.kind, trouble.text)
     if trouble.condition is None:
-        sentence = _SENTENCES[trouble.kind]
+        sentence = trouble.text or _SENTENCES[trouble.kind]
     else:
         sentence = _NODE_SENTENCES.get(trouble.condition, f"{{names}} {{is}} {trouble.condition}")
     names = format_list(trouble.names, most=_NAMES_IN_HEADLINE)

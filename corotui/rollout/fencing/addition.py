@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 
 from corotui.cluster.phrasing import MAX_NAMES, format_list
+from corotui.cluster.short_names import full_name
 from corotui.conf.host import parse_address
-from corotui.conf.platforms import CloudPlatform, platform_for
+from corotui.conf.platforms import CloudPlatform
 from corotui.errors import UsageError
+from corotui.facts.model import cloud_platform
 from corotui.fencing.devices import PowerDevice
 from corotui.fencing.matrix import PowerMatrix, PowerState
 from corotui.fencing.query import query_power
@@ -32,7 +35,7 @@ from corotui.ssh.fanout import Shells
 
 async def read_family(agent: str, name: str, inputs: FencingInputs) -> DeviceFamily:
     """Return the agent's devices and form. Raises RefusedError if the agent is not installed on all nodes."""
-    return DeviceFamily.of(await read_agent(inputs.shells, agent), name, inputs.nodes, inputs.cib)
+    return DeviceFamily.of(await read_agent(inputs.shells, agent), name, inputs.targets, inputs.cib)
 
 
 async def plan_addition(request: AddDevicesRequest, inputs: FencingInputs) -> FencingPlan:
@@ -43,15 +46,17 @@ async def plan_addition(request: AddDevicesRequest, inputs: FencingInputs) -> Fe
     if len(inputs.shells.ok) < 2 and not inputs.absent:
         refusal = Refusal("fence-single-node", "A single node has no peer that could fence it.")
         return FencingPlan(request, failed_checks=(refusal,))
+    request = request.with_full_names(partial(full_name, names=family.form.nodes))
     if problems := family.form.problems(request):
         raise form_error(*problems)
     scripts = PasswordScripts(inputs.scripts, inputs.cib)
     devices, delay = _with_race_delay(family.devices(node_values(family.form, request, scripts)), request, inputs)
-    devices = with_cloud_timeout(devices, _platform(inputs), inputs.cib.config)
+    devices = with_cloud_timeout(devices, cloud_platform(inputs.situation.inputs.facts.values()), inputs.cib.config)
     if refusals := tuple(_refuse_own_addresses(devices, family, inputs)):
         return FencingPlan(request, failed_checks=refusals)
     drafts = [with_passwords(device, family.metadata, scripts) for device in devices]
-    matrix = await query_devices(inputs.shells, inputs.nodes, drafts, inputs.state)
+    targets = {node: inputs.targets[node] for node in family.form.targets(request)}
+    matrix = await query_devices(inputs.shells, targets, drafts, inputs.state)
     if refusals := power_refusals(matrix):
         return FencingPlan(request, matrix=matrix, failed_checks=refusals)
 
@@ -67,8 +72,7 @@ async def plan_addition(request: AddDevicesRequest, inputs: FencingInputs) -> Fe
         summary.append("Enable fencing.")
     after = with_fence_edit(inputs.cib, FenceEdit(changed)).config
     own = {
-        target: devices[0].name if len(devices) == 1 else family.device_name(node)
-        for node, target in inputs.nodes.items()
+        target: devices[0].name if len(devices) == 1 else family.device_name(node) for node, target in targets.items()
     }
     current = inputs.situation.inputs
     plan = FencingPlan(
@@ -81,7 +85,7 @@ async def plan_addition(request: AddDevicesRequest, inputs: FencingInputs) -> Fe
         matrix=matrix,
         warnings=(
             *only_link_warnings(matrix, current.running_nodes, current.facts.values()),
-            *coverage_warnings(after, devices),
+            *coverage_warnings(after, devices, has_plugs=family.form.has_plugs),
         ),
         advice=tuple(level_advice(after, own, is_bmc=not family.form.has_plugs and len(devices) > 1)),
         failed_checks=tuple(_refuse_absent(inputs)),
@@ -138,11 +142,6 @@ def _with_race_delay(
     names.remove(survivor)
     delayed, sentence = with_delay(devices, survivor, names[0], inputs.cib)
     return delayed, [sentence]
-
-
-def _platform(inputs: FencingInputs) -> CloudPlatform | None:
-    clouds = [facts.cloud.provider for facts in inputs.situation.inputs.facts.values() if facts.cloud]
-    return platform_for(clouds[0]) if clouds else None
 
 
 def with_cloud_timeout(

@@ -120,14 +120,18 @@ def only_link_warnings(matrix: PowerMatrix, nodelist: Sequence[ConfNode], facts:
         )
 
 
-def coverage_warnings(after: Cib, devices: Sequence[DeviceDefinition]) -> Iterator[str]:
+def coverage_warnings(after: Cib, devices: Sequence[DeviceDefinition], *, has_plugs: bool) -> Iterator[str]:
     """Yield a warning for nodes that have no device, and for nodes whose levels ignore the new devices."""
-    nodes = [*after.node_names.values(), *(name for name in after.remote_nodes if name in after.agents)]
+    nodes = [*after.node_names.values(), *after.remote_machines]
     if uncovered := unfenceable_nodes(after, nodes):
-        yield f"No fence device covers {format_list(uncovered, most=MAX_NAMES)}."
+        what = f"No fence device covers {format_list(uncovered, most=MAX_NAMES)}."
+        if uncovered[-1] in after.remote_machines:
+            parameter = "plug=PLUG" if has_plugs else "ip=ADDRESS"
+            what += f" To include a remote node, add {uncovered[-1]}:{parameter}."
+        yield what
     names = {device.name for device in devices}
     ignoring = []
-    for node in after.node_names.values():
+    for node in nodes:
         levels = levels_for(after, node)
         if levels and all(names.isdisjoint(level.devices) for level in levels):
             ignoring.append(node)

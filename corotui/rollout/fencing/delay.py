@@ -25,7 +25,8 @@ def default_survivor(
     if len(nodes) != 2 or has_quorum_device:
         return ""
     for device in devices:
-        if any(name in device.parameters for name in _DELAYS):
+        fences_member = len(devices) == 1 or device.banned_from in nodes
+        if fences_member and any(name in device.parameters for name in _DELAYS):
             return ""
     return max(nodes, key=lambda node: rank_node(node, state))
 
@@ -36,10 +37,12 @@ def with_delay(
     """Return the devices with a delay before the fencing of `survivor`, and a sentence for the plan."""
     sentence = f"Delay the fencing of {survivor} by {DELAY_SECONDS} s, so that {survivor} survives a network split."
     if len(devices) > 1:
-        delays = [_DELAY if device.banned_from == survivor else "" for device in devices]
-        changed = [
-            with_parameters(item, {"pcmk_delay_base": delay}) for item, delay in zip(devices, delays, strict=True)
-        ]
+        delays = {survivor: _DELAY, other: ""}
+        changed = []
+        for device in devices:
+            if device.banned_from in delays:
+                device = with_parameters(device, {"pcmk_delay_base": delays[device.banned_from]})
+            changed.append(device)
         return changed, sentence
     release = cib.root.find("configuration/crm_config//nvpair[@name='dc-version']")
     if release is not None and version_numbers(release.get("value", "")) >= _DELAY_BY_NODE:

@@ -115,9 +115,24 @@ class FenceForm:
 
     metadata: AgentMetadata
     nodes: tuple[str, ...]
-    """The nodes to fence, by their names in cluster.toml."""
+    """The nodes that can be fenced: those of cluster.toml, then the remote nodes."""
     current: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """The parameters of the existing devices, by the node that they fence. They hold scripts in place of secrets."""
+    remote_nodes: tuple[str, ...] = ()
+
+    @property
+    def members(self) -> tuple[str, ...]:
+        """The nodes that run corosync."""
+        return tuple(node for node in self.nodes if node not in self.remote_nodes)
+
+    def targets(self, request: AddDevicesRequest) -> tuple[str, ...]:
+        """Return the nodes that get a device. A remote node may need another agent, so it needs an address or plug."""
+        included = {*self.members, *self.current}
+        for key, value in request.values.items():
+            item = self.find_field(key.parameter)
+            if value and item is not None and item.is_per_node:
+                included.add(key.node)
+        return tuple(node for node in self.nodes if node in included)
 
     @property
     def has_plugs(self) -> bool:
@@ -167,7 +182,7 @@ class FenceForm:
         """Return the nodes that have no value for a field. A secret counts as set if the node has its script."""
         names = {item.name, item.parameter.script} - {""}
         unset = []
-        for node in self.nodes:
+        for node in self.targets(request):
             given = (*self.values_for(node, request), *self.secrets_for(node, request))
             if names.isdisjoint(given):
                 unset.append(node)
@@ -251,7 +266,7 @@ class FenceForm:
             nodes = self.unset_nodes(item, request) if item.is_needed else ()
             if not nodes:
                 continue
-            key = FieldKey(item.name, nodes[0] if item.is_per_node or nodes != self.nodes else "")
+            key = FieldKey(item.name, nodes[0] if item.is_per_node or nodes != self.targets(request) else "")
             if item.parameter.is_secret and not item.parameter.script:
                 yield self._without_script(key)
                 continue

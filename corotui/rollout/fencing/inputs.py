@@ -51,6 +51,11 @@ class FencingInputs:
         known = settings_predictor(self.situation).pacemaker_names
         return {view.name: known.get(view.name, view.name) for view in self.situation.current.nodes}
 
+    @cached_property
+    def targets(self) -> dict[str, str]:
+        """Like `nodes`, with the remote nodes. Only the cluster nodes run a fence agent."""
+        return self.nodes | {name: name for name in self.cib.config.remote_machines if name not in self.nodes}
+
     @property
     def absent(self) -> list[str]:
         """The nodes that corotui cannot reach."""
@@ -102,7 +107,7 @@ async def with_simulation(plan: FencingPlan, inputs: FencingInputs) -> FencingPl
         plan,
         steps=tuple(steps),
         unused_scripts=inputs.unused_scripts(cib),
-        nodes=inputs.nodes,
+        nodes=inputs.targets,
         impact=impact,
         assumed=assumptions_of(impact, predictor.context),
         expected_ring=expected_ring(current.cluster.nodes, current.conf, current.target_release),

@@ -10,6 +10,7 @@ from functools import cached_property
 
 from corotui.cluster.password_syntax import is_secret_name
 from corotui.cluster.phrasing import excerpt
+from corotui.cluster.short_names import short_name
 from corotui.errors import RefusedError, UsageError
 from corotui.fencing.devices import PowerDevice, draft_device, host_options
 from corotui.fencing.metadata import AgentMetadata
@@ -27,7 +28,8 @@ _UNMAPPABLE = re.compile(r"[\s;:=\\]")
 
 def family_name(device: str, nodes: Iterable[str]) -> str:
     """Return the name of a device's family. `nodes` are Pacemaker's names."""
-    return min([device, *(device.removesuffix(_suffix(node)) for node in nodes)], key=len)
+    names = [name for node in nodes for name in (node, short_name(node))]
+    return min([device, *(device.removesuffix(_suffix(name)) for name in names)], key=len)
 
 
 def _suffix(node: str) -> str:
@@ -41,7 +43,7 @@ class DeviceFamily:
     metadata: AgentMetadata
     name: str
     nodes: Mapping[str, str]
-    """Pacemaker's name for each node in cluster.toml."""
+    """Pacemaker's name for each node in cluster.toml, and for each remote node."""
     cib: CibCopy
 
     @classmethod
@@ -54,7 +56,24 @@ class DeviceFamily:
 
     def device_name(self, node: str) -> str:
         """Return the name of a node's own device."""
-        return self.name + _suffix(self.nodes[node])
+        return self._device_names[node]
+
+    @cached_property
+    def _device_names(self) -> dict[str, str]:
+        """An existing device keeps its name. A new one omits the node's domain, unless that is ambiguous."""
+        short_names = Counter(map(short_name, self.nodes.values()))
+        devices = {device.name: device for device in self.cib.config.devices}
+        names = {}
+        for node, target in self.nodes.items():
+            long = self.name + _suffix(target)
+            short = self.name + _suffix(short_name(target))
+            if long in devices:
+                names[node] = long
+            elif short in devices:
+                names[node] = short if devices[short].lists(target) else long
+            else:
+                names[node] = short if short_names[short_name(target)] == 1 else long
+        return names
 
     @cached_property
     def existing(self) -> dict[str, DeviceDefinition]:
@@ -71,11 +90,17 @@ class DeviceFamily:
     def form(self) -> FenceForm:
         """The agent's form, with the values of the existing devices."""
         current = {}
-        for node, pacemaker_name in self.nodes.items():
-            device = self.existing.get(self.device_name(node)) or self.existing.get(self.name)
+        remote = tuple(node for node, target in self.nodes.items() if self._is_remote(target))
+        for node, target in self.nodes.items():
+            device = self.existing.get(self.device_name(node))
+            if device is None and (node not in remote or target in self._remote_plugs()):
+                device = self.existing.get(self.name)
             if device is not None:
-                current[node] = self._form_values(device, pacemaker_name)
-        return FenceForm(self.metadata, tuple(self.nodes), current)
+                current[node] = self._form_values(device, target)
+        return FenceForm(self.metadata, tuple(self.nodes), current, remote)
+
+    def _is_remote(self, target: str) -> bool:
+        return target in self.cib.config.remote_machines
 
     def _form_values(self, device: DeviceDefinition, target: str) -> dict[str, str]:
         values = {}
@@ -94,7 +119,8 @@ class DeviceFamily:
         has_own_devices = any(name != self.name for name in self.existing)
         unmappable = self._unmappable_nodes(values)
         if not (is_per_node or has_own_devices or unmappable) and all(other == first for other in others):
-            hosts = host_options(plugs | self._remote_plugs())
+            guests = {host: plug for host, plug in self._remote_plugs().items() if host not in plugs}
+            hosts = host_options(plugs | guests)
             devices = [DeviceDefinition(self.name, self.metadata.name, first | hosts)]
         elif self.name in self.existing:
             what = f"All nodes share the device {self.name}, so only their plugs can differ."
@@ -103,9 +129,13 @@ class DeviceFamily:
             raise RefusedError(what, next_step="To give each node its own device, use --name with another name.")
         else:
             devices = []
-            for node, target in self.nodes.items():
+            for node in values:
+                target = self.nodes[node]
+                banned_from = "" if self._is_remote(target) else target  # no device runs on a remote node
                 own = parameters[node] | self._own_target(target, plugs[target])
-                devices.append(DeviceDefinition(self.device_name(node), self.metadata.name, own, banned_from=target))
+                devices.append(
+                    DeviceDefinition(self.device_name(node), self.metadata.name, own, banned_from=banned_from)
+                )
         for device in devices:
             if device.name not in self.existing and is_id_in_use(self.cib, device.name):
                 what = f"Pacemaker already has something named {device.name}, which corotui cannot change."
@@ -128,7 +158,7 @@ class DeviceFamily:
         return host_options({target: plug})
 
     def _remote_plugs(self) -> dict[str, str]:
-        """Return the remote nodes that an operator has added to the shared device."""
+        """Return the remote nodes that the shared device lists, with their plugs."""
         if self.name not in self.existing:
             return {}
         settings = _draft(self.existing[self.name]).settings
@@ -184,7 +214,7 @@ class PasswordScripts:
 def node_values(form: FenceForm, request: AddDevicesRequest, scripts: PasswordScripts) -> dict[str, dict[str, str]]:
     """Return the parameters of each node, with scripts in place of the request's secrets."""
     values = {}
-    for node in form.nodes:
+    for node in form.targets(request):
         own = form.values_for(node, request)
         for parameter, password in form.secrets_for(node, request).items():
             own[parameter] = scripts.path_for(parameter, password, own.get(parameter, ""))

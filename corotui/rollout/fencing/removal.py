@@ -75,7 +75,7 @@ def _refuse_split_levels(cib: Cib, names: Sequence[str]) -> Iterator[Refusal]:
 
 
 def _refuse_unfenceable(before: Cib, after: Cib) -> Iterator[Refusal]:
-    nodes = [*before.node_names.values(), *(name for name in before.remote_nodes if name in before.agents)]
+    nodes = [*before.node_names.values(), *before.remote_machines]
     already = unfenceable_nodes(before, nodes)
     lost = [node for node in unfenceable_nodes(after, nodes) if node not in already]
     if lost and after.is_fencing_enabled:

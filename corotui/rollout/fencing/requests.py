@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, TypeVar
 
-from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.errors import UsageError
 from corotui.ssh.prompts import Secret
@@ -28,9 +27,9 @@ class FieldKey(NamedTuple):
     def __str__(self) -> str:
         return f"{self.node}:{self.parameter}" if self.node else self.parameter
 
-    def with_full_name(self, cluster: Cluster) -> FieldKey:
-        """Return the key with the node's name in cluster.toml."""
-        return FieldKey(self.parameter, cluster.name_of(self.node))
+    def with_full_name(self, name_of: Callable[[str], str]) -> FieldKey:
+        """Return the key with the node's full name."""
+        return FieldKey(self.parameter, name_of(self.node))
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,20 +62,20 @@ class AddDevicesRequest:
         """The title for display and for the journal."""
         return f"Fencing set-up with {self.agent}"
 
-    def with_full_names(self, cluster: Cluster) -> AddDevicesRequest:
-        """Return the request with the node names of cluster.toml. Raises UsageError if two keys mean the same."""
+    def with_full_names(self, name_of: Callable[[str], str]) -> AddDevicesRequest:
+        """Return the request with full node names. Raises UsageError if two keys mean the same."""
         return replace(
             self,
-            values=_by_full_name(self.values, cluster),
-            secrets=_by_full_name(self.secrets, cluster),
-            survivor=cluster.name_of(self.survivor),
+            values=_by_full_name(self.values, name_of),
+            secrets=_by_full_name(self.secrets, name_of),
+            survivor=name_of(self.survivor),
         )
 
 
-def _by_full_name(values: Mapping[FieldKey, _Value], cluster: Cluster) -> dict[FieldKey, _Value]:
+def _by_full_name(values: Mapping[FieldKey, _Value], name_of: Callable[[str], str]) -> dict[FieldKey, _Value]:
     renamed: dict[FieldKey, _Value] = {}
     for key, value in values.items():
-        full = key.with_full_name(cluster)
+        full = key.with_full_name(name_of)
         if full in renamed:
             raise UsageError(f"{excerpt(str(full), 80)} is given twice.", next_step="Use one name for each node.")
         renamed[full] = value

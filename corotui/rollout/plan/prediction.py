@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
 
+from corotui.cluster.finding import Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import one_line
@@ -21,8 +22,10 @@ from corotui.pacemaker.data_loss import DataImpact
 from corotui.pacemaker.fencing import CoverageGap, fence_coverage
 from corotui.pacemaker.graph import Action, ActionKind
 from corotui.pacemaker.query import fetch_cib
+from corotui.pacemaker.releases import describe_untested
 from corotui.pacemaker.scenario import UNFENCED, Scenario
 from corotui.pacemaker.simulation import Simulation, simulate
+from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.values import PROMOTION_SCORE
 from corotui.replication.query import with_replication
 from corotui.rollout.expectation import Expectation, placements_of
@@ -298,7 +301,7 @@ class Predictor:
             data=prediction.data,
             actions=actions,
             blocked_shutdowns=prediction.blocked_shutdowns,
-            risks=(*self.impact.risks, *prediction.risks, *misnamed),
+            risks=tuple(dict.fromkeys((*self.impact.risks, *prediction.risks, *misnamed, *release_risks(status)))),
             resets=resets,
             resets_all=self.impact.resets_all or covers_all_nodes(resets, involved),
             is_simulated=prediction.expectation is not None,
@@ -437,6 +440,12 @@ async def with_prediction(plan: Plan, shells: Shells, context: ChangeContext) ->
     warnings = (*plan.warnings, *prediction.warnings)
     assumed = assumptions_of(impact, context)
     return replace(plan, impact=impact, expectation=prediction.expectation, assumed=assumed, warnings=warnings)
+
+
+def release_risks(status: Pacemaker | None) -> tuple[StackRisk, ...]:
+    """Return a warning if corotui's predictions are not tested with the running Pacemaker."""
+    message = describe_untested(status.version) if status else ""
+    return (StackRisk("pacemaker-untested", Severity.WARNING, message, ""),) if message else ()
 
 
 def fault_impact(layers: tuple[Layer, ...], simulations: Iterable[Simulation], resets: Iterable[Reset]) -> Impact:

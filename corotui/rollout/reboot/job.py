@@ -73,6 +73,24 @@ umask 077
 echo $code 1<>"$2.new" && mv "$2.new" "$2"
 """
 
+# After a successful patch, zypper exits with 102 if a reboot is needed, and with 103 if it has updated itself and must
+# run again (zypper(8), EXIT CODES). A function also lets `zypper patch && NEXT` continue.
+_ZYPPER = """\
+command -v zypper >/dev/null && zypper() (
+  set +e
+  for attempt in 1 2 3; do
+    command zypper "$@"
+    code=$?
+    [ $code = 103 ] || break
+  done
+  case "$code $* " in
+    *" needs-rebooting "*) exit $code ;;
+    "102 "*) touch /run/reboot-needed ;;
+    *) exit $code ;;
+  esac
+)
+"""
+
 _START = RemoteScript(
     f"""\
 umask 077
@@ -174,9 +192,16 @@ async def require_log_space(shell: Shell) -> None:
         raise WorkError(what, changed="")
 
 
+def job_script(line: str) -> str:
+    """Return the script for the operator's command. A command that reads exit codes gets zypper's own."""
+    if "zypper" in line and "$?" not in line:
+        return f"{_ZYPPER}{line}\n"
+    return f"{line}\n"
+
+
 async def start_job(shell: Shell, job: str, line: str) -> None:
     """Start a command as root, unless this job is still running. Raises CommandError."""
-    (await _START.run(shell, job, shell.node, data=f"{line}\n".encode())).expect()
+    (await _START.run(shell, job, shell.node, data=job_script(line).encode())).expect()
 
 
 async def poll_job(shell: Shell, job: str, offset: int = 0, patience: int = 0) -> JobState:

@@ -14,6 +14,7 @@ from corotui.ring.health import UNKNOWN_STATE, HealthProblem, pacemaker_problems
 from corotui.rollout.cycle.access import AccessPath, read_access_path, refuse_access_paths
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.moves import SimulatedCycles, move_warnings, refuse_unmanaged, simulate_cycles
+from corotui.rollout.cycle.remote_nodes import describe_unpatched_remotes
 from corotui.rollout.cycle.system import needs_reboot, read_boot_state
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import Rollback
@@ -187,6 +188,8 @@ async def _with_prediction(plan: RebootPlan, predictor: Predictor, sample: Sampl
             return RebootPlan(plan.request, failed_checks=(Refusal(risk.code, risk.message, next_step=risk.advice),))
         prediction = _prediction(simulated, sample, predictor.context.ready_commands)
         plan = replace(plan, warnings=(*plan.warnings, *move_warnings(simulated.cycles, sample.state)))
+        if not plan.request.nodes and (remote := sample.cib.config.remote_machines):
+            plan = replace(plan, warnings=(*plan.warnings, describe_unpatched_remotes(remote)))
     impact = replace(predictor.impact_with(prediction), restarted=tuple(cycle.node for cycle in simulated.cycles))
     if final := tuple(refusals.refuse_impact(impact)):
         return RebootPlan(plan.request, failed_checks=final)

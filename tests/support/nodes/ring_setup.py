@@ -14,9 +14,9 @@ START = "systemctl start corosync; systemctl -q is-enabled corosync || systemctl
 """Checks first, because `systemctl enable` reloads systemd even if the unit is already enabled."""
 
 
-def inside(practice: PracticeCluster, node: str, script: str, *, stdin: str | bytes = b"") -> str:
+def inside(practice: PracticeCluster, node: str, script: str, *, stdin: str | bytes = b"", timeout: float = 180) -> str:
     """Run an sh script as root on a node and return its output. Fail the test if the script fails."""
-    done = execute(practice.name, node, ["sh", "-euc", script], stdin=stdin, timeout=180)
+    done = execute(practice.name, node, ["sh", "-euc", script], stdin=stdin, timeout=timeout)
     assert done.returncode == 0, f"{node}: {script}: {(done.stderr or done.stdout).decode(errors='replace')}"
     return done.stdout.decode(errors="replace").strip()
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import socket
 import struct
+import threading
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
 from corotui.practice import PracticeCluster, Shape
@@ -65,6 +66,28 @@ class Workload(ABC):
     def write(self, number: int) -> bool:
         """Store a number through the virtual IP. Return True if that was acknowledged, or raise OSError."""
 
+    @contextmanager
+    def writing(self, numbers: Iterator[int], acknowledged: list[int], failed: list[int]) -> Iterator[None]:
+        """Write numbers in the background, and append each to one of the lists."""
+
+        def write() -> None:
+            while not ended.wait(self.pause):
+                number = next(numbers)
+                result = failed
+                with suppress(OSError):
+                    if self.write(number):
+                        result = acknowledged
+                result.append(number)
+
+        ended = threading.Event()
+        writer = threading.Thread(target=write)
+        writer.start()
+        try:
+            yield
+        finally:
+            ended.set()
+            writer.join()
+
     def _configure(self, parameters: Mapping[str, object], meta: Mapping[str, object]) -> None:
         name = self.resource
         tasks = ("start", "stop", "promote", "demote", "notify")
@@ -108,11 +131,11 @@ class Redis(Workload):
     read_numbers = f"{_REDIS} lrange writes 0 -1"
     forget_data = "rm -f /var/lib/redis/dump.rdb"
     pause = 0.01
+    CONFIGURE = f"echo 'bind 0.0.0.0\nrequirepass {PASSWORD}\nmasterauth {PASSWORD}' >>/etc/redis/redis.conf"
 
     def set_up(self) -> None:
         on_all(self.practice, _INSTALL.format(packages="redis-server", unit="redis-server"))
-        settings = f"bind 0.0.0.0\nrequirepass {PASSWORD}\nmasterauth {PASSWORD}"
-        on_all(self.practice, f"echo '{settings}' >>/etc/redis/redis.conf")
+        on_all(self.practice, self.CONFIGURE)
         self._configure({"wait_last_known_master": "true"}, {"notify": "true"})
 
     def write(self, number: int) -> bool:

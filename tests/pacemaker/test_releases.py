@@ -1,0 +1,28 @@
+"""The releases that corotui calls tested are those that the tests run."""
+
+from __future__ import annotations
+
+import pytest
+
+from corotui.pacemaker.releases import TESTED_RELEASES
+from corotui.pacemaker.status_xml import parse_status
+from corotui.rollout.plan.prediction import release_risks
+from tests.support.cibs import cib
+from tests.support.pacemaker_tools import RELEASES, run_tool
+
+pytestmark = pytest.mark.nodes
+
+
+def test_tools_have_the_pinned_release(tools):
+    """If Debian unstable has moved on, run the acceptance series, and update TESTED_RELEASES and the manual."""
+    pinned = dict(zip(RELEASES, TESTED_RELEASES, strict=True))[tools.version]
+    assert run_tool(tools.version, "", "crm_simulate", "--version").split()[:2] == ["Pacemaker", pinned]
+
+
+@pytest.mark.parametrize(
+    ("version", "warnings"),
+    [("1.1.23-1.el7", 1), ("2.0.3-4b1f869f0f", 1), ("2.0.5+20201202.ba59", 0), ("3.0.3", 0), ("3.0.10", 1), ("", 0)],
+)
+def test_plan_warns_only_outside_the_tested_releases(tools, version, warnings):
+    output = run_tool(tools.version, cib("", options={"dc-version": version}), "crm_mon", "--output-as=xml")
+    assert [risk.code for risk in release_risks(parse_status(output, 0))] == ["pacemaker-untested"] * warnings
