@@ -12,6 +12,7 @@ from corotui.pacemaker.placement import hosts_of, leading_resource
 from corotui.pacemaker.status import Pacemaker
 from corotui.review.fencing import detection_seconds
 from corotui.review.model import Caveat, Component, FailureOutcome, Fate, PredictedFencing
+from corotui.review.outcomes import first_fenced
 from corotui.ring.quorum import predict_quorum, running_rules
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.cycle.moves import rank_node
@@ -104,12 +105,7 @@ def race_loser(inputs: FailoverInputs) -> str:
     nodes = inputs.expected.nodes
     if len(nodes) != 2:
         return ""
-    for node, other in (nodes, nodes[::-1]):
-        own = _fencing_of(node, inputs)
-        others = _fencing_of(other, inputs)
-        if own is not None and others is not None and own.latest < others.earliest:
-            return node
-    return ""
+    return first_fenced([fencing for node in nodes if (fencing := _fencing_of(node, inputs)) is not None])
 
 
 def _fencing_of(node: str, inputs: FailoverInputs) -> PredictedFencing | None:

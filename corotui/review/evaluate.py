@@ -14,7 +14,7 @@ from corotui.review.checks.sbd import sbd_findings
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import is_all_unmanaged
 from corotui.review.model import Component, FailureOutcome, Fate, FencingMethod, Review, SingleFailure
-from corotui.review.outcomes import evaluate_failure
+from corotui.review.outcomes import evaluate_failure, with_decided_races
 from corotui.review.text import describe_failure, describe_fate
 from corotui.ring.quorum import members_without_device
 
@@ -31,6 +31,7 @@ def make_review(
     Each entry in `acknowledged` is a finding code, or CODE:NODE.
     """
     outcomes = tuple(evaluate_failure(evidence, failure, simulation) for failure, simulation in simulations.items())
+    outcomes = tuple(with_decided_races(outcomes))
     own = (
         *(finding for outcome in outcomes for finding in _outcome_findings(evidence, outcome)),
         *cluster_findings(evidence),

@@ -19,6 +19,7 @@ from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import predict_fencing
 from corotui.review.model import (
     Caveat,
+    Component,
     FailureOutcome,
     Fate,
     FencingMethod,
@@ -60,6 +61,33 @@ def evaluate_failure(evidence: ReviewEvidence, failure: SingleFailure, simulatio
     waiting = tuple(_waiting_writes(evidence, failure, services))
     data = worst_data_impacts(_data_impacts(evidence, services))
     return FailureOutcome(failure, fencing, resets, tuple(services), seconds, waiting_writes=waiting, data=data)
+
+
+def first_fenced(fencings: Sequence[PredictedFencing]) -> str:
+    """Return the node that is fenced first if two nodes fence each other, or "" if no delay decides that."""
+    if len(fencings) != 2:
+        return ""
+    for own, other in (fencings, fencings[::-1]):
+        if own.latest < other.earliest:
+            return own.node
+    return ""
+
+
+def with_decided_races(outcomes: Sequence[FailureOutcome]) -> Iterator[FailureOutcome]:
+    """Yield the outcomes. If a delay decides the race of two nodes, their split ends as the failure of the loser."""
+    by_node = {item.failure.subject: item for item in outcomes if item.failure.component is Component.NODE}
+    for outcome in outcomes:
+        failure = outcome.failure
+        nodes = (*failure.lost, *failure.survivors)
+        loser = ""
+        if failure.is_race and len(nodes) == 2:
+            fencings = [item for node in nodes for item in by_node[node].fencing]
+            loser = first_fenced([item for item in fencings if item.method is FencingMethod.DEVICE])
+        if loser:
+            loss = by_node[loser]
+            yield replace(loss, failure=replace(failure, lost=loss.failure.lost, survivors=loss.failure.survivors))
+        else:
+            yield outcome
 
 
 def _data_impacts(evidence: ReviewEvidence, services: Sequence[ServiceOutcome]) -> Iterator[DataImpact]:

@@ -8,16 +8,19 @@ import json
 import tarfile
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from corotui.cli.main import main
 from corotui.cluster.finding import Finding, Severity
+from corotui.doctor.file_incidents import incident_results
 from corotui.doctor.incident_findings import RECENT, missing_logs, with_incidents
 from corotui.doctor.past_events import diagnose_past, examined_period, incident_at
 from corotui.doctor.report import Bundle, read_document, render_page
 from corotui.incidents.analysis import analyse
 from corotui.incidents.text import headline, short_cause
+from corotui.logs.error_lines import ErrorCollector
 from tests.support.fencing_logs import FAILED_RESOURCE, LOST_FIRST, PLANNED_STOP
 from tests.support.incident_logs import START, log_set, only_incident, shifted
 from tests.support.recorded_evidence import CLUSTER
@@ -94,3 +97,10 @@ def test_report_keeps_and_shows_its_incidents() -> None:
     page = render_page(Bundle(CLUSTER, (), made_at=START + 200, incidents=(incident,)), ())
     assert headline(incident) in page.partition("<script")[0]
     assert read_document(page.encode(), "report.html").incidents == (incident,)
+
+
+@pytest.mark.parametrize(("text", "expected"), [(PLANNED_STOP, []), (LOST_FIRST, [("incident", "b")])])
+def test_archive_lists_only_its_unplanned_incidents(text, expected) -> None:
+    files = Mock(log_set=lambda _: log_set(text))
+    results, _ = incident_results(files, Mock(wraps=ErrorCollector(), is_excerpt=False), ["report.tar"], ())
+    assert [(finding.code, finding.node) for finding in results.findings] == expected

@@ -19,7 +19,7 @@ from corotui.logs.files import read_logs
 from corotui.pacemaker.offline import local_shell
 from tests.support.command_line import CommandLine
 from tests.support.incident_logs import START
-from tests.support.pacemaker_tools import RELEASES, path_with_tools, require_images
+from tests.support.pacemaker_tools import RELEASES, for_release, path_with_tools, require_images
 
 NOW = int(START)
 PREFERS_B = '<rsc_location id="home" rsc="wiki" node="b" score="100"/>'
@@ -121,7 +121,7 @@ def test_cause_is_the_difference_without_which_the_action_disappears(
 ) -> None:
     monkeypatch.setenv("PATH", path_with_tools(version))
     old, new, causes = CASES[case]
-    write_report(tmp_path, old, new)
+    write_report(tmp_path, for_release(version, old), new and for_release(version, new))
     found = decision(run, tmp_path)
     assert (found["replay"], [(cause["kind"], cause["subject"]) for cause in found["causes"]]) == ("verified", causes)
 

@@ -4,19 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from corotui.pacemaker.releases import TESTED_RELEASES
 from corotui.pacemaker.status_xml import parse_status
 from corotui.rollout.plan.prediction import release_risks
 from tests.support.cibs import cib
-from tests.support.pacemaker_tools import RELEASES, run_tool
+from tests.support.pacemaker_tools import PINNED, run_tool
 
 pytestmark = pytest.mark.nodes
 
 
 def test_tools_have_the_pinned_release(tools):
-    """If Debian unstable has moved on, run the acceptance series, and update TESTED_RELEASES and the manual."""
-    pinned = dict(zip(RELEASES, TESTED_RELEASES, strict=True))[tools.version]
-    assert run_tool(tools.version, "", "crm_simulate", "--version").split()[:2] == ["Pacemaker", pinned]
+    assert run_tool(tools.version, "", "crm_simulate", "--version").split()[:2] == ["Pacemaker", PINNED[tools.version]]
 
 
 @pytest.mark.parametrize(

@@ -322,3 +322,10 @@ def test_cluster_with_a_stopped_pmxcfs_is_already_degraded():
 def test_node_is_fenced_if_the_only_resources_are_fence_devices() -> None:
     outcome = review(cluster(cib=replace(POWER, agents={}))).outcomes[0]
     assert [fencing.method for fencing in outcome.fencing] == [FencingMethod.DEVICE]
+
+
+@pytest.mark.parametrize(("delayed", "loser"), [("node1", "node2"), ("node2", "node1")])
+def test_split_of_two_nodes_is_survived_by_the_node_with_the_delay(delayed, loser):
+    cib = replace(POWER, devices=(FenceDevice("power", options={"pcmk_delay_base": f"{delayed}:10s"}),))
+    outcomes = rows(review(cluster(2, 1, two_node=True, cib=cib)))
+    assert (outcomes["link 0"].failure.lost, fates(outcomes["link 0"])) == ((loser,), fates(outcomes[loser]))

@@ -24,7 +24,7 @@ from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.review.from_file import review_file
 from corotui.review.model import Review
-from tests.support.pacemaker_tools import tools_folder
+from tests.support.pacemaker_tools import for_release, tools_folder
 
 NODES = ("node1", "node2", "node3")
 DUMMY = "ocf:pacemaker:Dummy"
@@ -199,17 +199,17 @@ class Tools:
     def started(self, text: str, transitions: int = 1) -> str:
         """Return the CIB after Pacemaker has started its resources. Remote nodes need a second transition."""
         path = self.folder / "started.xml"
-        path.write_text(text)
+        path.write_text(for_release(self.version, text))
         for _ in range(transitions):
             words = [tools_folder(self.version) / "crm_simulate", "-Q", "-S", "-x", path, "-O", path]
             subprocess.run(words, env={"CIB_shadow_dir": str(self.folder)}, stdout=subprocess.DEVNULL, check=True)
         return path.read_text()
 
     async def load(self, text: str) -> OfflineCluster:
-        return await load_cluster(local_shell(), CibFile("cib.xml", CibCopy(text.encode())))
+        return await load_cluster(local_shell(), CibFile("cib.xml", CibCopy(for_release(self.version, text).encode())))
 
     async def simulate(self, text: str | CibCopy, **scenario: object) -> Simulation:
-        copy = CibCopy(text.encode()) if isinstance(text, str) else text
+        copy = CibCopy(for_release(self.version, text).encode()) if isinstance(text, str) else text
         return await simulate(local_shell(), copy, Scenario(**scenario))
 
     async def review(self, text: str) -> Review:

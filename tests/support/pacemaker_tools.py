@@ -4,18 +4,25 @@ from __future__ import annotations
 
 import atexit
 import os
+import re
 import shutil
 import subprocess
 import tempfile
 from functools import cache
+from itertools import chain
 from pathlib import Path
 
 import pytest
 
-from corotui.practice import host_requirements
-from corotui.practice.image import Image, ensure_image
+from corotui.pacemaker.releases import TESTED_RELEASES
+from corotui.practice import host_requirements, instances
+from corotui.practice.image import Image, ensure_image, spec_of_this_machine
 
 RELEASES = {"2.0": "bullseye", "2.1": "bookworm", "3.0": "trixie", "3.0.3": "unstable"}
+PINNED = dict(zip(RELEASES, TESTED_RELEASES, strict=True))
+"""If Debian unstable no longer has its version, run the acceptance series, and update TESTED_RELEASES."""
+_WITH_NODE_IMAGE = ("2.1", "3.0")
+_CACHE = Path("/var/cache/corotui-tests")
 _TOOLS = ("cibadmin", "crm_attribute", "crm_mon", "crm_simulate", "crm_verify")
 _WRAPPER = """\
 #!/bin/sh
@@ -35,12 +42,43 @@ def require_images() -> None:
         pytest.skip(" ".join(reasons))
 
 
+def _unpacked_packages(version: str) -> Path:
+    """Return a tree with the tools and their libraries. A bootable image takes much longer."""
+    pinned = PINNED[version]
+    root = _CACHE / f"pacemaker-{pinned}"
+    _CACHE.mkdir(exist_ok=True)
+    with instances.lock("test-tools"), tempfile.TemporaryDirectory(dir=_CACHE) as temporary:
+        if root.exists():
+            return root
+        folder = Path(temporary)
+        (folder / "lists").mkdir()
+        (folder / "status").touch()
+        (folder / "sources.list").write_bytes(spec_of_this_machine(RELEASES[version]).files["/etc/apt/sources.list"])
+        settings = {
+            "State": "",
+            "State::status": "status",
+            "Cache": "",
+            "Etc::sourcelist": "sources.list",
+            "Etc::sourceparts": "lists",
+        }
+        apt = ["apt-get", "-qq", *(f"-oDir::{name}={folder / path}" for name, path in settings.items())]
+        subprocess.run([*apt, "update"], check=True)
+        download = ("install", "--download-only", "--no-install-recommends", f"pacemaker-cli-utils={pinned}*")
+        subprocess.run([*apt, *download], check=True)
+        for package in folder.glob("archives/*.deb"):
+            subprocess.run(["dpkg-deb", "--extract", package, folder / "root"], check=True)
+        return (folder / "root").rename(root)
+
+
 @cache
 def tools_folder(version: str) -> Path:
-    """Return a folder with the tools of a Pacemaker version. They run from the image of a practice node."""
-    root = ensure_image(Image.PACEMAKER, RELEASES[version])
-    loader = next(root.glob("usr/lib/*/ld-linux*.so.*"))
-    libraries = f"{loader.parent}:{root}/usr/lib"
+    """Return a folder with the tools of a Pacemaker version."""
+    if version in _WITH_NODE_IMAGE:
+        root = ensure_image(Image.PACEMAKER, RELEASES[version])
+    else:
+        root = _unpacked_packages(version)
+    loader = next(chain(root.glob("usr/lib/*/ld-linux*.so.*"), root.glob("lib/*/ld-linux*.so.*")))
+    libraries = f"{loader.parent}:{root}/usr/lib/{loader.parent.name}:{root}/usr/lib"
     folder = Path(tempfile.mkdtemp(prefix=f"corotui-tests-pacemaker-{version}-"))
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     for tool in _TOOLS:
@@ -54,10 +92,19 @@ def path_with_tools(version: str) -> str:
     return f"{tools_folder(version)}:{os.environ['PATH']}"
 
 
+def for_release(version: str, cib: str) -> str:
+    """Return a CIB of the tests as that release would have written it."""
+    if version != "2.0":
+        return cib
+    cib = cib.replace('role="Promoted"', 'role="Master"').replace('role="Unpromoted"', 'role="Slave"')
+    cib = re.sub(r'"pacemaker-3\.[6-9]"', '"pacemaker-3.5"', cib)
+    return re.sub(r'feature_set="[\d.]+"', 'feature_set="3.6.1"', cib)
+
+
 def run_tool(version: str, cib: str, tool: str, *arguments: str) -> str:
     """Return what a tool prints for a CIB."""
     with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "cib.xml").write_text(cib)
+        Path(folder, "cib.xml").write_text(for_release(version, cib))
         environment = {**os.environ, "CIB_file": "cib.xml", "CIB_shadow_dir": folder}
         words = [tools_folder(version) / tool, *arguments]
         return subprocess.run(words, cwd=folder, env=environment, stdout=subprocess.PIPE, text=True, check=True).stdout

@@ -163,7 +163,11 @@ def _add_shape_options(parser: Parser) -> None:
         action="store_true",
         help="like --pacemaker, but run replicated PostgreSQL with a virtual IP, and a client that writes to it",
     )
-    add("--release", metavar="RELEASE", help="Debian release, or a list to alternate between, such as trixie,bookworm")
+    add(
+        "--release",
+        metavar="RELEASE",
+        help="bullseye, bookworm, trixie (default), forky or unstable; a list such as trixie,bookworm alternates",
+    )
     add("--user", metavar="USER", help="SSH user (default: ec2-user); every user except root uses sudo")
     add("--qnetd", action="store_true", help="add a host with corosync-qnetd for use with `corotui qdevice`")
     add("--bmc", action="store_true", help="give each node a simulated BMC for fence_ipmilan; you set up the fencing")

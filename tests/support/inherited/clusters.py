@@ -149,6 +149,8 @@ def _build_with_pcs(practice: PracticeCluster, setup: Setup, machines: Sequence[
     if setup.has_remote_node:
         run_long(practice, machines[-1:], f"{INSTALL} pacemaker-remote; systemctl stop pacemaker_remote")
         run_long(practice, ["node1"], f"host={machines[-1]}\n{_PCS_REMOTE}")
+    # pcsd often hangs when it is stopped, which would delay each reboot by three minutes.
+    run_long(practice, machines, "systemctl -q disable pcsd pcsd-ruby; systemctl kill -s KILL pcsd pcsd-ruby || true")
 
 
 def _build_with_crmsh(practice: PracticeCluster, machines: Sequence[str]) -> None:

@@ -79,8 +79,8 @@ class Day:
     def look_around(self) -> None:
         """Without a directory, the only fault is the missing fencing."""
         self.compare_status(*self.login)
-        assert set(found := self.warnings("doctor", *self.login)) == {"fencing-disabled"}, found
-        assert "fencing-disabled" in self.warnings("review", *self.login)
+        assert set(found := self.warnings("doctor", *self.login)) == {"fencing-off"}, found
+        assert "fencing-off" in self.warnings("review", *self.login)
 
     def adopt(self) -> None:
         done = corotui("adopt", self.directory, *self.login)
@@ -90,7 +90,7 @@ class Day:
 
     def expect_health(self) -> None:
         status = self.compare_status(self.directory)
-        assert status["health"]["state"] == "ok", status["health"]
+        assert status["health"]["state"] == "healthy", status["health"]
         assert not (found := self.warnings("status", self.directory)), found
         assert not (found := self.warnings("doctor", self.directory)), found
 
@@ -107,7 +107,7 @@ class Day:
         assert set(acknowledged) <= set(map(int, stored))
         services = plan_in(result)["impact"]["services"]
         effects = {item["effect"] for item in services if item["service"] == "redis"}
-        assert bool(failed) == ("interrupted" in effects), (len(failed), services)
+        assert bool(failed) == bool(effects - {"keeps-running"}), (len(failed), services)
         return result
 
     def add_fencing(self) -> None:
@@ -122,6 +122,9 @@ class Day:
     def review(self) -> None:
         """The cluster's only weakness is its single link."""
         assert set(found := self.warnings("review", self.directory)) <= {"single-link"}, found
+        for outcome in document(corotui("review", self.directory, "--json"))["outcomes"]:
+            if outcome["failure"]["is_race"]:  # the new devices favor the primary
+                assert list(map(short, outcome["failure"]["survivors"])) == [self.primary()]
 
     def move(self) -> None:
         primary = self.primary()
@@ -152,7 +155,8 @@ class Day:
         assert (self.primary() != primary) == (short(fenced) == primary)
         assert self._redis.write(next(self._numbers))
         incidents = document(corotui("why", self.directory, "--node", short(fenced), "--json"))["incidents"]
-        assert [fencing["target"] for incident in incidents for fencing in incident["fencings"]] == [fenced]
+        fencings = [fencing for incident in incidents for fencing in incident["fencings"]]
+        assert [item["target"] for item in fencings if item["outcome"] == "succeeded"] == [fenced]
 
     def _expect_remote_warning(self, result: RebootResult) -> None:
         assert any(REMOTE in warning for warning in plan_in(result)["warnings"]) == self.setup.has_remote_node

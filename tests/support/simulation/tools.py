@@ -15,7 +15,7 @@ from functools import lru_cache
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
-from tests.support.pacemaker_tools import tools_folder
+from tests.support.pacemaker_tools import for_release, tools_folder
 from tests.support.simulation.memory import remembered
 
 SCHEMA = "pacemaker-3.9"
@@ -39,7 +39,7 @@ class ToolResult:
 def run_on_cib(version: str, cib: str, words: tuple[str, ...], stdin: str = "") -> ToolResult:
     """Run a tool on cib.xml. The result has the files that the tool has written."""
     with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
-        Path(folder, "cib.xml").write_text(cib)
+        Path(folder, "cib.xml").write_text(for_release(version, cib))
         done = subprocess.run(
             [tools_folder(version) / words[0], *words[1:]],
             cwd=folder,
