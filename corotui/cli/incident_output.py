@@ -164,12 +164,13 @@ def _listing(report: IncidentReport, selected: Incident | None, args: argparse.N
         outages = sum(any(downtime.resource for downtime in item.downtimes) for item in folded)
         with_outage = f", {outages} with an outage" if outages else ""
         yield f"  ({format_count(len(folded), 'planned incident')} not listed{with_outage}; use --planned)"
-    width = max((len(text.headline(incident)) for incident in listed), default=0)
-    for incident in listed:
+    headlines = text.list_headlines(listed)
+    width = max(map(len, headlines), default=0)
+    for incident, headline in zip(listed, headlines, strict=True):
         marker = ">" if incident is selected else " "
         cause = text.short_cause(incident)
         start = format_datetime(incident.start)
-        row = f"{marker}{incident.number:3}  {start}  {text.headline(incident):{width}}  {cause}"
+        row = f"{marker}{incident.number:3}  {start}  {headline:{width}}  {cause}"
         row = redact(row.rstrip())
         yield row if args.verbose or len(row) <= _width() else f"{row[: _width() - 1]}…"
 

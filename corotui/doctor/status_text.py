@@ -107,7 +107,7 @@ class _Converter:
             for node in match[3].split():
                 self._add_resource(clone, clone.attrib["child"], "", f"{match[1]} {node}{match[2] or ''}")
         elif match := _RESOURCE.match(text):
-            self._add_resource(self._parent(indent, match[1]), match[1], match[2].replace("::", ":"), match[3])
+            self._add_resource(self._parent(indent, match[1]), match[1], match[2], match[3])
         elif match := _FENCING.match(text):
             self._add_fencing(match)
         elif text.endswith(":") and ": " not in text:

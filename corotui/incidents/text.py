@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from corotui.cluster.phrasing import excerpt, format_count, format_list
+from corotui.cluster.short_names import table_labels
 from corotui.incidents.advice_text import prevention_text, unknown_text
 from corotui.incidents.change_text import causes_text, dated_change_text, error_text
 from corotui.incidents.decision_text import (
@@ -140,6 +141,12 @@ _EXECUTIONS = (LogKind.FENCE_DEVICE_RESULT, LogKind.SBD_MESSAGE_RECEIVED)
 _AFTER_COMMAND = (TriggerKind.NETWORK, TriggerKind.SCHEDULED, TriggerKind.PACKAGE)
 _DAEMON_NAMES = {"pacemaker": "Pacemaker"}
 _MAX_QUOTE = 200
+
+
+def list_headlines(incidents: Sequence[Incident]) -> list[str]:
+    """Return the headlines for a table, without the domains of the nodes."""
+    labels = table_labels(node for incident in incidents for node in incident.nodes)
+    return [headline(replace(item, nodes=tuple(labels[node] for node in item.nodes))) for item in incidents]
 
 
 def headline(incident: Incident) -> str:

@@ -115,7 +115,7 @@ def _resource(
     )
     return Resource(
         name,
-        attribute_of(instances[0], "resource_agent"),
+        attribute_of(instances[0], "resource_agent").replace("::", ":"),  # before 2.1, "ocf::heartbeat:IPaddr2"
         nodes,
         _nodes_with_role(instances, PROMOTED_ROLES),
         is_off=target_role == "stopped" or (not nodes and any(_is_disabled(parent) for parent in parents)),

@@ -11,6 +11,7 @@ from corotui.pacemaker.fence_edit import FenceEdit, with_fence_edit
 from corotui.pacemaker.offline import local_shell
 from tests.support.cibs import Tools, cib, clone, device, edited, element, prefer, primitive
 from tests.support.fake_shell import FakeShell, always
+from tests.support.pacemaker_tools import for_release
 
 
 @pytest.mark.nodes
@@ -25,6 +26,7 @@ async def test_patch_removes_all_references_and_fails_after_a_concurrent_change(
     text = cib(
         primitive("db"), order + prefer("t", "node1") + prefer("bmc", "node2"), devices=devices, sections=sections
     )
+    text = for_release(tools.version, text)
     path = tools.folder / "cib.xml"
     line = f"CIB_file={path} {PATCH_COMMAND}"
     before = CibCopy(text.encode())

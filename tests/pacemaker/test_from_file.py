@@ -41,6 +41,7 @@ from tests.support.cibs import (
     without,
 )
 from tests.support.command_line import CommandLine, run
+from tests.support.pacemaker_tools import for_release
 
 __all__ = ["run"]
 pytestmark = pytest.mark.nodes
@@ -56,7 +57,7 @@ FAULTY = cib(primitive("db") + primitive("web"), ban("db", "node2", "node3") + b
 
 def saved(tools: Tools, data: str | bytes, name: str = "cib.xml") -> Path:
     path = tools.folder / name
-    path.write_bytes(data.encode() if isinstance(data, str) else data)
+    path.write_bytes(for_release(tools.version, data).encode() if isinstance(data, str) else data)
     return path
 
 

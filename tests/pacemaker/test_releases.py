@@ -13,7 +13,7 @@ pytestmark = pytest.mark.nodes
 
 
 def test_tools_have_the_pinned_release(tools):
-    assert run_tool(tools.version, "", "crm_simulate", "--version").split()[:2] == ["Pacemaker", PINNED[tools.version]]
+    assert run_tool(tools.version, "", "crm_mon", "--version").split()[:2] == ["Pacemaker", PINNED[tools.version]]
 
 
 @pytest.mark.parametrize(

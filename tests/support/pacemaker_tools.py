@@ -98,7 +98,7 @@ def for_release(version: str, cib: str) -> str:
         return cib
     cib = cib.replace('role="Promoted"', 'role="Master"').replace('role="Unpromoted"', 'role="Slave"')
     cib = re.sub(r'"pacemaker-3\.[6-9]"', '"pacemaker-3.5"', cib)
-    return re.sub(r'feature_set="[\d.]+"', 'feature_set="3.6.1"', cib)
+    return re.sub(r'feature_set="3\.16\.\d"', 'feature_set="3.6.1"', cib)
 
 
 def run_tool(version: str, cib: str, tool: str, *arguments: str) -> str:

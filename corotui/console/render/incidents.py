@@ -81,8 +81,9 @@ def _listing(report: IncidentReport, shown: Incident, width: int) -> list[Styled
     index = next(number for number, incident in enumerate(report.incidents) if incident is shown)
     start = max(0, min(index - _MAX_LISTED // 2, len(report.incidents) - _MAX_LISTED))
     lines = []
-    for number, incident in enumerate(report.incidents[start : start + _MAX_LISTED], start + 1):
-        words = f"{number:2}  {format_datetime(incident.start)[5:]}  {text.headline(incident)}"
+    listed = report.incidents[start : start + _MAX_LISTED]
+    for number, (incident, headline) in enumerate(zip(listed, text.list_headlines(listed), strict=True), start + 1):
+        words = f"{number:2}  {format_datetime(incident.start)[5:]}  {headline}"
         line = StyledLine(mark("running"), words) if incident is shown else StyledLine("  ", faint(words))
         lines.append(line.truncate(width))
     return lines

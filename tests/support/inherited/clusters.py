@@ -78,12 +78,12 @@ nodelist {{
 _CRMSH = """\
 property stonith-enabled=false
 rsc_defaults resource-stickiness=100
-primitive redis ocf:heartbeat:redis op monitor interval=7s timeout=60s op monitor interval=5s timeout=60s role=Master \
+primitive redis ocf:heartbeat:redis op monitor interval=7s timeout=60s op monitor interval=5s timeout=60s role={role} \
 op start timeout=120s op stop timeout=120s op promote timeout=120s op demote timeout=120s op notify timeout=90s
-ms redis-clone redis meta notify=true
+{clone} redis-clone redis meta promotable=true notify=true
 primitive address IPaddr2 params ip={address} cidr_netmask=24 op monitor interval=10s
 primitive web systemd:nginx op monitor interval=30s timeout=100s op start timeout=100s op stop timeout=100s
-colocation with-primary inf: address redis-clone:Master
+colocation with-primary inf: address redis-clone:{role}
 order after-promotion Mandatory: redis-clone:promote address:start
 """
 
@@ -128,7 +128,7 @@ def build(practice: PracticeCluster, setup: Setup) -> None:
     if setup.tool == "pcs":
         _build_with_pcs(practice, setup, machines)
     else:
-        _build_with_crmsh(practice, machines)
+        _build_with_crmsh(practice, setup, machines)
 
 
 def run_long(practice: PracticeCluster, machines: Sequence[str], script: str) -> None:
@@ -153,12 +153,13 @@ def _build_with_pcs(practice: PracticeCluster, setup: Setup, machines: Sequence[
     run_long(practice, machines, "systemctl -q disable pcsd pcsd-ruby; systemctl kill -s KILL pcsd pcsd-ruby || true")
 
 
-def _build_with_crmsh(practice: PracticeCluster, machines: Sequence[str]) -> None:
+def _build_with_crmsh(practice: PracticeCluster, setup: Setup, machines: Sequence[str]) -> None:
     entry = "\tnode {{\n\t\tring0_addr: {0.host}\n\t\tname: {0.name}\n\t\tnodeid: {0.number}\n\t}}\n"
     conf = _COROSYNC_CONF.format(two_node=int(len(machines) == 2), nodes="".join(map(entry.format, practice.nodes)))
     for machine in machines:
         inside(practice, machine, "cat >/etc/corosync/corosync.conf", stdin=conf)
-    run_long(practice, machines, "systemctl -q enable corosync pacemaker; crm cluster start")
+    run_long(practice, machines, "systemctl -q enable --now corosync pacemaker")
     wait_until(lambda: "partition with quorum" in output_of(practice, "node1", "crm_mon -1"), "a DC")
-    resources = _CRMSH.format(address=virtual_address(practice))
+    clone, role = ("ms", "Master") if setup.release == "bullseye" else ("clone", "Promoted")
+    resources = _CRMSH.format(address=virtual_address(practice), clone=clone, role=role)
     inside(practice, "node1", "cat >/root/new.crm; crm --force configure load update /root/new.crm", stdin=resources)
