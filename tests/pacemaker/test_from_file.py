@@ -218,7 +218,11 @@ async def test_fencing_of_an_online_node_has_its_cause_and_no_confirmation(tools
 
 def test_unclean_node_that_corosync_conf_lacks_is_to_be_removed(tools: Tools, run: CommandLine) -> None:
     text = cib(primitive("db")).replace("</nodes>", '<node id="4" uname="node4"/></nodes>')
-    path = saved(tools, archive({"report/node1/cib.xml": text, "report/node1/corosync.conf": CONF}), "report.tar.xz")
+    path = saved(
+        tools,
+        archive({"report/node1/cib.xml": for_release(tools.version, text), "report/node1/corosync.conf": CONF}),
+        "report.tar.xz",
+    )
     document = run.json("doctor", "--from", path, code=exit_codes.FAILED)
     assert errors(document) == [("node-unclean", "node4")]
     assert "crm_node -R node4" in str(document["findings"][0])
