@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.events import EventSink, ProgressState, StepChanged, ignore_event
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Remedy, Risk, RollOut

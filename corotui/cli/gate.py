@@ -8,9 +8,9 @@ from __future__ import annotations
 import argparse
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, closing
-from dataclasses import dataclass
 from typing import Generic
 
+from corotui.classes import dataclass
 from corotui.cli import exit_codes
 from corotui.cli.output import Output, has_terminal
 from corotui.cli.prompts import confirm, confirm_outage

@@ -7,9 +7,9 @@ import os
 import re
 import textwrap
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, NoReturn
 
+from corotui.classes import dataclass
 from corotui.cli.output import Output
 from corotui.errors import UsageError
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from urllib.parse import unquote
 
+from corotui.classes import dataclass
 from corotui.cluster.model import (
     Node,
     Ssh,

@@ -11,9 +11,10 @@ import difflib
 import ipaddress
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.short_names import full_name
 from corotui.conf.host import address_problem
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from ipaddress import ip_address
 from itertools import groupby, islice, pairwise
 
+from corotui.classes import dataclass
 from corotui.cluster.ansible import Variables, variable_notes, with_variables
 from corotui.cluster.destination import (
     DESTINATION_ADVICE,

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, field, replace
 
+from corotui.classes import dataclass
 from corotui.conf import options
 from corotui.conf.check import check, find_line_for_3, refusals
 from corotui.conf.cmap import parse_integer

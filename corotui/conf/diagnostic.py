@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from typing import Literal
 
+from corotui.classes import dataclass
 from corotui.conf.document import Document
 from corotui.conf.severity import Severity
 from corotui.conf.syntax import ConfLine, TextEdit, to_display, to_latin1

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import cached_property, lru_cache
 
+from corotui.classes import dataclass
 from corotui.conf.cmap import Cmap, load_map, parse_integer
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.host import parse_address

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.conf.check import diagnose_damage
 from corotui.conf.cmap import leading_integer
 from corotui.conf.constants import DEFAULT_RELEASE

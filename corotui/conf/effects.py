@@ -8,9 +8,10 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from typing import Final
 
+from corotui.classes import dataclass
 from corotui.conf.cmap import Cmap, leading_integer
 from corotui.conf.constants import BASE_PORT, DEFAULT_RELEASE
 from corotui.conf.document import Document

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 
+from corotui.classes import dataclass
 from corotui.conf.check import check
 from corotui.conf.constants import AUTHKEY_PATH, DEFAULT_RELEASE
 from corotui.conf.document import parse

@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from posixpath import dirname, join, normpath
 from typing import Any, Final
 
+from corotui.classes import dataclass
 from corotui.conf.constants import AUTHKEY_PATH, CONF_DIR, STATE_DIR
 from corotui.conf.syntax import to_display
 from corotui.errors import FileError

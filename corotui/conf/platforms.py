@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import tomllib
-from dataclasses import dataclass
 from functools import cache
 from importlib.resources import files
+
+from corotui.classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
+from corotui.classes import dataclass
 from corotui.conf.document import Document, option_value
 from corotui.conf.effects import Timers
 from corotui.conf.severity import Severity

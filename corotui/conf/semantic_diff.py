@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from enum import Enum, auto
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.conf import options
 from corotui.conf.cmap import Cmap, CmapEntry, parse_integer
 from corotui.conf.constants import DEFAULT_RELEASE

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import lru_cache
 
+from corotui.classes import dataclass
 from corotui.conf.constants import AUTHKEY_PATH, CONF_DIR, MAX_LINKS, STATE_DIR
 from corotui.conf.document import cluster_name, numbered_nodes, parse
 from corotui.conf.effects import effective_transport, is_encrypted, ring_port

@@ -9,10 +9,11 @@ from __future__ import annotations
 import itertools
 import re
 from collections.abc import Container
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, field
 from posixpath import dirname
 from typing import Final, Literal
 
+from corotui.classes import dataclass
 from corotui.conf import options
 from corotui.conf.cmap import SIGABRT_EXIT, DaemonError, leading_integer, parse_integer
 from corotui.conf.constants import AUTHKEY_PATH, CONF_DIR, DEFAULT_RELEASE, MAX_LINKS, MIN_KEY_SIZE

@@ -6,10 +6,11 @@ The same command on several nodes is shown as one entry.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 from typing import Literal
 
+from corotui.classes import dataclass
 from corotui.cluster.events import (
     CommandEnded,
     CommandOutput,

@@ -6,10 +6,10 @@ If the plan has become out of date, the operator is prompted again with a new pl
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import Generic
 
+from corotui.classes import dataclass
 from corotui.console.session import Session
 from corotui.errors import PlanChangedError
 from corotui.rollout.approval import Approved, P, all_overrides, approve, raise_refusals

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import unicodedata
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import IntEnum, auto
 
+from corotui.classes import dataclass
 from corotui.console.render.layout import StyledLine
 
 MAX_HINTS = 7  # keys in the footer

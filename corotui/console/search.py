@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+
+from corotui.classes import dataclass
 
 _MAX_ABBREVIATED = 40  # longer texts are not matched by abbreviation
 

@@ -10,13 +10,14 @@ import os
 import sys
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
 from rich.segment import Segment
 from rich.style import Style
 from textual.strip import Strip
 from textual.theme import BUILTIN_THEMES, Theme
 
+from corotui.classes import dataclass
 from corotui.console.keymap.reader import keymap_file, read_keymap
 from corotui.console.keys import Keymap
 from corotui.console.render.layout import Piece, RenderContext, StyledLine, StyleName, to_ascii

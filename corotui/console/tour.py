@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import re
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import Enum, auto
 from functools import partial
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
 from corotui.console.help_topics import help_topic
 from corotui.console.main_screen import MainScreen

@@ -9,12 +9,12 @@ import time
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Final
 
+from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.cluster.redaction import redact_json
 from corotui.directory.files import (

@@ -10,10 +10,11 @@ import socket
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Self
 
+from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.cluster.phrasing import format_datetime
 from corotui.cluster.text import one_line

@@ -6,9 +6,10 @@ The status in an archive was queried when the archive was made, so it is newer t
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_count
 from corotui.cluster.short_names import comparable_name

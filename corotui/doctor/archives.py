@@ -9,10 +9,11 @@ from __future__ import annotations
 import re
 from collections import deque
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from io import BufferedReader
 from pathlib import PurePosixPath
 
+from corotui.classes import dataclass
 from corotui.cluster.limits import bounded_conf
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import one_line

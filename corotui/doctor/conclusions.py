@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
 from corotui.doctor.error_findings import entry_remedies, error_finding
 from corotui.logs.error_lines import MAX_EXCERPT, ErrorLine

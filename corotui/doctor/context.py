@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import datetime
 from typing import TypeVar
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.model import Cluster
 from corotui.conf.constants import AUTHKEY_PATH, BASE_PORT, DEFAULT_RELEASE

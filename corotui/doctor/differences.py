@@ -6,8 +6,8 @@ A profile maps "KIND NAME" to a value; see survey.sh. An entry counts only if al
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.evidence import NodeEvidence
 from corotui.incidents.suspects import refers_to

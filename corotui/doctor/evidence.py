@@ -6,8 +6,9 @@ Reports store these dataclasses by field name, so the fields must not be renamed
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.conf.host import parse_address
 from corotui.doctor.injected_fault import InjectedFault
 from corotui.doctor.listeners import TcpListener

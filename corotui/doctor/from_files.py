@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from io import BufferedReader, BytesIO
 from pathlib import Path
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.doctor.archived_conditions import split_ended

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.facts.model import NodeFacts
 from corotui.failover.marks import TABLE, UNIT
 from corotui.pacemaker.values import parse_seconds

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.text import one_line
 from corotui.pacemaker.resource_config import ResourceConfig
 

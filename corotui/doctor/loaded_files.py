@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.conf.constants import AUTHKEY_PATH
 from corotui.ssh.remote_script import OutputSection, text_of
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from functools import lru_cache
 
+from corotui.classes import dataclass
 from corotui.doctor.context import logged_at
 from corotui.doctor.evidence import NodeEvidence
 from corotui.logs.conditions import without_ended

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from ipaddress import IPv6Address
 from itertools import pairwise
 
+from corotui.classes import dataclass
 from corotui.cluster.limits import bounded_lines
 from corotui.ssh.remote_script import OutputSection, text_of
 

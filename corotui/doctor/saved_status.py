@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.doctor.status_text import section_of, status_as_xml
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import Failure, Pacemaker

@@ -6,9 +6,10 @@ The general methods work on this description, and need not know the check that p
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import PACKET_LOSS, UNEXPLAINED, Finding, Severity
 from corotui.doctor.causes.pacemaker_daemons import NOT_JOINED
 from corotui.doctor.context import DiagnosisContext, affected_nodes, interfaces_of_links, link_port

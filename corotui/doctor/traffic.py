@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from itertools import product
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.context import DiagnosisContext, logged_at

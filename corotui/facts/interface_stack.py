@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import cached_property
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.facts.model import Interface, NodeFacts
 

@@ -6,7 +6,7 @@ These types hold only data; higher layers interpret it. Text that the parsers do
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import lru_cache
 from ipaddress import (
     IPv4Address,
@@ -20,6 +20,7 @@ from ipaddress import (
 )
 from typing import cast
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.conf.platforms import CloudPlatform, platform_for

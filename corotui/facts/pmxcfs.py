@@ -8,11 +8,12 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 from ipaddress import ip_address
 from typing import Final
 
+from corotui.classes import dataclass
 from corotui.cluster.text import one_line
 from corotui.conf.constants import MAX_NODES
 from corotui.ssh.shell import TIMEOUT_EXIT_CODE

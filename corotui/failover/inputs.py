@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.cluster.model import Node
 from corotui.cluster.text import parse_int
 from corotui.conf.constants import QNETD_PORT

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED, encode
 from corotui.cluster.phrasing import format_list
 from corotui.review.model import PredictedFencing

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.directory.directory import Directory

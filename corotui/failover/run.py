@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.failover.record import FailoverRecord
 from corotui.rollout.cycle.run import CycleContext

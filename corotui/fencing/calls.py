@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.cluster.password_syntax import is_secret_name
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import parse_int

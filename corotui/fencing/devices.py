@@ -8,8 +8,9 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.cluster.known_secrets import KNOWN_SECRETS
 from corotui.errors import UsageError
 from corotui.pacemaker.cib import FenceDevice

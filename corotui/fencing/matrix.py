@@ -5,9 +5,9 @@ Nodes have corotui's names. No value holds a secret.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.cluster.password_syntax import is_secret_name
 from corotui.cluster.text import lines_of, one_line
 from corotui.errors import UsageError, WorkError

@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from itertools import product
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import one_line, parse_int
 from corotui.errors import CorotuiError, WorkError

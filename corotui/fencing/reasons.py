@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.text import lines_of
 from corotui.fencing.calls import AgentCall
 from corotui.fencing.matrix import PowerReason

@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.known_secrets import without_secrets
 from corotui.cluster.redaction import REDACTED, redact

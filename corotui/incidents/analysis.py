@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from itertools import pairwise
 from math import inf
 
+from corotui.classes import dataclass
 from corotui.incidents.advice import find_prevention
 from corotui.incidents.background import logged_errors, with_background
 from corotui.incidents.changes import find_changes

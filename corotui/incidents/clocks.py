@@ -5,10 +5,10 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from operator import attrgetter
 from statistics import median
 
+from corotui.classes import dataclass
 from corotui.incidents.model import ClockOffset
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from math import inf
 from operator import attrgetter
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import excerpt
 from corotui.incidents.analysis import analyse

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.html_page import html_text
 from corotui.cluster.phrasing import excerpt, format_clock, format_list
 from corotui.incidents import text

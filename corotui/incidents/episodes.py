@@ -8,10 +8,11 @@ rejoined or a resource that has not restarted. An event about such a subject con
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import Enum, auto
 from math import inf
 
+from corotui.classes import dataclass
 from corotui.incidents.coverage import Topic
 from corotui.incidents.index import CONTROLLERS, EventIndex, Reboot
 from corotui.logs.kinds import LogKind

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from corotui.classes import dataclass
 from corotui.logs.model import LogEvent
 
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right, insort
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from math import inf
 from operator import attrgetter
 
+from corotui.classes import dataclass
 from corotui.incidents.clocks import ClockOffsets
 from corotui.incidents.coverage import MANAGER_PROGRAMS, LogCoverage
 from corotui.incidents.names import NodeNames

@@ -6,11 +6,12 @@ import asyncio
 import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from datetime import UTC, datetime
 from statistics import median
 from typing import Final
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import one_line

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass
 from functools import cached_property
 from math import inf
 
+from corotui.classes import dataclass
 from corotui.incidents.coverage import Topic
 from corotui.incidents.episodes import Episode, Signal, keeps_quorum
 from corotui.incidents.evidence import Silence

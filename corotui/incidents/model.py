@@ -6,9 +6,10 @@ Times are Unix timestamps that are corrected for clock skew. `corotui.incidents.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.incidents.evidence import Statement
 from corotui.logs.model import LogEvent, LogGap, NodeLogs
 from corotui.pacemaker.input_changes import InputChange

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from math import inf
 
+from corotui.classes import dataclass
 from corotui.incidents.episodes import QUIET, Episode
 from corotui.incidents.fencing import BEGINNINGS
 from corotui.incidents.index import EventIndex

@@ -8,10 +8,11 @@ outage into the statement that the logs support.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 from heapq import merge
 from math import inf
 
+from corotui.classes import dataclass
 from corotui.incidents.coverage import Topic
 from corotui.incidents.index import EventIndex
 from corotui.incidents.node_failures import NodeFailure

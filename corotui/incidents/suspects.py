@@ -10,9 +10,10 @@ import re
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from math import inf
 
+from corotui.classes import dataclass
 from corotui.incidents.index import TIME
 from corotui.incidents.model import LoggedChange, LoggedChangeKind
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt, format_count, format_list
 from corotui.cluster.short_names import table_labels
 from corotui.incidents.advice_text import prevention_text, unknown_text

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from copy import deepcopy
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from math import remainder
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.errors import CorotuiError
 from corotui.incidents.background import with_verified_decisions
 from corotui.incidents.index import EventIndex

@@ -5,9 +5,10 @@ from __future__ import annotations
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from datetime import timedelta, timezone, tzinfo
 
+from corotui.classes import dataclass
 from corotui.cluster.short_names import comparable_name, short_name
 from corotui.logs.boots import BootStart, boot_starts, with_boots
 from corotui.logs.copies import merge_copies

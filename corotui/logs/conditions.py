@@ -7,9 +7,10 @@ booted. The message dictionary says which lines end which problem. The mere abse
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import lru_cache
 
+from corotui.classes import dataclass
 from corotui.logs.formats import parse_line
 from corotui.logs.kinds import LogKind
 from corotui.logs.known_lines import STARTED_BY_SYSTEMD, KnownLine, Subject, event_subject, look_up_line

@@ -10,10 +10,11 @@ import re
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.cluster.short_names import short_name
 from corotui.logs.copies import message_key
 from corotui.logs.formats import ParsedLine

@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from collections import deque
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import compress
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.logs.formats import MAX_LINE, split_message
 from corotui.logs.phrase_search import PhraseSearch, shaped_lines
 from corotui.logs.text_input import decode_line

@@ -11,8 +11,9 @@ import time
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.redaction import redact
 from corotui.cluster.short_names import comparable_name

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import Enum, auto
 from functools import lru_cache
 
+from corotui.classes import dataclass
 from corotui.cluster.redaction import redact
 from corotui.logs.failure_logs import CONSEQUENCES, is_change_of_state, output_quotes, unit_gravity
 from corotui.logs.kinds import LogKind

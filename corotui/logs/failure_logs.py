@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import takewhile
 
+from corotui.classes import dataclass
 from corotui.cluster.redaction import redact
 from corotui.logs.formats import ParsedLine, parse_line
 from corotui.logs.kinds import LogKind

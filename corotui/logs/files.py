@@ -9,12 +9,13 @@ import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from datetime import tzinfo
 from itertools import chain, islice
 from pathlib import PurePosixPath
 from typing import IO
 
+from corotui.classes import dataclass
 from corotui.cluster.limits import bounded_conf
 from corotui.cluster.short_names import comparable_name
 from corotui.conf.constants import MAX_NODES

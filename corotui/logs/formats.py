@@ -9,10 +9,10 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Iterator
-from dataclasses import dataclass
 from enum import Enum, auto
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.logs.timestamps import Stamp, parse_stamp
 from corotui.logs.unit_programs import program_of_unit
 

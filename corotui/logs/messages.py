@@ -7,9 +7,9 @@ that need a conversion. Within a program, the first matching row wins.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Final
 
+from corotui.classes import dataclass
 from corotui.logs.cib_diff import DIFF_LINE
 from corotui.logs.kinds import LogKind as Kind
 

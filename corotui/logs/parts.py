@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
 from enum import Enum, auto
 
+from corotui.classes import dataclass
 from corotui.logs.formats import MAX_LINE, split_message
 from corotui.logs.text_input import decode_line, without_decoration
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.logs.conditions import seconds_between
 from corotui.logs.model import LogEvent
 from corotui.messages.dictionary import ExplainedMessage, Message

@@ -9,10 +9,11 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import cache
 from itertools import compress
 
+from corotui.classes import dataclass
 from corotui.logs.conditions import RESTART_KINDS, ConditionTracker, LoggedCondition, awaited_signals, is_problem
 from corotui.logs.formats import MAX_LINE, boot_marker, parse_journal_header
 from corotui.logs.kinds import LogKind

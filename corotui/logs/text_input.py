@@ -5,11 +5,11 @@ from __future__ import annotations
 import codecs
 import re
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.logs.formats import ParsedLine, parse_line
 from corotui.logs.limits import MAX_WITHOUT_LINE_END, InputLimitError
 

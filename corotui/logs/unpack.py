@@ -13,10 +13,11 @@ import time
 import zipfile
 import zlib
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path, PurePosixPath
 from typing import IO, NamedTuple, cast
 
+from corotui.classes import dataclass
 from corotui.logs import limits
 from corotui.logs.limits import InputLimitError, ReadBudget
 

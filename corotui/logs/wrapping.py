@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence, Set
-from dataclasses import dataclass
 from functools import cache
 
+from corotui.classes import dataclass
 from corotui.logs.formats import find_stamp, is_certain_log_line, parse_line
 from corotui.logs.messages import PATTERNS
 from corotui.logs.separators import is_filler, is_separator

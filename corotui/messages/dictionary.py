@@ -9,11 +9,12 @@ from __future__ import annotations
 import re
 import tomllib
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import cache
 from pathlib import Path
 from typing import Any, Literal
 
+from corotui.classes import dataclass
 from corotui.conf.version import Version, version_or_none
 
 _PLACEHOLDER = re.compile(r"\{(\w+)\}")

@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 from itertools import permutations, product
 from math import sqrt
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.facts.model import NodeFacts
 from corotui.network.probing.observations import (
     EndObservation,

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 from ipaddress import ip_network
 from typing import Self
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.facts.interface_stack import InterfaceStack
 from corotui.facts.model import Address, Interface, IpAddress, IpNetwork, describe_state

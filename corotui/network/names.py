@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from functools import cached_property
 from itertools import combinations
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import NAMES_ALIKE, SIMILAR_NAMES_EXPLANATION, Evidence, Finding, Remedy, Severity
 from corotui.cluster.lookalikes import lookalike_messages

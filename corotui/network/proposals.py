@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cached_property
 from ipaddress import ip_network
 from itertools import islice, permutations
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.conf.version import Version
 from corotui.facts.interface_stack import (

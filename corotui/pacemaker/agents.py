@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 from enum import Enum, auto
 
+from corotui.classes import dataclass
 from corotui.pacemaker.values import PROMOTION_SCORE, is_true, parse_score
 
 

@@ -6,8 +6,9 @@ Reports store these dataclasses by field name, so the fields must not be renamed
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.pacemaker.resource_config import ActionOrder, AgentAction, Dependency, Location, ResourceConfig
 from corotui.pacemaker.values import PROMOTION_SCORE, parse_score, parse_seconds, resource_id
 

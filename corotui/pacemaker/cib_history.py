@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import Enum, auto
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import one_line, parse_int
 from corotui.pacemaker.resource_config import AgentAction

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from itertools import pairwise
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import one_line, parse_int
 from corotui.pacemaker.agents import AGENT_PARAMETERS

@@ -8,10 +8,11 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import cached_property
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import parse_int
 from corotui.pacemaker.cib import REMOTE_AGENT, Cib, FencingLevel

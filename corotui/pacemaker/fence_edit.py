@@ -6,9 +6,10 @@ The journal stores these dataclasses by field name, so the fields must not be re
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_resources import split_names
 from corotui.pacemaker.cib_xml import CibCopy

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
 from enum import Enum, auto
 
+from corotui.classes import dataclass
 from corotui.pacemaker.cib import Cib, FenceDevice, FencingLevel
 from corotui.pacemaker.cib_patterns import matches_pattern
 from corotui.pacemaker.status import Pacemaker

@@ -9,11 +9,12 @@ from __future__ import annotations
 import codecs
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from io import BufferedReader, BytesIO
 from itertools import islice
 from pathlib import Path, PurePosixPath
 
+from corotui.classes import dataclass
 from corotui.cluster.limits import bounded_conf
 from corotui.errors import FileError
 from corotui.logs.limits import InputLimitError

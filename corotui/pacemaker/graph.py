@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from enum import StrEnum
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.cluster.text import parse_int
 from corotui.pacemaker.resource import PendingAction
 from corotui.pacemaker.status import Pacemaker

@@ -9,10 +9,11 @@ import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from copy import deepcopy
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from datetime import datetime, timedelta
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.cluster.text import parse_int
 from corotui.logs.cib_diff import shown_attributes, shown_value
 from corotui.pacemaker.cib import Cib

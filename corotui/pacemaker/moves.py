@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_history import FAIL_COUNT, node_attributes
 from corotui.pacemaker.cib_xml import CibCopy

@@ -6,9 +6,10 @@ import asyncio
 import re
 import time
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_list

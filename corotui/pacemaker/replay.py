@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import islice
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import bounded_text
 from corotui.pacemaker.cib import Cib

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_size, format_span
 
 

@@ -6,9 +6,10 @@ Reports store these dataclasses by field name, so the fields must not be renamed
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import IntEnum, StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.text import parse_int
 from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.values import INFINITY, parse_score

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.cluster.text import parse_int
 from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.cib import Cib

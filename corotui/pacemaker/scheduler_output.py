@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.pacemaker.cib_history import AgentOperation
 from corotui.pacemaker.resource_config import AgentAction
 

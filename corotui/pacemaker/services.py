@@ -7,9 +7,10 @@ inside a guest or remote node are services of their own. `service_names.py` assi
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.pacemaker.cib import REMOTE_AGENT
 from corotui.pacemaker.resource import Resource

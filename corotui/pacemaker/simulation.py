@@ -8,9 +8,10 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.errors import WorkError
 from corotui.pacemaker.cib_xml import CibCopy, parse_cib

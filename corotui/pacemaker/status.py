@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 from functools import cached_property
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.pacemaker.agents import holds_data
 from corotui.pacemaker.resource import PendingAction, Resource

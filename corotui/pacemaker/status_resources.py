@@ -6,10 +6,10 @@ import re
 import time
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import lru_cache
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.pacemaker.resource import PendingAction, Resource
 from corotui.pacemaker.values import PROMOTED_ROLES, UNPROMOTED_ROLES, attribute_of, flag_of, resource_id
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import secrets
 import time
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import quote
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.directory.directory import Directory

@@ -17,9 +17,9 @@ The scripts receive these environment variables:
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 

@@ -15,12 +15,13 @@ import time
 import uuid
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from urllib.parse import unquote, urlsplit
 
+from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.cluster.redaction import without_login
 from corotui.errors import CorotuiError, RefusedError, UsageError, WorkError

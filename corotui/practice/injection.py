@@ -7,9 +7,10 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from string import Template
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceCommand, ServiceManager
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.cluster.phrasing import last_part

@@ -11,10 +11,11 @@ import shlex
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, field, replace
 from pathlib import Path
 from typing import Any
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode
 from corotui.directory.files import write_atomic
 from corotui.directory.lock import lock_file, lock_with_retry

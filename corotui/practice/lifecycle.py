@@ -10,11 +10,12 @@ import subprocess
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from enum import StrEnum
 from pathlib import Path
 from types import MappingProxyType
 
+from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.directory.files import make_folder, read_optional, write_atomic
 from corotui.errors import RefusedError, UsageError

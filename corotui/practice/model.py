@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from pathlib import Path
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_count
 from corotui.errors import UsageError
 

@@ -8,10 +8,10 @@ import sys
 import time
 from collections.abc import Sequence
 from contextlib import closing
-from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
 
+from corotui.classes import dataclass
 from corotui.practice import instances, write_client
 from corotui.practice.instances import InstanceRecord
 from corotui.practice.postgresql import virtual_address

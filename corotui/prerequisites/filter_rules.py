@@ -9,11 +9,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import lru_cache
 from ipaddress import ip_address, ip_network, summarize_address_range
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.facts.model import IpAddress, IpNetwork
 
 

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from functools import cache
 from importlib import resources
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager, command, quote
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Install

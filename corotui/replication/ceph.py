@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import excerpt
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt
 from corotui.pacemaker.replica import Replica, ReplicaSource
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt
 from corotui.pacemaker.replica import Replica, ReplicaSource, ReplicaState
 from corotui.replication.client import Client, Reply

@@ -5,9 +5,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from posixpath import dirname
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode
 from corotui.pacemaker.replica import Replica, ReplicaSource, ReplicaState
 from corotui.replication.client import MAX_DELAY, Client, Reply

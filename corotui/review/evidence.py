@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.conf.platforms import CloudPlatform
 from corotui.facts.model import NodeFacts, cloud_platform
 from corotui.pacemaker.cib import Cib

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Severity
 from corotui.pacemaker.data_loss import DataImpact

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Final
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode, encode, load_untrusted, raise_if_unbounded
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.text import lines_of, one_line, parse_int

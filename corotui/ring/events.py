@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from math import inf
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
 from corotui.conf.semantic_diff import diff_maps
 from corotui.pacemaker.status import Pacemaker

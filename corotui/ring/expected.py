@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from ipaddress import AddressValueError, IPv4Address
 
+from corotui.classes import dataclass
 from corotui.cluster.model import Node
 from corotui.conf.document import conf_nodes, numbered_nodes, parse
 from corotui.conf.effects import compute_quorum

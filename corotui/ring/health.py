@@ -7,9 +7,10 @@ includes both, so everything that shows the health also shows what blocks such a
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import SEPARATE_RINGS, SPLIT_BRAIN, Severity
 from corotui.pacemaker.replica import ReplicaState

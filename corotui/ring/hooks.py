@@ -12,7 +12,6 @@ import stat
 import urllib.request
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from http.client import HTTPException
@@ -20,6 +19,7 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import excerpt, format_clock

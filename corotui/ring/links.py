@@ -8,9 +8,10 @@ from __future__ import annotations
 import statistics
 from collections import Counter, deque
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from math import inf
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED, joined
 from corotui.cluster.text import parse_int

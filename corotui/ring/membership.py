@@ -7,8 +7,9 @@ default). The result depends on how many nodes report the same members.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import (
     NODE_UNREACHABLE,
     PEERS_NOT_CHECKED,

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.facts.pmxcfs import Pmxcfs

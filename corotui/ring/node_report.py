@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.cluster.limits import MAX_LINES
 from corotui.cluster.text import one_line, parse_int
 from corotui.conf.constants import MAX_LINKS, MAX_NODES

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import islice
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import one_line, parse_int

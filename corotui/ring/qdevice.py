@@ -6,9 +6,9 @@ import re
 import time
 from calendar import timegm
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity, worst_severity
 from corotui.cluster.limits import bounded_lines, joined
 from corotui.cluster.text import parse_int

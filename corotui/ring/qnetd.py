@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.cluster.limits import bounded_lines
 from corotui.cluster.text import one_line, parse_int
 from corotui.facts import daemons

@@ -12,8 +12,9 @@ The rules are those of votequorum(5) (exec/votequorum.c, 3.1.7) and corosync-qde
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_count
 from corotui.cluster.text import parse_int
 from corotui.ring.model import NodeView, Ring

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.cluster.limits import bounded_lines
 from corotui.cluster.text import parse_int
 from corotui.conf.constants import MAX_CMAP_KEY

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Final
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_datetime

@@ -11,9 +11,9 @@ Every command and console action that changes a cluster follows the same three s
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.phrasing import format_list
 from corotui.errors import NOTHING_CHANGED, PlanChangedError, RefusedError

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.pacemaker.graph import Action, ActionKind
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.services import ServiceState

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.cib_history import NodeAttribute, RecordedOperation
 from corotui.pacemaker.cib_xml import CibCopy

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.pacemaker.data_loss import DataImpact
 from corotui.pacemaker.graph import Action
 from corotui.stack.consequences import IMPACT_UNKNOWN, Layer, Reset, StackRisk

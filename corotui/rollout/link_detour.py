@@ -16,9 +16,9 @@ compute them again.
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass
 from enum import IntEnum
 
+from corotui.classes import dataclass
 from corotui.conf import edit
 from corotui.conf.document import Document, conf_nodes, config_version, parse
 

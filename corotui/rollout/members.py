@@ -9,10 +9,11 @@ import json
 import time
 from collections.abc import Iterable, Mapping
 from contextlib import closing
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from enum import StrEnum
 from typing import Any
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.model import Node, Ssh

@@ -5,9 +5,9 @@ The journal stores these dataclasses by field name, so the fields must not be re
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.rollout.overrides import Refusal
 
 

@@ -7,9 +7,10 @@ operation records in the CIB therefore decide whether a service was interrupted,
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.pacemaker.moves import MOVE_PREFIX
 from corotui.pacemaker.placement import leading_resource

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.data_loss import describe_data

@@ -11,10 +11,11 @@ import time
 from bisect import bisect_left, bisect_right
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from heapq import nlargest
 from itertools import pairwise
 
+from corotui.classes import dataclass
 from corotui.cluster.model import HOST_AND_PORT_FORM, ServiceChecks, split_host_and_port
 from corotui.cluster.phrasing import excerpt, format_clock, format_list
 from corotui.cluster.text import bounded_text, one_line

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceCommand
 from corotui.cluster.finding import CopyAuthkey, CopyConf
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import parse_int
 from corotui.conf.constants import CONF_PATH, DEFAULT_RELEASE

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
+from corotui.classes import dataclass
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.status import Pacemaker
 from corotui.replication.query import with_replication

@@ -20,11 +20,12 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 from math import inf
 from typing import Any
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command as command_line
 from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, EventSink, Purpose
 from corotui.cluster.phrasing import last_part

@@ -12,7 +12,6 @@ import os
 import random
 import socket
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +20,7 @@ from asyncssh.encryption import get_encryption_algs
 from asyncssh.kex import get_kex_algs
 from asyncssh.mac import get_mac_algs
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.events import EventSink
 from corotui.cluster.model import Node

@@ -6,9 +6,10 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Generic, Self, TypeVar
 
+from corotui.classes import dataclass
 from corotui.errors import CorotuiError, NodeUnreachableError, leaves, raise_all
 from corotui.ssh.shell import Shell
 

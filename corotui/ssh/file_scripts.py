@@ -12,8 +12,8 @@ from __future__ import annotations
 import hashlib
 import re
 import secrets
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
 from corotui.conf.constants import MIN_KEY_SIZE

@@ -17,10 +17,11 @@ import re
 import socket
 import subprocess
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from corotui.classes import dataclass
 from corotui.cluster.model import Ssh, split_destination
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import lines_of, one_line

@@ -7,8 +7,9 @@ import getpass
 import socket
 from collections.abc import Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.model import Ssh, jump_fault
 from corotui.directory.known_clusters import user_known_hosts
 from corotui.errors import CorotuiError

@@ -11,11 +11,11 @@ from __future__ import annotations
 import re
 import secrets
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import cache
 from importlib.resources import files
 from itertools import zip_longest
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import format_list

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass
 from typing import Protocol
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import bounded_text

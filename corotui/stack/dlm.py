@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from corotui.classes import dataclass
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line
 from corotui.stack.values import is_unit_active, is_unit_enabled, parse_assignments

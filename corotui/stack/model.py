@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus

@@ -8,9 +8,9 @@ watchdog for 10 to 15 minutes after the last resource was removed, so resources.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState, as_object, load_json, parse_pmxcfs
 from corotui.ring.proxmox_ha import MASTER_IDLE_AFTER

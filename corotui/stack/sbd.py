@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from math import ceil
 
+from corotui.classes import dataclass
 from corotui.pacemaker.values import parse_boolean, parse_seconds
 from corotui.stack.values import is_unit_active, is_unit_enabled, parse_assignments
 

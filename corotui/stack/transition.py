@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import lru_cache
 
+from corotui.classes import dataclass
 from corotui.cluster.text import parse_int
 from corotui.conf.document import numbered_nodes, parse, running_nodes
 from corotui.conf.effects import compute_effects, compute_quorum

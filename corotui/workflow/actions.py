@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.directory.directory import Directory
 from corotui.rollout.actions.execute import action_intent, execute_action, resume_action
 from corotui.rollout.actions.model import ActionPlan

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Coroutine, Mapping, Sequence
-from dataclasses import dataclass
 from typing import TypeVar
 
+from corotui.classes import dataclass
 from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.facts.model import NodeFacts

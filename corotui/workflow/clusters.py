@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster, Node

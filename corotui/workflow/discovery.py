@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.model import Cluster, Node, name_fault
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import cluster_name, conf_nodes, names_to_resolve, parse

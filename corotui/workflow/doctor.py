@@ -6,10 +6,11 @@ import asyncio
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 
 from corotui import __version__
+from corotui.classes import dataclass
 from corotui.cluster.events import Note, ProgressState
 from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, Severity
 from corotui.cluster.phrasing import format_list

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.model import Install, Node, Ssh
 from corotui.conf.document import parse
 from corotui.directory.directory import Directory

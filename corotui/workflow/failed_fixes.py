@@ -6,8 +6,9 @@ import json
 import time
 from collections.abc import Collection, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, RollOut
 from corotui.cluster.phrasing import excerpt, format_clock

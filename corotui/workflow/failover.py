@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from corotui.classes import dataclass
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.failover.coverage import with_last_tests

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.rollout.approval import Approved

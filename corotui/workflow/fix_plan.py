@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import field, fields, replace
 from enum import Enum, auto
 from typing import Any
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceCommand
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, RollOut
 from corotui.cluster.model import InstallMethod

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RollOut
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.phrasing import format_list
 from corotui.incidents.live import SlowNodePolicy, find_incidents

@@ -7,8 +7,9 @@ import sqlite3
 import time
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, is_known_error

@@ -8,11 +8,12 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from ipaddress import ip_network
 from itertools import count
 from pathlib import Path
 
+from corotui.classes import dataclass
 from corotui.cluster.cluster_toml import parse_cluster, resolve_key
 from corotui.cluster.destination import NodeEntry
 from corotui.cluster.events import Note

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
+from corotui.classes import dataclass
 from corotui.cluster.destination import is_named_by_address
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_count

@@ -6,8 +6,9 @@ import asyncio
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Connection, Note
 from corotui.conf.document import names_to_resolve, parse
 from corotui.conf.summary import summarize

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from corotui.classes import dataclass
 from corotui.conf.version import Version
 from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.source.oldest_release import release_for

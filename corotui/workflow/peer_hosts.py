@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import fields, replace
 from itertools import count
 
+from corotui.classes import dataclass
 from corotui.cluster.model import Node, Ssh, host_fault, name_fault
 from corotui.conf.document import ConfNode
 from corotui.conf.host import parse_address

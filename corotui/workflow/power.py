@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
 from corotui.errors import CorotuiError, is_known_error, known_errors
 from corotui.fencing.findings import not_queried, power_findings

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Event, StepChanged
 from corotui.cluster.model import Cluster
 from corotui.cluster.short_names import full_name

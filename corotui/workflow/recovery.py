@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError

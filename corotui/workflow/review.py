@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
 from corotui.directory.directory import Directory
 from corotui.directory.unsaved import UnsavedDirectory

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final, TypedDict
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Connection, ProgressState, StepChanged, Waiting
 from corotui.cluster.finding import COROSYNC_MISSING, Severity, by_severity
 from corotui.cluster.model import InstallMethod

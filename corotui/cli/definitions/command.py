@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from importlib import import_module
 from inspect import iscoroutinefunction
 from types import ModuleType
 from typing import Any
 
+from corotui.classes import dataclass
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.cli.parser import Help, Parser

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
+from corotui.classes import dataclass
 from corotui.cluster.text import outgoing_line
 from corotui.facts.pmxcfs import PmxcfsState
 from corotui.pacemaker.replica import ReplicaState

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.conf.cmap import Cmap
 from corotui.conf.diagnostic import Part, Place
 from corotui.conf.document import RING_ADDRESS, ConfNode, Document, Section, conf_nodes

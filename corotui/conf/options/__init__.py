@@ -9,11 +9,11 @@ from __future__ import annotations
 import difflib
 import re
 import tomllib
-from dataclasses import dataclass
 from functools import cache, lru_cache
 from pathlib import Path
 from typing import Any, Final, Literal
 
+from corotui.classes import dataclass
 from corotui.conf.version import Version, parse_version
 
 NumberType = Literal["u6", "u8", "u16", "u32", "i32", "u64"]

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import ClassVar
 
 from textual.binding import Binding, BindingType
 
+from corotui.classes import dataclass
 from corotui.console.dialogs.forms import Form
 from corotui.console.render.layout import BLANK_ROW, RenderContext, Row
 from corotui.console.widgets import SECRET_ENTERED, FormFields

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from corotui.classes import dataclass
 from corotui.workflow.state import Step
 
 CLUSTER_LIST = "clusters"

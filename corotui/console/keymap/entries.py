@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import unicodedata
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from enum import Enum, auto
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, BindableAction
 from corotui.console.keys import KeyNotice, NoticeKind, parse_key

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_clock, format_list
 from corotui.console.render.findings import render_cause
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections

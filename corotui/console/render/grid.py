@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt, format_count, format_list
 from corotui.cluster.short_names import table_labels
 from corotui.cluster.text import display_width

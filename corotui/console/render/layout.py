@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cached_property, lru_cache
 from itertools import starmap, zip_longest
 from typing import Literal
 
+from corotui.classes import dataclass
 from corotui.cluster.known_secrets import KNOWN_SECRETS
 from corotui.cluster.phrasing import format_age
 from corotui.cluster.text import display_width, outgoing_line, truncate_to_width

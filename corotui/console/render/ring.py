@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Container, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_age, format_clock, format_count, format_latency

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
 from typing import Generic, TypeVar
 
+from corotui.classes import dataclass
 from corotui.console.render.layout import RenderContext, Row, Value
 
 T = TypeVar("T")

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager, command, quote
 from corotui.cluster.finding import (
     NODE_UNREACHABLE,

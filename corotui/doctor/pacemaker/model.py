@@ -6,7 +6,9 @@ Reports store this dataclass by field name, so the fields must not be renamed.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
+
+from corotui.classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

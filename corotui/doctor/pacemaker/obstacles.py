@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import IntEnum, auto
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.pacemaker.failures import failure_reason, failure_verb, logged_messages
 from corotui.doctor.pacemaker.view import PacemakerView

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_age, format_list
 from corotui.doctor.pacemaker.failures import failure_verb, logged_messages
 from corotui.doctor.pacemaker.obstacles import (

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from functools import cached_property
 
+from corotui.classes import dataclass
 from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.pacemaker.model import PacemakerHost

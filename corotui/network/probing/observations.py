@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 from itertools import count
 
+from corotui.classes import dataclass
 from corotui.conf.cmap import parse_integer
 from corotui.conf.constants import DEFAULT_RELEASE, QNETD_PORT
 from corotui.conf.effects import new_ring_port

@@ -25,10 +25,11 @@ import secrets
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import permutations
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, ProgressState, StepChanged, ignore_event
 from corotui.cluster.text import one_line
 from corotui.errors import CommandError, CorotuiError, WorkError

@@ -7,9 +7,10 @@ watch, so the events are the same, and a change that several nodes log is report
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
+from corotui.classes import dataclass
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent, LogLine
 from corotui.logs.parser import parse_events

@@ -13,11 +13,12 @@ import sqlite3
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final, Self
 
+from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.directory.database import Packed, StateDatabase, connect, connect_read_only, unpack

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from itertools import islice
 
+from corotui.classes import dataclass
 from corotui.pacemaker.agents import connectivity_attribute
 from corotui.pacemaker.cib import Cib, FencingLevel
 from corotui.pacemaker.cib_history import AgentOperation, OperationResult

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
+from corotui.classes import dataclass
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.redundancy import successors
 from corotui.pacemaker.replica import Replica

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
 from corotui.pacemaker.status import Pacemaker, PacemakerNode
 from corotui.ring.model import NodeView, Ring

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.pacemaker.scenario import Scenario
 from corotui.ring.expected import ExpectedRing

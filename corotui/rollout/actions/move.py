@@ -8,8 +8,9 @@ its effect if the service fails on the target.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import MAX_NAMES, format_list

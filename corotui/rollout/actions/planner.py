@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.errors import WorkError
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.commands import scenario_commands

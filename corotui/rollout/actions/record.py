@@ -6,9 +6,9 @@ The record has none of the keys of a rollout. Earlier releases therefore refuse 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.rollout.actions.model import ActionPlan
 from corotui.rollout.actions.requests import (

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED
 from corotui.cluster.phrasing import format_list
 from corotui.rollout.requests import ClientProbe

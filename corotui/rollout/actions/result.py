@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.errors import NOTHING_CHANGED, CorotuiError
 from corotui.pacemaker.cib_xml import CibCopy

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from corotui.classes import dataclass
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.moves import read_preference
 from corotui.pacemaker.placement import constraint_subject, hosts_of

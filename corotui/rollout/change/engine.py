@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.errors import CorotuiError
 from corotui.rollout.approval import Approved, P, raise_if_changed, verify
 from corotui.rollout.change.conflicts import ANY_CHANGE, Intent

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import load_untrusted, raise_if_unbounded
 from corotui.cluster.text import visible_line
 from corotui.directory.directory import Directory

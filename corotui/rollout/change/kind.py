@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any, Generic, Protocol, TypeVar
 
+from corotui.classes import dataclass
 from corotui.rollout.approval import Approved
 from corotui.rollout.history.journal import JournalEntry
 from corotui.rollout.model import Outcome

@@ -5,8 +5,8 @@ from __future__ import annotations
 import base64
 import json
 import zlib
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode, encode, load_untrusted, raise_if_unbounded
 from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import MAX_NAMES, format_list

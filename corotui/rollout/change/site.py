@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from corotui.classes import dataclass
 from corotui.cluster.events import EventSink
 from corotui.directory.directory import Directory
 from corotui.ssh.fanout import Shells, StopRequest

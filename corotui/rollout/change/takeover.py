@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from corotui.classes import dataclass
 from corotui.errors import RefusedError
 from corotui.ring.change_record import RecordedChange
 from corotui.ring.unfinished import UnfinishedChange

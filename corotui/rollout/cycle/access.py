@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import MAX_NAMES, format_list

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.pacemaker.cib_history import NodeAttribute
 from corotui.pacemaker.cib_xml import CibCopy

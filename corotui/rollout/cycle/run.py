@@ -6,9 +6,10 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TypeVar
 
+from corotui.classes import dataclass
 from corotui.cluster.events import ProgressState, Purpose, ignore_event
 from corotui.cluster.phrasing import format_span
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError

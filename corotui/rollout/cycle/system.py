@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line

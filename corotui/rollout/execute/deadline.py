@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import time
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import FEW_NAMES, format_list
 from corotui.pacemaker.cib_timeouts import operation_timeout, total_fencing_timeout
 from corotui.pacemaker.cib_xml import CibCopy

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.directory.directory import Directory

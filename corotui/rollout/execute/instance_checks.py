@@ -12,8 +12,9 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import parse_int
 from corotui.errors import CorotuiError

@@ -8,8 +8,8 @@ because it fences the nodes that it has not seen.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import FEW_NAMES, format_list
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import last_part
 from corotui.cluster.text import one_line

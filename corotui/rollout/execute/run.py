@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TypeVar
 
+from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note, ProgressState, StepChanged, ignore_event
 from corotui.cluster.finding import Finding
 from corotui.errors import CorotuiError, FileError, RefusedError

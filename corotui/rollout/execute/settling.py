@@ -6,9 +6,10 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.errors import CorotuiError, RefusedError
 from corotui.pacemaker.cib_history import NodeAttribute
 from corotui.pacemaker.cib_xml import CibCopy

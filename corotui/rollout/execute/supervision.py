@@ -9,8 +9,8 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note, Purpose
 from corotui.errors import CorotuiError
 from corotui.ring import query as ring_query

@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import parse_int
 from corotui.errors import CorotuiError

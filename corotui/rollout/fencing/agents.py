@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.cluster.model import Cluster, InstallMethod
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.errors import RefusedError

@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from difflib import get_close_matches
 from enum import StrEnum
 from functools import cached_property
 
+from corotui.classes import dataclass
 from corotui.cluster.password_syntax import is_secret_name
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.redaction import password_spans

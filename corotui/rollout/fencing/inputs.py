@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import cached_property
 
+from corotui.classes import dataclass
 from corotui.errors import WorkError
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.cib_xml import CibCopy

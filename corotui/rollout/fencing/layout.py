@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import cached_property
 
+from corotui.classes import dataclass
 from corotui.cluster.password_syntax import is_secret_name
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.short_names import short_name

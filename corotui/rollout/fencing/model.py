@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.fencing.matrix import PowerMatrix
 from corotui.pacemaker.cib_xml import CibCopy

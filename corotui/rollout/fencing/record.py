@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.pacemaker.fence_edit import FenceEdit
 from corotui.rollout.fencing.model import FencingPlan

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import NamedTuple, TypeVar
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.errors import UsageError
 from corotui.ssh.prompts import Secret

@@ -5,10 +5,11 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from enum import StrEnum
 from pathlib import Path
 
+from corotui.classes import dataclass
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import excerpt, format_count
 from corotui.conf.document import conf_nodes, parse

@@ -7,11 +7,11 @@ import os
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 from enum import StrEnum
 from types import TracebackType
 from typing import Any, Final
 
+from corotui.classes import dataclass
 from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_datetime
 from corotui.directory.database import StateDatabase, newest_corrupt_database

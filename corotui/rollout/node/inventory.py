@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.cluster.text import lines_of
 from corotui.errors import WorkError
 from corotui.rollout.node.fence_secrets import SECRET_DIRECTORIES, SECRET_DIRECTORY

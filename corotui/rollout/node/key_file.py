@@ -5,9 +5,9 @@ from __future__ import annotations
 import posixpath
 import re
 import stat
-from dataclasses import dataclass
 from pathlib import PurePosixPath
 
+from corotui.classes import dataclass
 from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_DIR, MIN_KEY_SIZE
 from corotui.ssh.file_scripts import MAX_KEY_SIZE

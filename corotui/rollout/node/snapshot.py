@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.limits import bounded_conf
 from corotui.cluster.text import lines_of, parse_int

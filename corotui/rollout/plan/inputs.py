@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import IntEnum, auto
 from functools import cached_property
 
+from corotui.classes import dataclass
 from corotui.cluster.model import Cluster
 from corotui.conf import summary
 from corotui.conf.check import check

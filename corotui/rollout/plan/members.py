@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cached_property
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.conf import summary

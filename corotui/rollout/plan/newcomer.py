@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import cached_property
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.model import InstallMethod
 from corotui.conf.document import option_value, parse

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 from typing import NamedTuple
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.ring.model import Ring

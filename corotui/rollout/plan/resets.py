@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
+from corotui.classes import dataclass
 from corotui.cluster.model import Node
 from corotui.conf.version import Version
 from corotui.ring import tools

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import CopyAuthkey
 from corotui.cluster.model import Cluster
 from corotui.conf import summary

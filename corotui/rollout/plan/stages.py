@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.rollout.impact import Impact, QuorumEffect
 from corotui.rollout.plan.forecast import stop_groups
 from corotui.rollout.requests import StartOrder

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.conf.document import conf_nodes, numbered_nodes, parse
 from corotui.conf.effects import compute_quorum
 from corotui.ring.quorum import QuorumRules, predict_quorum

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Literal
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.events import ProgressState, Purpose

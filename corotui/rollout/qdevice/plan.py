@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager, command
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.limits import joined

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.model import Cluster, Node
 from corotui.errors import UsageError
 

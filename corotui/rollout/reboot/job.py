@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import bounded_text, lines_of, parse_int
 from corotui.errors import WorkError

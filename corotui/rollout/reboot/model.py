@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED, encode
 from corotui.cluster.phrasing import FEW_NAMES, format_count, format_list
 from corotui.ring.expected import ExpectedRing

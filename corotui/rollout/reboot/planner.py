@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
+from corotui.classes import dataclass
 from corotui.directory.lock import boot_id
 from corotui.errors import WorkError
 from corotui.pacemaker.simulation import simulate

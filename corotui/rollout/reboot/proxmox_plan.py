@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.errors import WorkError
 from corotui.replication.ceph import CephAnswer, query_ceph
 from corotui.rollout.cycle.model import NodeCycle

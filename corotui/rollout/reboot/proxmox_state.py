@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 
+from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.text import lines_of, one_line

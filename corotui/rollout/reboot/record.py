@@ -6,9 +6,10 @@ The record has none of the keys of a rollout. Earlier releases therefore refuse 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Any
 
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.redaction import password_spans
 from corotui.ring.health import HealthProblem

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.errors import NOTHING_CHANGED, CorotuiError

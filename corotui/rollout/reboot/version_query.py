@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
+from corotui.classes import dataclass
 from corotui.cluster.text import lines_of
 from corotui.conf.version import FEATURES, Version, version_or_none
 from corotui.errors import WorkError

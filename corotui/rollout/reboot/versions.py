@@ -17,9 +17,10 @@ and `corotui.conf.version` have these rules.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 
+from corotui.classes import dataclass
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.conf.version import Version, version_or_none
 from corotui.pacemaker.values import version_numbers

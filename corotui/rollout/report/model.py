@@ -5,10 +5,11 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import astuple, dataclass
+from dataclasses import astuple
 from enum import StrEnum
 
 from corotui import __version__
+from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.phrasing import format_clock, format_datetime, format_list
 from corotui.cluster.redaction import redact, without_login
