@@ -46,7 +46,9 @@ def main() -> int:
         run_in_venv("corotui", sys.argv[1:])
     from corotui.cli.main import main as command_line
 
-    return command_line(sys.argv[1:])
+    code = command_line(sys.argv[1:])
+    gc.freeze()  # otherwise Python searches all objects for garbage before it exits
+    return code
 
 
 def open_closed_streams() -> None:

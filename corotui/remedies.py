@@ -5,7 +5,6 @@ Safe remedies run on all nodes in parallel. Remedies that may disrupt a cluster 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from contextlib import suppress
 
@@ -19,6 +18,7 @@ from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.conf.summary import file_mode
 from corotui.errors import CommandError, CorotuiError, WorkError
 from corotui.messages.start_reasons import AUTHKEY, causal_lines, match_reason
+from corotui.patterns import regex
 from corotui.ring.tools import reload_error
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import Shells, StopRequest, on_each, run_to_safe_point
@@ -40,7 +40,7 @@ esac
     timeout=60.0,
 )
 _LAST_LINES = 5  # lines of output to report when a command fails
-_COROSYNC_TOOL = re.compile(r"\bcorosync-\w+tool\b|\bcorosync-(?:cmapctl|objctl)\b")
+_COROSYNC_TOOL = regex(r"\bcorosync-\w+tool\b|\bcorosync-(?:cmapctl|objctl)\b")
 
 
 @dataclass(frozen=True, slots=True)

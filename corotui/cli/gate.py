@@ -6,21 +6,33 @@ If the plan has become out of date, the operator is prompted again with a new pl
 from __future__ import annotations
 
 import argparse
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, closing
 from typing import Generic
 
 from corotui.classes import dataclass
 from corotui.cli import exit_codes
+from corotui.cli.outcome import exit_code, print_outcome, query_health
 from corotui.cli.output import Output, has_terminal
-from corotui.cli.prompts import confirm, confirm_outage
-from corotui.cli.session import exit_code, open_workflow, print_outcome, query_health, report_steps, stop_on_signals
+from corotui.cli.prompts import confirm
+from corotui.cli.session import open_workflow, report_steps, stop_on_signals
+from corotui.cli.terminal_input import prompt_text
 from corotui.cluster.commands import command
 from corotui.errors import CorotuiError, PlanChangedError, RefusedError, is_known_error, known_errors
-from corotui.rollout.approval import Approved, P, all_overrides, approve, raise_refusals, refusals_of
+from corotui.rollout.approval import (
+    OUTAGE_WORD,
+    Approved,
+    P,
+    accepts_outage,
+    all_overrides,
+    approve,
+    raise_refusals,
+    refusals_of,
+)
 from corotui.rollout.impact_text import describe_outages
 from corotui.rollout.model import Outcome
-from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
+from corotui.rollout.overrides import NO_OVERRIDES, Overrides
+from corotui.rollout.refusal import Override
 from corotui.rollout.requests import KeyChoice, PlanOptions
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.workflow import Workflow
@@ -179,3 +191,13 @@ async def run_command(args: argparse.Namespace, out: Output, work: Callable[[Gat
         what = " ".join(map(str, errors))
         out.document({"event": "done", "result": result, "what": what, "healthy": False, "exit_code": code})
         return code
+
+
+async def confirm_outage(out: Output, outages: Sequence[str]) -> None:
+    """Repeat the outages of a plan, and prompt for the word that accepts them. Raises RefusedError otherwise."""
+    out.flush()
+    for sentence in outages:
+        out.important(f"{out.mark('error')} {sentence}")
+    if not accepts_outage(await prompt_text(out, f'Type "{OUTAGE_WORD}" to run this plan: ') or ""):
+        next_step = f'To accept the outage, run the command again and type "{OUTAGE_WORD}".'
+        raise RefusedError("The plan was not approved.", next_step=next_step)

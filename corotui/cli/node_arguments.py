@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from corotui.cli.output import Output
+from corotui.cluster.cluster_toml import with_absolute_key
 from corotui.cluster.destination import NodeEntry, format_destination
 from corotui.cluster.model import Node
 from corotui.cluster.node_list import parse_node_list
 from corotui.errors import UsageError
 from corotui.workflow.inventory import read_inventory
-from corotui.workflow.members import with_absolute_key
 
 
 async def listed_nodes(

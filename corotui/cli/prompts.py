@@ -9,7 +9,6 @@ from corotui.cli.output import Output, has_terminal
 from corotui.cli.terminal_input import prompt_secret, prompt_text
 from corotui.cluster.phrasing import format_list
 from corotui.errors import RefusedError
-from corotui.rollout.approval import OUTAGE_WORD, accepts_outage
 from corotui.ssh.prompts import Secret, SudoAnswer
 
 
@@ -27,16 +26,6 @@ async def confirm(out: Output, question: str, *, yes: bool, refusal: str) -> Non
     out.flush()  # the plan may still be buffered if stdout is a pipe, for example to `tee`
     if not _is_yes(await prompt_text(out, f"{question} [y/N] ")):
         raise RefusedError(refusal)
-
-
-async def confirm_outage(out: Output, outages: Sequence[str]) -> None:
-    """Repeat the outages of a plan, and prompt for the word that accepts them. Raises RefusedError otherwise."""
-    out.flush()
-    for sentence in outages:
-        out.important(f"{out.mark('error')} {sentence}")
-    if not accepts_outage(await prompt_text(out, f'Type "{OUTAGE_WORD}" to run this plan: ') or ""):
-        next_step = f'To accept the outage, run the command again and type "{OUTAGE_WORD}".'
-        raise RefusedError("The plan was not approved.", next_step=next_step)
 
 
 def prompt_yes_no(out: Output, question: str) -> bool:

@@ -5,25 +5,19 @@ from __future__ import annotations
 import argparse
 import asyncio
 import signal
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 
-from corotui.cli import exit_codes
 from corotui.cli.output import Output, print_note
 from corotui.cli.parser import is_cluster
 from corotui.cli.prompts import TerminalPrompter
 from corotui.cli.steps import StepReporter
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
-from corotui.errors import CorotuiError
-from corotui.ring.health import Health, cluster_health
-from corotui.rollout.model import Outcome
-from corotui.rollout.status import RolloutStatus
+from corotui.errors import CorotuiError, RefusedError, UsageError, is_known_error, known_errors
 from corotui.workflow.workflow import Workflow
-
-_HEALTH_TIMEOUT = 30.0  # seconds
 
 
 @asynccontextmanager
@@ -86,54 +80,6 @@ def take_directory(args: argparse.Namespace, words: Sequence[str]) -> tuple[str,
     return tuple(words)
 
 
-async def query_health(workflow: Workflow) -> Health | None:
-    """Return the health of the cluster after a change; None if the query fails or is slow."""
-    with suppress(CorotuiError, TimeoutError):
-        async with asyncio.timeout(_HEALTH_TIMEOUT):
-            return cluster_health(await workflow.ring.query())
-    return None
-
-
-def print_outcome(out: Output, outcome: Outcome, health: Health | None = None) -> None:
-    """Print the result, each node's problem and log lines, and the next step on stderr.
-
-    Unless --quiet is set, also print an outage that was longer than planned and the command that reverts the change.
-    """
-    out.important(outcome.what)
-    for node, problem in outcome.problems.items():
-        out.important(f"  {node}: {problem}")
-        for line in outcome.recent_logs.get(node, ()):
-            out.important(f"      {line}")
-    for number, step in enumerate(outcome.manual_steps, 1):
-        out.important(f"{number}. {step.what}")
-        for manual in step.commands:
-            out.important(f"     {manual.node:10} $ {manual.command}")
-    if outcome.next_step:
-        out.important(outcome.next_step)
-    if outcome.overrun:
-        out.info(outcome.overrun)
-    if outcome.revert:
-        out.info(outcome.revert)
-    code = exit_code(outcome)
-    is_verified = outcome.healthy or code == exit_codes.DONE  # scripts rely on false after other failures
-    is_healthy = is_verified and health is not None and health.is_working
-    out.document({"event": "done", **outcome.to_json(), "healthy": is_healthy, "health": health, "exit_code": code})
-
-
-def exit_code(outcome: Outcome) -> int:
-    """Return the exit code for an outcome.
-
-    A healthy cluster, a change closed with --forget, and a requested rollback that left the cluster healthy are DONE.
-    A stopped change is INTERRUPTED. Everything else is FAILED, including a failed change that was rolled back.
-    """
-    status = outcome.status
-    if status is RolloutStatus.INTERRUPTED:
-        return exit_codes.INTERRUPTED
-    is_broken = outcome.ring is not None and not outcome.healthy
-    has_failed = outcome.has_failed or (is_broken and status is not RolloutStatus.FORGOTTEN)
-    return exit_codes.FAILED if has_failed else exit_codes.DONE
-
-
 _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
@@ -167,3 +113,20 @@ def stop_on_signals(
     finally:
         for number in _SIGNALS:
             loop.remove_signal_handler(number)
+
+
+async def attempt_work(work: Awaitable[None], out: Output) -> bool:
+    """Await `work` and return True if it succeeded. A failure is printed, not raised, so that the diagnosis still runs.
+
+    Refusals and usage errors are raised.
+    """
+    try:
+        await work
+    except (CorotuiError, ExceptionGroup) as failure:
+        errors = known_errors(failure)
+        if not is_known_error(failure) or all(isinstance(error, RefusedError | UsageError) for error in errors):
+            raise
+        for error in errors:
+            out.important(str(error))
+        return False
+    return True

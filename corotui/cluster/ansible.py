@@ -15,6 +15,7 @@ from corotui.cluster.model import did_you_mean, jump_fault, path_fault
 from corotui.cluster.node_ranges import is_address
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.errors import UsageError
+from corotui.patterns import regex
 
 Variables = Mapping[str, object]
 Inventory = Mapping[str, Any]  # Any: the JSON of ansible-inventory
@@ -25,8 +26,8 @@ _USER = ("ansible_ssh_user", "ansible_user")
 _PORT = ("ansible_ssh_port", "ansible_port")
 _KEY = ("ansible_ssh_private_key_file", "ansible_private_key_file")
 _SSH_ARGUMENTS = ("ansible_ssh_args", "ansible_ssh_common_args", "ansible_ssh_extra_args")
-_PASSWORD = re.compile(r"ansible_(\w+_)?pass(word)?")
-_JUMP = re.compile(r"""(?:^|\s)(?:-J\s*|-o\s*["']?ProxyJump[= ])["']?([^\s"']+)["']?""", re.IGNORECASE)
+_PASSWORD = regex(r"ansible_(\w+_)?pass(word)?")
+_JUMP = regex(r"""(?:^|\s)(?:-J\s*|-o\s*["']?ProxyJump[= ])["']?([^\s"']+)["']?""", re.IGNORECASE)
 _SSH_CONNECTIONS = ("ssh", "smart", "paramiko", "paramiko_ssh", "local")
 _TRUE = ("true", "yes", "on", "1", "y", "t")
 

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import os.path
-import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from pathlib import PurePath
+from pathlib import Path, PurePath
 from typing import Any
 
 import tomlkit
@@ -40,11 +39,12 @@ from corotui.cluster.text import one_line
 from corotui.cluster.toml_input import parse_toml
 from corotui.conf.constants import MAX_NODES
 from corotui.errors import FileError
+from corotui.patterns import regex
 
 KeyPath = tuple[str | int, ...]
 TomlTable = Mapping[str, Any]  # Any: what TOML can hold
 
-_ACKNOWLEDGEMENT = re.compile(r"[a-z0-9-]{1,80}(:[\w.-]{1,255})?")
+_ACKNOWLEDGEMENT = regex(r"[a-z0-9-]{1,80}(:[\w.-]{1,255})?")
 _MAX_LISTED_NODES = 2_000
 """The maximum number of nodes in cluster.toml. A file that lists more nodes is rejected.
 
@@ -284,3 +284,9 @@ def _line_of(where: KeyPath, text: str) -> int:
         if found:
             return before.count("\n") + 1
     return 1
+
+
+def with_absolute_key(node: Node) -> Node:
+    """Return the node with its SSH key path resolved against the working directory, not the cluster directory."""
+    key = resolve_key(node.ssh.key or "", str(Path("cluster.toml").absolute()))
+    return replace(node, ssh=replace(node.ssh, key=key))

@@ -19,11 +19,12 @@ from corotui.cluster.model import (
 from corotui.cluster.node_ranges import is_address
 from corotui.cluster.phrasing import excerpt
 from corotui.errors import UsageError
+from corotui.patterns import regex
 
 DESTINATION_ADVICE = "Write a node as [NAME=][USER@]HOST[:PORT], such as db1=root@10.0.0.11."
 
-_PASSWORD = re.compile(r":(?!//).*@")
-_MISTYPED_RANGE = re.compile(r".*\.\..*|[0-9-]+(\.[0-9-]+){3,}")
+_PASSWORD = regex(r":(?!//).*@")
+_MISTYPED_RANGE = regex(r".*\.\..*|[0-9-]+(\.[0-9-]+){3,}")
 
 
 @dataclass(frozen=True, slots=True)

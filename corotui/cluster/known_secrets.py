@@ -12,6 +12,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from corotui.cluster.password_syntax import Span
+from corotui.patterns import regex
 
 _MIN_LENGTH = 6
 _MAX_LENGTH = 1024
@@ -21,10 +22,10 @@ _COMMON_WORDS = (
     "mariadb oracle system hacluster localhost default redhat debian ubuntu vagrant proxmox vmware fencing stonith"
 )
 """Frequent passwords that also occur in ordinary logs."""
-_CUT = re.compile(r"…|\.\.\.|[\"')\] ]{0,3}\r?$", re.MULTILINE)
+_CUT = regex(r"…|\.\.\.|[\"')\] ]{0,3}\r?$", re.MULTILINE)
 """Matches what follows a password that was truncated. Pacemaker truncates exit reasons without a mark."""
-_JOINED_BEFORE = re.compile(r"(?<=\w)(?<!\s-\w)|(?<=\w[.-])")
-_JOINED_AFTER = re.compile(r"[.-]?\w")
+_JOINED_BEFORE = regex(r"(?<=\w)(?<!\s-\w)|(?<=\w[.-])")
+_JOINED_AFTER = regex(r"[.-]?\w")
 
 
 class KnownSecrets:

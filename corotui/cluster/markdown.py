@@ -6,9 +6,10 @@ import re
 from collections.abc import Iterable, Sequence
 
 from corotui.cluster.text import outgoing_line
+from corotui.patterns import regex
 
 # An underscore inside a word is not markup. Ticket systems turn "://", "www." and "@" into links.
-_MARKUP = re.compile(
+_MARKUP = regex(
     r"[\\`*\[\]<>&|~$#@]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[-+=]|(?:(?<=^\d)|(?<=^\d\d))[.)](?!\d)"
 )
 

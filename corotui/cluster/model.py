@@ -17,6 +17,7 @@ from enum import StrEnum
 from corotui.classes import dataclass
 from corotui.cluster.short_names import full_name
 from corotui.conf.host import address_problem
+from corotui.patterns import regex
 
 
 class InstallMethod(StrEnum):
@@ -142,13 +143,13 @@ class Cluster:
         return replace(self, nodes=nodes, install=replace(self.install, build_node=build_node))
 
 
-_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,254}")
-_HOST = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,252}")
-_LIKE_ADDRESS = re.compile(r"[\dOoQlI]+(?:\.[\dOoQlI]*)+")
-_USER = re.compile(r"[^\s\x00-\x1f\x7f@:,/\-][^\s\x00-\x1f\x7f:,/]{0,127}(?<!@)")
-_HOST_AND_PORT = re.compile(r"(?:\[([\w:.%-]{2,100})\]|([\w.-]{1,253})):(\d{1,5})", re.ASCII)
+_NAME = regex(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,254}")
+_HOST = regex(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,252}")
+_LIKE_ADDRESS = regex(r"[\dOoQlI]+(?:\.[\dOoQlI]*)+")
+_USER = regex(r"[^\s\x00-\x1f\x7f@:,/\-][^\s\x00-\x1f\x7f:,/]{0,127}(?<!@)")
+_HOST_AND_PORT = regex(r"(?:\[([\w:.%-]{2,100})\]|([\w.-]{1,253})):(\d{1,5})", re.ASCII)
 HOST_AND_PORT_FORM = "must be HOST:PORT, such as 10.0.0.100:5432 or [fd00::100]:5432"
-_VERSION = re.compile(r"[0-9][0-9A-Za-z.~+_-]{0,63}")
+_VERSION = regex(r"[0-9][0-9A-Za-z.~+_-]{0,63}")
 
 
 def split_host_and_port(text: str) -> tuple[str, int] | None:

@@ -28,23 +28,24 @@ from corotui.cluster.node_ranges import expand_ranges, is_address
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.conf.constants import MAX_NODES
 from corotui.errors import UsageError
+from corotui.patterns import regex
 
 Line = list[str]
 
 _MAX_TEXT = 1 << 16  # characters
 _MAX_WORD = 4096  # characters
-_INVISIBLE = re.compile("[\ufeff\u200b]")
-_WORD = re.compile(r"""(?:"[^"]*"|'[^']*'|\[[0-9][0-9, -]*\]|\S)+""")
-_SEPARATOR = re.compile(r"[,;](?![^\[\]{}]{0,1024}[\]}])")  # not inside a range
-_GROUP = re.compile(r"\[(?P<name>[A-Za-z_][\w.-]*)(?::(?P<kind>vars|children))?\]")
-_VARIABLE = re.compile(r"(?P<name>[A-Za-z_]\w*)=(?P<value>.*)")
-_SETTING = re.compile(r"(user|port|host|hostname|ip|address|name|ring[0-7]_addr|link[0-7])=.*|\w+=([0-9]+|true|false)")
-_NAMED_ADDRESSES = re.compile(r"addr=.*|[^=,]+=[^=,]+(,[^=,@]+)+")
-_WORD_VARIABLE = re.compile(r"\w+=[A-Za-z_]+")
-_KEY = re.compile(r"(all|hosts|children|vars|ansible_\w+|name|nodeid|ring[0-7]_addr|Online|Nodes):")
-_HEADING = re.compile(r"(?i)(?:host|node|server)(?:[-_]?name)?s?|names?|fqdn|ip|(?:ip[-_]?)?address(?:es)?")
-_LOCAL_NAME = re.compile(r"(ip6-)?localhost[46]?(\..*)?|ip6-.*|broadcasthost")
-_SECRET = re.compile(r"(pass|secret|token)\w*=")
+_INVISIBLE = regex("[\ufeff\u200b]")
+_WORD = regex(r"""(?:"[^"]*"|'[^']*'|\[[0-9][0-9, -]*\]|\S)+""")
+_SEPARATOR = regex(r"[,;](?![^\[\]{}]{0,1024}[\]}])")  # not inside a range
+_GROUP = regex(r"\[(?P<name>[A-Za-z_][\w.-]*)(?::(?P<kind>vars|children))?\]")
+_VARIABLE = regex(r"(?P<name>[A-Za-z_]\w*)=(?P<value>.*)")
+_SETTING = regex(r"(user|port|host|hostname|ip|address|name|ring[0-7]_addr|link[0-7])=.*|\w+=([0-9]+|true|false)")
+_NAMED_ADDRESSES = regex(r"addr=.*|[^=,]+=[^=,]+(,[^=,@]+)+")
+_WORD_VARIABLE = regex(r"\w+=[A-Za-z_]+")
+_KEY = regex(r"(all|hosts|children|vars|ansible_\w+|name|nodeid|ring[0-7]_addr|Online|Nodes):")
+_HEADING = regex(r"(?i)(?:host|node|server)(?:[-_]?name)?s?|names?|fqdn|ip|(?:ip[-_]?)?address(?:es)?")
+_LOCAL_NAME = regex(r"(ip6-)?localhost[46]?(\..*)?|ip6-.*|broadcasthost")
+_SECRET = regex(r"(pass|secret|token)\w*=")
 _DEBIAN_OWN_ADDRESS = "127.0.1.1"
 
 

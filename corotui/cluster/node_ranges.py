@@ -10,11 +10,12 @@ from math import prod
 from corotui.cluster.phrasing import excerpt
 from corotui.conf.constants import MAX_NODES
 from corotui.errors import UsageError
+from corotui.patterns import regex
 
-_BRACKETS = re.compile(r"(\[[^\[\]]*\]|\{[^{}]*\})")
-_SPAN = re.compile(r"([0-9]{1,9}|[a-z]|[A-Z])(?:-|:|\.\.)([0-9]{1,9}|[a-z]|[A-Z])(?:(?::|/|\.\.)([1-9][0-9]{0,8}))?")
-_ITEM = re.compile(r"[A-Za-z0-9]+")
-_ADDRESS_SPAN = re.compile(
+_BRACKETS = regex(r"(\[[^\[\]]*\]|\{[^{}]*\})")
+_SPAN = regex(r"([0-9]{1,9}|[a-z]|[A-Z])(?:-|:|\.\.)([0-9]{1,9}|[a-z]|[A-Z])(?:(?::|/|\.\.)([1-9][0-9]{0,8}))?")
+_ITEM = regex(r"[A-Za-z0-9]+")
+_ADDRESS_SPAN = regex(
     r"(?P<before>.*[@=/])?(?P<net>(?:[0-9]{1,3}\.){3})(?P<first>[0-9]{1,3})"
     r"-(?P<last>(?:[0-9]{1,3}\.){3}[0-9]{1,3}|[0-9]{1,3})(?P<after>:[0-9]+)?"
 )

@@ -8,12 +8,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from corotui.patterns import regex
+
 Span = tuple[int, int]
 """The start and end of a secret in a text."""
 
 # Names
 
-_SECRET_NAME = re.compile(
+_SECRET_NAME = regex(
     r"(?:(?<!no)pass_?(?:wor[dt]|wd|phrase|code)[0-9]{0,2}|(?<!by)(?<!com)(?<!ask)(?<!sur)(?<!over)pass|(?<!old)pwd"
     r"|pw|psk|(?:secret|access|api|app|application|account|encryption)[_-]?key|secret|token|community"
     r"|masterauth|cli_auth|hexadecimal[_-]kg|cookie|credentials?|kennwort)"
@@ -22,35 +24,35 @@ _SECRET_NAME = re.compile(
 """Matches the end of a name, in lower case."""
 _NAME_HINTS = ("pass", "pw", "psk", "secret", "key", "token", "community", "auth", "hexadec", "cookie", "cred", "kennw")
 """Each match of `_SECRET_NAME` contains one of these words. Searching for them first is ten times faster."""
-_NAME_START = re.compile(r"[\w./-]*\Z")
+_NAME_START = regex(r"[\w./-]*\Z")
 _MAX_NAME = 40
-_AMBIGUOUS_NAME = re.compile(r"[a-z0-9-]*(?:pass|pw|pwd|psk|token|cookie|credentials?)|[a-z0-9-]+secret")
+_AMBIGUOUS_NAME = regex(r"[a-z0-9-]*(?:pass|pw|pwd|psk|token|cookie|credentials?)|[a-z0-9-]+secret")
 """Matches names that can also be a word, a host or a resource, so that "NAME: text" is a sentence."""
 
 _QUOTE = r"(?:\\{0,3}[\"']|&quot;)"
-_AFTER_NAME = re.compile(
+_AFTER_NAME = regex(
     rf"(?P<quote>{_QUOTE})?[ \t]{{0,40}}(?:(?P<equals>=>|:?=)(?![ \t]+[\w.-]{{1,40}}=[^\s=])|(?P<colon>:(?!:)))[ \t]*+"
     r"|(?P<element>>)(?=[^<>\n]{1,200}</)"
     r"|(?P<blank>[\"'], ?|[ \t]++(?:is )?|\((?=[\"']))"
 )
-_RANDOM_WORD = re.compile(r"(?=\S{0,40}[0-9])(?=\S{0,40}[A-Za-z])[A-Za-z0-9][^\s=/:,()]{5}")
-_NUMBER = re.compile(r"[\"']?[0-9.]{1,10}(?:m?s)?(?![^\s\\\"'`,.;:)}\]])")
-_ACCESS_TOKEN = re.compile(rf"{_QUOTE}?(?=\S{{0,40}}[0-9])(?=\S{{0,40}}[A-Za-z])[\w.+/-]{{8}}")
-_NO_SECRET_AFTER_COLON = re.compile(r"(?<=:)(?:chauthtok|[0-9]{1,2}\b)")  # PAM's service, or a clone instance
-_DIRECTORY = re.compile(r"[/.~]|\S{1,200} ; ")
+_RANDOM_WORD = regex(r"(?=\S{0,40}[0-9])(?=\S{0,40}[A-Za-z])[A-Za-z0-9][^\s=/:,()]{5}")
+_NUMBER = regex(r"[\"']?[0-9.]{1,10}(?:m?s)?(?![^\s\\\"'`,.;:)}\]])")
+_ACCESS_TOKEN = regex(rf"{_QUOTE}?(?=\S{{0,40}}[0-9])(?=\S{{0,40}}[A-Za-z])[\w.+/-]{{8}}")
+_NO_SECRET_AFTER_COLON = regex(r"(?<=:)(?:chauthtok|[0-9]{1,2}\b)")  # PAM's service, or a clone instance
+_DIRECTORY = regex(r"[/.~]|\S{1,200} ; ")
 
 # Values
 
 # A quote before a letter does not end a quotation.
-_VALUE = re.compile(
+_VALUE = regex(
     r"(?P<quote>\\{1,3}[\"']|&quot;)(?P<escaped>[^\n]*?)(?:(?<!\\)(?P=quote)|$)"
     r'|"(?P<double>(?:\\.|"(?=\w)|[^"\n])*)'
     r"|'(?P<single>(?:'\\''|'\"'\"'|''|'(?=\w)|[^'\n])*)"
     r"|(?P<bare>(?:\\ |\S)+)",
     re.MULTILINE,
 )
-_PUNCTUATION_AFTER = re.compile(r"(?:/>|[\"'`)\]}]){0,3}[,;.]?\Z")
-_NO_VALUE = re.compile(
+_PUNCTUATION_AFTER = regex(r"(?:/>|[\"'`)\]}]){0,3}[,;.]?\Z")
+_NO_VALUE = regex(
     # The placeholder, also if it was truncated or wrapped
     rf"{_QUOTE}?\((?:left(?![^\s…])|l?e?f?…)"
     # The end of a quotation, as in: grep "password=" FILE
@@ -59,8 +61,8 @@ _NO_VALUE = re.compile(
     rf"|{_QUOTE}?(?:\*+|\$(?:\d|[A-Z_]+|\{{\w+\}})|…|\.\.\.|\[set\]|\(null\)|<\w{{1,20}}>|[{{\[]|(?i:yes|no|true|false|none|null))"
     r"(?=[\\\"'`,.;)\]}]{0,4}(?:\s|\Z))"
 )
-_OTHER_OPTION = re.compile(r"--?[A-Za-z][a-z-]{0,40}(?![^\s=,.])|(?:option|argument|requires) |(?:or|and) -")
-_SENTENCE = re.compile(
+_OTHER_OPTION = regex(r"--?[A-Za-z][a-z-]{0,40}(?![^\s=,.])|(?:option|argument|requires) |(?:or|and) -")
+_SENTENCE = regex(
     r"(?i:an?|the|is|was|and|or|to|in|for|if|it|not|too|must|can|cannot|could|unable|use|run|enter|check|see"
     r"|parameter|permission|access|authentication|connection|operation|error|warning|failed|invalid"
     r"|incorrect|wrong|bad|missing|unknown|sorry|timed|sudo):?,? [\w`\"']"
@@ -96,20 +98,20 @@ _OTHER_PROGRAMS = (
     r"ssh|scp|sftp|rsync|mkdir|cp|install|mktemp|ps|ss|netstat|nc|ping|psql|pg_\w{1,20}|systemctl|journalctl|grep"
 )
 _WORD_END = r"(?=[\"']?(?:\s|, ?[\"']))"
-_TOOL = re.compile(rf"(?<![\w.-])(?P<tool>{'|'.join(_PASSWORD_OPTIONS)})(?:\.py|\.exe)?{_WORD_END}")
-_COMMAND_PART = re.compile(
+_TOOL = regex(rf"(?<![\w.-])(?P<tool>{'|'.join(_PASSWORD_OPTIONS)})(?:\.py|\.exe)?{_WORD_END}")
+_COMMAND_PART = regex(
     rf"{_TOOL.pattern}|(?<![\w.=-])(?P<other>{_OTHER_PROGRAMS})(?=\s)|(?P<end>(?<!\\)\n| \|\|? | && |; )"
     r"|(?<![^\s\"'])(?P<option>--[a-z-]{1,20}|-[A-Za-z])"
 )
-_OPTION_START = re.compile(r"-(?<=[\s\"']-)[A-Za-z-]")
-_AFTER_OPTION = re.compile(r"[\"'], ?|(?:[ \t]|\\\n)++|=")
-_ENDS_WITH_OPTION = re.compile(r" -[\w-]+ \Z")
-_USER = re.compile(r"[^:%]{0,200}[:%]")
-_OPTION_GROUP = re.compile(r"[sSkLfvi]{1,6}u(?= )")  # as in: curl -sku USER:PASSWORD
+_OPTION_START = regex(r"-(?<=[\s\"']-)[A-Za-z-]")
+_AFTER_OPTION = regex(r"[\"'], ?|(?:[ \t]|\\\n)++|=")
+_ENDS_WITH_OPTION = regex(r" -[\w-]+ \Z")
+_USER = regex(r"[^:%]{0,200}[:%]")
+_OPTION_GROUP = regex(r"[sSkLfvi]{1,6}u(?= )")  # as in: curl -sku USER:PASSWORD
 
 # Other forms
 
-_PHRASE = re.compile(
+_PHRASE = regex(
     r"identified (?:with \w{1,40} )?by (?=\\?[\"'])|authorization[\"']?: ?[\"']?(?:basic|bearer|token) "
     r"|cibsecret set \S{1,200} \S{1,200} |resource secret \S{1,200} set \S{1,200} "
     r"|(?:sqlplus|rman|dgmgrl) (?:-\w{1,10} |target ){0,4}[\"']?\w{1,40}/(?=\w)"
@@ -119,20 +121,20 @@ _PHRASE = re.compile(
     r"|sapcontrol (?:-\w{1,20} \S{1,100} ){0,4}-user \w{1,40} "
 )
 _PHRASE_HINTS = ("identified", "auth", "secret", "sqlplus", "rman ", "dgmgrl", "pass", "pw ", "user ", "sapcontrol")
-_LOGIN = re.compile(
+_LOGIN = regex(
     r"auth[\"']? ?= ?[\"']?[\w.@-]{1,64}:(?!//|\(l?e?f?t?[ …])([^\s\"']+)"  # as in Galera's wsrep_sst_auth
     r"|(?<![\w/.-])sys(?:tem)?/([^\s/@]{1,200})@\w"  # Oracle's administrators
     r"|:([^\s:]{1,200})@(?:tcp|unix)\("  # the MySQL driver of Go
 )
 """Matches a user name and a password in one word, in lower case."""
-_ECHO = re.compile(r"\becho (?:-\w )?(?=[^|\n]{1,200}\| ?(?:sudo )?(?:\S{0,20}/)?(?:chpasswd|passwd|sudo -S)\b)")
-_PAIR_PART = re.compile(
+_ECHO = regex(r"\becho (?:-\w )?(?=[^|\n]{1,200}\| ?(?:sudo )?(?:\S{0,20}/)?(?:chpasswd|passwd|sudo -S)\b)")
+_PAIR_PART = regex(
     rf"(?<![\w-])(?P<key>name|id|value)(?:{_QUOTE})? ?[=:] ?"
     r"|(?<!\S)(?:(?P<name>-[np]|--name|--set-parameter)|(?P<value>-[vU]|--update|--(?:parameter-)?value))[ =]"
 )
-_PAIR_BOUNDARY = re.compile(r"[<>{}|]|(?<!&quot);")
+_PAIR_BOUNDARY = regex(r"[<>{}|]|(?<!&quot);")
 _MAX_PAIR_GAP = 80
-_ATTRIBUTE_CHANGE = re.compile(r"Setting (\S{1,200})\[\S{1,255}\](?: in \S{1,200})?: (\S{1,200}) -> (\S+)")
+_ATTRIBUTE_CHANGE = regex(r"Setting (\S{1,200})\[\S{1,255}\](?: in \S{1,200})?: (\S{1,200}) -> (\S+)")
 _LOWER_CASE = {code: code + 32 for code in range(ord("A"), ord("Z") + 1)}
 
 

@@ -15,6 +15,7 @@ from collections.abc import Iterable, Mapping
 
 from corotui.cluster.known_secrets import KNOWN_SECRETS
 from corotui.cluster.password_syntax import Span, find_passwords
+from corotui.patterns import regex
 
 REDACTED = "(left out)"
 """The placeholder for a redacted secret."""
@@ -25,9 +26,9 @@ _BLANKS = r"[ \t\r\f\v]*+"
 _HAS_VALUE = rf"(?!{_BLANKS}(?:$|{re.escape(REDACTED)}))"  # skips a value that is empty or already redacted
 _REST = r"[^\n]*?(?=\r?$)"
 # A PEM private key (RFC 7468), from its BEGIN line to its END line or to the end of truncated text.
-_PEM = re.compile(r"-----BEGIN ([A-Z0-9 ]*PRIVATE KEY)-----.*?(?:-----END \1-----|\Z)", re.DOTALL)
+_PEM = regex(r"-----BEGIN ([A-Z0-9 ]*PRIVATE KEY)-----.*?(?:-----END \1-----|\Z)", re.DOTALL)
 # A single line of such a key: 64 or 70 base64 characters. Lines with only hexadecimal digits are checksums.
-_BASE64_LINE = re.compile(
+_BASE64_LINE = regex(
     r"^(?=[^\n]*[0-9])(?=[^\n]*[a-z])(?=[^\n]*[A-Z])(?![ \t]*[0-9a-fA-F]+[ \t\r]*$)"
     r"[ \t]*+[A-Za-z0-9+/]{64,}+={0,2}[ \t\r]*$",
     re.MULTILINE,
@@ -35,14 +36,14 @@ _BASE64_LINE = re.compile(
 # A key in any position, for example as a section name. A corosync key has at least 128 bytes (KNET_MIN_KEY_LEN), and 96
 # characters of it remain if the line was truncated at 100. Checksums and most paths do not mix digits with both letter
 # cases at that length.
-_LONG_WORD = re.compile(
+_LONG_WORD = regex(
     r"(?<![A-Za-z0-9+/_-])(?=[A-Za-z+/_-]*+[0-9])(?=[A-Z0-9+/_-]*+[a-z])(?=[a-z0-9+/_-]*+[A-Z])"
     r"[A-Za-z0-9+/_-]{96,}+={0,2}"
 )
 # A key in hexadecimal, as `xxd -p` and od print it on long lines. No checksum is longer than 64 bytes. The lookbehinds
 # restrict matching to the start of a run of digits, which avoids quadratic time. The group must not be possessive, or
 # Python 3.11.2 (Debian 12) fails to match.
-_HEX_KEY = re.compile(
+_HEX_KEY = regex(
     r"[0-9a-fA-F](?<![0-9a-fA-F]{2})(?<![0-9a-fA-F]{2}[ :][0-9a-fA-F])"
     r"(?:[0-9a-fA-F]{191,}+|[0-9a-fA-F]([ :])(?:[0-9a-fA-F]{2}\1){94,}[0-9a-fA-F]{2})"
 )
@@ -61,7 +62,7 @@ _PREFIXED_SECRETS = (
 )
 """Patterns that match a prefix (group 1) followed by a key or ticket. All run in linear time."""
 # With HTTP, the user name alone may be a token. People also write "/", "?" and "#" in a password without encoding them.
-_URL_LOGIN = re.compile(
+_URL_LOGIN = regex(
     r"(?i:https?)://([^\s/?#\"'<>]+)(?=@)"
     r"|//[^\s/?#\"'<>:\[]{0,200}:([^\s/?#\"'<>]+(?=@)|(?![0-9]{1,5}\b)[^\s\"'<>@]{1,200}(?=@))"
 )

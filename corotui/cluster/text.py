@@ -22,9 +22,10 @@ from collections.abc import Callable
 from corotui.cluster.lookalikes import show_lookalikes
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.redaction import SECRET_CONTEXT, redact, redact_json
+from corotui.patterns import regex
 
-_INTEGER = re.compile(r"\s*-?\d{1,20}\s*", re.ASCII)
-_UNSTORABLE = re.compile("[\x00\ud800-\udfff]")
+_INTEGER = regex(r"\s*-?\d{1,20}\s*", re.ASCII)
+_UNSTORABLE = regex("[\x00\ud800-\udfff]")
 _NO_NUL = bytes((0xFF, *range(1, 256)))  # maps NUL to an invalid UTF-8 byte, which decodes to U+FFFD
 
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 from corotui.cluster.limits import check_size
 from corotui.cluster.text import one_line
 from corotui.errors import FileError
+from corotui.patterns import regex
 
 MAX_TOML_SIZE: Final = 1 << 20
 """Maximum bytes in a settings file. A cluster.toml with 384 nodes takes less than 100 KiB."""
@@ -23,7 +24,7 @@ MAX_TOML_DEPTH: Final = 32
 
 # Strings and comments are matched whole, so that their brackets and dots are not counted. An unterminated string also
 # matches, which keeps the scan linear.
-_TOKEN = re.compile(
+_TOKEN = regex(
     r'''"""(?:[^"\\]|\\.?|"(?!""))*+"{0,5}'''
     r"""|'''(?:[^']|'(?!''))*+'{0,5}"""
     r"""|"(?:[^"\\\n]|\\[^\n]?)*+"?"""

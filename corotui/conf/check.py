@@ -27,6 +27,7 @@ from corotui.conf.syntax import (
 )
 from corotui.conf.verdict import ERROR_PREFIX, predict_errors
 from corotui.conf.version import Version
+from corotui.patterns import regex
 
 _STAGES = {"parser": 0, "start": 1, "wrong": 2}  # sort order of diagnostics on the same line
 NO_ENVIRONMENT = Environment()
@@ -370,7 +371,7 @@ def _close_section(document: Document, last: ConfLine) -> Fix:
 
 
 _SAME_MEANING = (("1", "yes", "on", "true"), ("0", "no", "off", "false"))
-_QUANTITY = re.compile(r"([1-9][0-9]{0,5})[ \t\xa0\xc2]*(ms|s|%|)", re.IGNORECASE).fullmatch
+_QUANTITY = regex(r"([1-9][0-9]{0,5})[ \t\xa0\xc2]*(ms|s|%|)", re.IGNORECASE).fullmatch
 
 
 def _value_fix(line: ConfLine, release: Version, *, is_number: bool) -> Fix | None:

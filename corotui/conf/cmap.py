@@ -6,7 +6,6 @@ few errors as possible.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 from typing import Final, NamedTuple
@@ -16,10 +15,11 @@ from corotui.conf.constants import MAX_CMAP_KEY
 from corotui.conf.options import NUMBER_RANGES, NumberType, Option
 from corotui.conf.syntax import PROBLEM_CODES, ConfLine, child_path, to_display
 from corotui.conf.version import Version
+from corotui.patterns import regex
 
-_KEY = re.compile(r"[A-Za-z0-9._/:-]{3,255}").fullmatch
-_NUMBER = re.compile(r"[ \t\n\v\f\r]*([+-]?[0-9]{1,400})").fullmatch
-_LEADING = re.compile(r"[ \t\n\v\f\r]*([+-]?[0-9]{1,18})").match
+_KEY = regex(r"[A-Za-z0-9._/:-]{3,255}").fullmatch
+_NUMBER = regex(r"[ \t\n\v\f\r]*([+-]?[0-9]{1,400})").fullmatch
+_LEADING = regex(r"[ \t\n\v\f\r]*([+-]?[0-9]{1,18})").match
 
 # Exit codes that a shell reports for a process killed by a signal: 128 plus the signal number.
 SIGABRT_EXIT: Final = 134

@@ -20,6 +20,7 @@ from corotui.conf.document import RING_ADDRESS, Document, parse
 from corotui.conf.syntax import to_latin1, to_utf8
 from corotui.conf.verdict import predict_errors
 from corotui.conf.version import Version
+from corotui.patterns import regex
 
 
 class Damage(NamedTuple):
@@ -101,10 +102,10 @@ def _without_line_marks(text: str) -> str:
     return _NUMBER.sub("", text) if len(lines) > 2 and all(map(_NUMBER.match, lines)) else text
 
 
-_NUMBER = re.compile(r"(?m)^(?:[ \t]*\d+[:.)|]?(?:[ \t]|$))+")
-_FOLDED_SECTION = re.compile(r"(?m)^[ \t]*[\w.]+[ \t]*\{[^\n{}#]+\}[ \t]*$")
+_NUMBER = regex(r"(?m)^(?:[ \t]*\d+[:.)|]?(?:[ \t]|$))+")
+_FOLDED_SECTION = regex(r"(?m)^[ \t]*[\w.]+[ \t]*\{[^\n{}#]+\}[ \t]*$")
 _MAX_INDENT = 8  # levels; indenting every level of a deeply nested file would take quadratic memory
-_FOLDED_WORD = re.compile(r"[{}]|[^\s{}]+")
+_FOLDED_WORD = regex(r"[{}]|[^\s{}]+")
 
 
 def _unfolded(text: str) -> str:
@@ -162,9 +163,9 @@ def _replace(pattern: str, new: str) -> Callable[[str], str]:
     return partial(find.sub, lambda match: match[0] if match[0].lstrip()[:1] == "#" else match.expand(new))
 
 
-_CAPITALIZED_NAME = re.compile(r"(?m)^[ \t]*(?=\w*[A-Z])\w+(?=[ \t]*[:{])")
+_CAPITALIZED_NAME = regex(r"(?m)^[ \t]*(?=\w*[A-Z])\w+(?=[ \t]*[:{])")
 _QUOTE = "(?:[\"'`]|\xe2\x80[\x98-\x9f]|\xc2[\xab\xbb])"  # includes typographic quotes in UTF-8
-_SHELL = re.compile(
+_SHELL = regex(
     r"(?m)^[ \t]*(?:"
     r"(?:\[?[\w.-]+@[\w.-]+[^#$\n]*[#$]|\$|(?:sudo )?(?:cat|tee|vi|vim|nano)) .*|EOF"  # prompt, command, heredoc
     r"|```.*|\[/?(?:code|quote)[^\]]*\]|==> .* <=="  # forum markup, and the headers that `tail` prints

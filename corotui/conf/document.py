@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from functools import cached_property, lru_cache
@@ -13,6 +12,7 @@ from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.host import parse_address
 from corotui.conf.syntax import ConfLine, child_path, split_lines, to_display, to_latin1
 from corotui.conf.version import Version
+from corotui.patterns import regex
 
 _NBSP_IS_BLANK = Version(3, 1, 8)
 
@@ -124,8 +124,8 @@ def parse(data: bytes) -> Document:
     return Document(data)
 
 
-RING_ADDRESS = re.compile(r"ring([0-9]{1,9})_addr").fullmatch
-_NODE_KEY = re.compile(r"nodelist\.node\.(\d{1,9})\.([^.]+)").fullmatch
+RING_ADDRESS = regex(r"ring([0-9]{1,9})_addr").fullmatch
+_NODE_KEY = regex(r"nodelist\.node\.(\d{1,9})\.([^.]+)").fullmatch
 _MIN_DERIVED_NODEID = 1 << 24  # corosync derives a missing nodeid from the IPv4 address; this is 1.0.0.0
 
 

@@ -5,7 +5,6 @@ An edit raises UsageError if a section is unclosed or written on one line, or if
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from corotui.classes import dataclass
@@ -30,6 +29,7 @@ from corotui.conf.proxmox_grammar import interface_edits, links_without_interfac
 from corotui.conf.syntax import MAX_LINE_LENGTH, ConfLine, TextEdit, to_display, to_latin1, to_utf8
 from corotui.conf.version import Version
 from corotui.errors import UsageError
+from corotui.patterns import regex
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,7 +198,7 @@ def remove_sections(document: Document, path: str) -> EditResult:
 
 # Edits by cmap key. Such a key includes the number of the link or node, or the name of the subsystem.
 
-_MAP_KEY = re.compile(r"(totem\.interface|nodelist\.node|logging\.logger_subsys)\.([^.]+)\.([^.]+)").fullmatch
+_MAP_KEY = regex(r"(totem\.interface|nodelist\.node|logging\.logger_subsys)\.([^.]+)\.([^.]+)").fullmatch
 
 
 def set_key(document: Document, key: str, value: str, release: Version = DEFAULT_RELEASE) -> EditResult:

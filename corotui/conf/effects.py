@@ -5,7 +5,6 @@ The calculations follow the daemon (exec/totemconfig.c, exec/votequorum.c). Time
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import asdict
@@ -17,6 +16,7 @@ from corotui.conf.constants import BASE_PORT, DEFAULT_RELEASE
 from corotui.conf.document import Document
 from corotui.conf.options import Option
 from corotui.conf.version import Version
+from corotui.patterns import regex
 
 LONGER_TOKEN_SINCE: Final = Version(3, 1, 0)
 """The first corosync release with a default token timeout of 3000 ms instead of 1000 ms."""
@@ -25,8 +25,8 @@ CRYPTO_RELOADS_SINCE: Final = Version(3, 1)
 DEFAULT_EXPECTED_VOTES_V1: Final = 1024
 """The default of expected_votes in corosync 1.x."""
 _SECAUTH_READ_SINCE = Version(3, 0, 2)
-_ADDRESS = re.compile(r"nodelist\.node\.\d+\.ring(\d+)_addr").fullmatch
-_MEMBER = re.compile(r"totem\.interface\.(\d+)\.member\.\d+").fullmatch
+_ADDRESS = regex(r"nodelist\.node\.\d+\.ring(\d+)_addr").fullmatch
+_MEMBER = regex(r"totem\.interface\.(\d+)\.member\.\d+").fullmatch
 
 
 def effective_transport(cmap: Cmap, release: Version) -> str:

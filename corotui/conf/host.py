@@ -15,6 +15,7 @@ from corotui.classes import dataclass
 from corotui.conf.constants import AUTHKEY_PATH, CONF_DIR, STATE_DIR
 from corotui.conf.syntax import to_display
 from corotui.errors import FileError
+from corotui.patterns import regex
 
 _DIRECTORIES = frozenset(
     {
@@ -138,7 +139,7 @@ def parse_address(text: str) -> Address | None:
     return IPv4Address(value)
 
 
-_OCTET = re.compile(r"0[xX][0-9a-fA-F]{1,16}|0[0-7]{0,16}|[1-9][0-9]{0,16}").fullmatch
+_OCTET = regex(r"0[xX][0-9a-fA-F]{1,16}|0[0-7]{0,16}|[1-9][0-9]{0,16}").fullmatch
 
 
 def _octet(text: str) -> int | None:
@@ -150,9 +151,9 @@ def _octet(text: str) -> int | None:
     return int(text, 8 if text[0] == "0" else 10)
 
 
-_HOST_NAME = re.compile(r"(?:[\w-]+\.)*[\w-]*[A-Za-z_-][\w-]*\.?", re.ASCII).fullmatch
+_HOST_NAME = regex(r"(?:[\w-]+\.)*[\w-]*[A-Za-z_-][\w-]*\.?", re.ASCII).fullmatch
 """Matches a host name. The last label must not be a number."""
-_TYPED_IPV4 = re.compile(
+_TYPED_IPV4 = regex(
     r"(?:https?:)?[^\w-]*" + r"[^\w-]+".join([r"([\dOoQlI]{1,5})"] * 4) + r"(?:[:/]\d+)?[^\w-]*"
 ).fullmatch
 _DIGITS = str.maketrans("OoQlI", "00011")

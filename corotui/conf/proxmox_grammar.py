@@ -13,10 +13,11 @@ from corotui.conf.constants import MAX_LINKS
 from corotui.conf.diagnostic import Diagnostic, Fix, Place, remove_line
 from corotui.conf.document import Document, Section, conf_nodes, config_version
 from corotui.conf.syntax import ConfLine, TextEdit, to_display
+from corotui.patterns import regex
 
 _REPEATABLE = ("node", "interface")
-_WORD = re.compile(r"\S+", re.ASCII)
-_VERSION = re.compile(r"config_version\s*:\s*(\d{1,20})", re.ASCII)
+_WORD = regex(r"\S+", re.ASCII)
+_VERSION = regex(r"config_version\s*:\s*(\d{1,20})", re.ASCII)
 _PVECM_FAILS = "corosync accepts this, but pvecm and the web interface would fail on the file or misread it."
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum, auto
 from typing import NamedTuple
@@ -16,9 +15,10 @@ from corotui.conf.effects import CRYPTO_RELOADS_SINCE, effective_crypto, effecti
 from corotui.conf.options import APPLY_METHODS, ApplyMethod, Option
 from corotui.conf.syntax import to_display, to_latin1
 from corotui.conf.version import Version
+from corotui.patterns import regex
 
 _RANK: dict[ApplyMethod, int] = {"none": 0, "reload": 1, "rolling": 2, "stop": 3}
-_INTERFACE = re.compile(r"totem\.interface\.(\d+)\.(.+)").fullmatch
+_INTERFACE = regex(r"totem\.interface\.(\d+)\.(.+)").fullmatch
 _OPTIONS = ("totem.", "quorum.", "logging.", "system.")
 # With a nodelist, the daemon sets these options itself (exec/totemconfig.c, 2.4 and 3.1). With knet it sets only the
 # first.

@@ -12,8 +12,9 @@ from corotui.conf.constants import AUTHKEY_PATH, CONF_DIR, MAX_LINKS, STATE_DIR
 from corotui.conf.document import cluster_name, numbered_nodes, parse
 from corotui.conf.effects import effective_transport, is_encrypted, ring_port
 from corotui.conf.version import Version
+from corotui.patterns import regex
 
-_LOGFILE = re.compile(r"logging\.(logger_subsys\..+\.)?logfile").fullmatch
+_LOGFILE = regex(r"logging\.(logger_subsys\..+\.)?logfile").fullmatch
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +111,7 @@ _WIDEST_WITH_KEY = 0o640  # the file contains the cluster's key
 _NEW = 0o644
 _NEW_WITH_KEY = 0o600
 # May match more than the parser does. A stricter mode is harmless, because corosync reads the file as root.
-_INLINE_KEY = re.compile(rb"^[ \t]*key[ \t]*:", re.MULTILINE)
+_INLINE_KEY = regex(rb"^[ \t]*key[ \t]*:", re.MULTILINE)
 
 
 def has_inline_key(conf: bytes) -> bool:

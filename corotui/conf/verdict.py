@@ -7,7 +7,6 @@ behavior is defined. The daemon stops at the first error. This module finds all 
 from __future__ import annotations
 
 import itertools
-import re
 from collections.abc import Container
 from dataclasses import asdict, field
 from posixpath import dirname
@@ -30,6 +29,7 @@ from corotui.conf.effects import (
 from corotui.conf.host import Address, Host, Resolver, UnresolvedError, parse_address
 from corotui.conf.syntax import ConfLine, to_display, to_latin1
 from corotui.conf.version import Version
+from corotui.patterns import regex
 
 ERROR_PREFIX: Final = "parse error in config: "
 """The prefix of most errors that the daemon reports after parsing."""
@@ -43,8 +43,8 @@ _MESSAGE_BUFFER = 512  # bytes for an error message of the parser
 _SHORTER_HOLD_SINCE = Version(3, 0, 2)
 _EVERY_NODEID_CHECKED_SINCE = Version(3, 1, 5)
 _ZERO_PORT_IS_DEFAULT_SINCE = Version(3, 1)
-_SUBSYS = re.compile(r"(logging\.logger_subsys\.[^.]+)\.subsys").fullmatch
-_INTERFACE = re.compile(r"totem\.interface\.([^.]+)\.(.+)").fullmatch
+_SUBSYS = regex(r"(logging\.logger_subsys\.[^.]+)\.subsys").fullmatch
+_INTERFACE = regex(r"totem\.interface\.([^.]+)\.(.+)").fullmatch
 
 # Choices that are validated after parsing, with the diagnostic code and the name in the daemon's message.
 _LATE_CHOICES = {

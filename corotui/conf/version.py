@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
 from functools import lru_cache
 
 from corotui.errors import UsageError
+from corotui.patterns import regex
 
-_FORM = re.compile(r"(\d{1,9})(?:\.(\d{1,9}))?(?:\.(\d{1,9}))?(?:\.\d+)*(?:\.x)?(?:[-+~].*)?")
+_FORM = regex(r"(\d{1,9})(?:\.(\d{1,9}))?(?:\.(\d{1,9}))?(?:\.\d+)*(?:\.x)?(?:[-+~].*)?")
 _MAIN = (9999, 0, 0)
 # The last release of each series: "2.x" means 2.4, and "2.4" means 2.4.6.
 _LAST_MINOR = {1: 4, 2: 4, 3: 2}

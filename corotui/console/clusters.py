@@ -287,7 +287,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
 
         The import continues while another cluster is open, and is canceled when the app exits.
         """
-        from corotui.workflow.clusters import new_directory_path
+        from corotui.workflow.new_directory import new_directory_path
 
         new_directory_path(path)  # raises an error that the form shows
         name = f"adopt {path}"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import re
 from collections.abc import Sequence
 from pathlib import Path
 from typing import ClassVar
@@ -32,12 +31,13 @@ from corotui.console.terminal.app import ConsolePart
 from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, replace_file
 from corotui.errors import CorotuiError
+from corotui.patterns import regex
 from corotui.prerequisites.corosync import conf_environment
 from corotui.source.oldest_release import release_for
 from corotui.workflow.state import NodeStatus, WorkflowState
 
-_SECTION = re.compile(r"^\s*([A-Za-z0-9_.-]+)\s*\{")
-_SETTING = re.compile(r"^\s*([A-Za-z0-9_.-]+)\s*:")
+_SECTION = regex(r"^\s*([A-Za-z0-9_.-]+)\s*\{")
+_SETTING = regex(r"^\s*([A-Za-z0-9_.-]+)\s*:")
 
 
 class Editor(ConsolePart, TextArea):
@@ -260,8 +260,8 @@ class EditedConf:
             self._editor.move_cursor(cursor)
 
 
-_KEY = re.compile(r"\s*([A-Za-z0-9_]+)").fullmatch
-_VALUE = re.compile(r"\s*([A-Za-z0-9_.]+):\s*(\S*)").fullmatch
+_KEY = regex(r"\s*([A-Za-z0-9_]+)").fullmatch
+_VALUE = regex(r"\s*([A-Za-z0-9_.]+):\s*(\S*)").fullmatch
 
 
 def section_at(document: Document, line: int) -> Section:

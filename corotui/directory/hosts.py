@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 from itertools import chain, count
 from pathlib import Path
 
@@ -14,10 +13,11 @@ from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import conf_nodes, parse
 from corotui.conf.size import MAX_CONF_SIZE
 from corotui.conf.summary import is_alone_on_loopback
+from corotui.patterns import regex
 
 LOCALHOST = "localhost"
 """The host that stands for the local cluster on a cluster node."""
-_IPV4 = re.compile(r"[0-9]{1,3}(\.[0-9]{1,3}){3}")
+_IPV4 = regex(r"[0-9]{1,3}(\.[0-9]{1,3}){3}")
 
 
 def is_destination(word: str) -> bool:

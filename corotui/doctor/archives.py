@@ -25,6 +25,7 @@ from corotui.logs.limits import InputLimitError
 from corotui.logs.recognize import phrases_of
 from corotui.logs.text_input import read_chunks, text_blocks
 from corotui.logs.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, UnreadableFile, describe_damage
+from corotui.patterns import regex
 from corotui.ssh.remote_script import OutputSection
 
 _MAX_FILE = 4 << 20
@@ -89,7 +90,7 @@ _CRM_FILES = {
 _SHARED_KINDS = (_CONF, _PACKAGES, _STATUS)
 """If such a file is the same on all nodes, the archive has it only once, above the directories of the nodes."""
 _RESTART_PHRASES = tuple(phrase.encode() for phrase in phrases_of((LogKind.BOOT, LogKind.PACEMAKER_STARTED)))
-_PACKAGE = re.compile(r"^[^\w\n]{0,16}(?:corosync[-_ ]+|ii +corosync +)(\d{1,3}\.\d{1,3}\.\d{1,3})", re.MULTILINE)
+_PACKAGE = regex(r"^[^\w\n]{0,16}(?:corosync[-_ ]+|ii +corosync +)(\d{1,3}\.\d{1,3}\.\d{1,3})", re.MULTILINE)
 
 
 class NoCorosyncData(FileError):

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.messages.dictionary import ExplainedMessage
 from corotui.messages.explain import message_for
+from corotui.patterns import regex
 from corotui.ring.tools import QuorumStatus, parse_links, parse_quorum
 
 
@@ -66,9 +67,9 @@ def _device(status: QuorumStatus) -> Iterator[ExplainedMessage]:
             yield conclusion(key, f"{words} {nodes} ({members[0].device}).")
 
 
-_PEER = re.compile(r"nodeid: ([0-9]{1,10}) (?:un)?reachable")
-_PATH = re.compile(r"LINK: ([0-9]) .*?(?:\([^)]*\))?((?: (?:dis|en)abled| (?:dis)?connected)*)(?: mtu.*)?$")
-_LOOPBACK = re.compile(r"(?:addr|id)\s*= (127\.[0-9.]+|::1)$")
+_PEER = regex(r"nodeid: ([0-9]{1,10}) (?:un)?reachable")
+_PATH = regex(r"LINK: ([0-9]) .*?(?:\([^)]*\))?((?: (?:dis|en)abled| (?:dis)?connected)*)(?: mtu.*)?$")
+_LOOPBACK = regex(r"(?:addr|id)\s*= (127\.[0-9.]+|::1)$")
 
 
 def explain_links(lines: Sequence[str]) -> Iterator[ExplainedMessage]:

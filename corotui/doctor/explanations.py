@@ -21,9 +21,10 @@ from corotui.incidents.model import LoggedChange
 from corotui.incidents.suspects import ObservedSymptom, changes_before, references
 from corotui.logs.last_errors import Gravity
 from corotui.pacemaker.agents import traits_of
+from corotui.patterns import regex
 from corotui.ring.resource_findings import STANDBY_UNFIT
 
-_VOLATILE = re.compile(r"^/(?:var/)?(?:run/(?!systemd)|tmp/|log/)|\.(?:pid|sock|log|state)$")
+_VOLATILE = regex(r"^/(?:var/)?(?:run/(?!systemd)|tmp/|log/)|\.(?:pid|sock|log|state)$")
 _MAX_QUOTE = 200
 _MAX_LINES = 3
 _LINK_TIMEOUT = 30.0  # seconds after which corosync has noticed a change of the network

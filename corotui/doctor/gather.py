@@ -30,6 +30,7 @@ from corotui.messages import matches_entry
 from corotui.messages.start_reasons import causal_lines
 from corotui.network.probing.observe import SizeTrial, try_full_size
 from corotui.pacemaker.cib_secrets import remember_secrets
+from corotui.patterns import regex
 from corotui.ring.expected import names_from_conf
 from corotui.ring.node_report import KnetCounters, NodeReport, counter, knet_counters, make_view
 from corotui.ring.qdevice import QDEVICE_SECTIONS
@@ -412,17 +413,17 @@ source. The script runs without sudo, which would take longer than the lookups.
 
 
 _MAX_LINE_LENGTH = 400  # characters
-_LOGGED_BY = re.compile(r"\bcorosync\[(\d{1,10})\]:|\[(\d{1,10})\] \S+ corosync\b")
+_LOGGED_BY = regex(r"\bcorosync\[(\d{1,10})\]:|\[(\d{1,10})\] \S+ corosync\b")
 _STARTUP_MESSAGES = ("starting-up", "migrate-to-nodelist")
 """Message dictionary keys of the messages that `corosync -t` logs before it exits."""
-_NO_ROUTE = re.compile(r"^RTNETLINK answers: (.{1,80})\nCommand failed -:(\d{1,3})$", re.MULTILINE)
-_NEIGHBOUR = re.compile(r"([0-9A-Fa-f:.]{2,45}) .*\blladdr ([0-9a-f:]{17}).*")
-_QUEUE = re.compile(
+_NO_ROUTE = regex(r"^RTNETLINK answers: (.{1,80})\nCommand failed -:(\d{1,3})$", re.MULTILINE)
+_NEIGHBOUR = regex(r"([0-9A-Fa-f:.]{2,45}) .*\blladdr ([0-9a-f:]{17}).*")
+_QUEUE = regex(
     r"^qdisc \S+ \S+ dev (\S{1,15}) root .*\n Sent \d+ bytes (\d{1,19}) pkt \(dropped (\d{1,19}),", re.MULTILINE
 )
-_AWAITED = re.compile(r"([!-~]{1,255}) (-?[0-9]{1,10})")
-_FILTERED = re.compile(r"^qdisc (?:ingress|clsact) \S+ dev (\S{1,15})", re.MULTILINE)
-_ROUTE = re.compile(r"(?:local |broadcast )?([0-9A-Fa-f:.]{2,45}) .*?\bdev (\S{1,15}).*")
+_AWAITED = regex(r"([!-~]{1,255}) (-?[0-9]{1,10})")
+_FILTERED = regex(r"^qdisc (?:ingress|clsact) \S+ dev (\S{1,15})", re.MULTILINE)
+_ROUTE = regex(r"(?:local |broadcast )?([0-9A-Fa-f:.]{2,45}) .*?\bdev (\S{1,15}).*")
 
 
 def log_lines(section: OutputSection) -> tuple[str, ...]:

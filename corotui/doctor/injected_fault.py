@@ -11,6 +11,7 @@ from corotui.classes import dataclass
 from corotui.facts.model import NodeFacts
 from corotui.failover.marks import TABLE, UNIT
 from corotui.pacemaker.values import parse_seconds
+from corotui.patterns import regex
 from corotui.ssh.remote_script import OutputSection, text_of
 
 # Without a test, this starts no process.
@@ -23,8 +24,8 @@ injected_fault() {{
 }}
 section injected-fault injected_fault
 """
-_TABLE = re.compile(rf"^table inet {TABLE} \{{\n.*?(?:^\}}\n?|\Z)", re.MULTILINE | re.DOTALL)
-_ELEMENT = re.compile(r"\d+ timeout \w+(?: expires (\w{1,30}))?")
+_TABLE = regex(rf"^table inet {TABLE} \{{\n.*?(?:^\}}\n?|\Z)", re.MULTILINE | re.DOTALL)
+_ELEMENT = regex(r"\d+ timeout \w+(?: expires (\w{1,30}))?")
 
 
 class InjectedFaultKind(StrEnum):

@@ -7,6 +7,7 @@ import re
 from corotui.classes import dataclass
 from corotui.cluster.text import one_line
 from corotui.pacemaker.resource_config import ResourceConfig
+from corotui.patterns import regex
 
 LISTENERS_SECTION = r"""
 # Of a process's environment, which holds its agent's passwords, only the name of the resource is printed.
@@ -22,9 +23,9 @@ listeners() {
 }
 section listeners listeners
 """
-_SOCKET = re.compile(r'^LISTEN +\d+ +\d+ +(\S+):(\d{1,5}) .*\("([^"]{0,64})",pid=(\d{1,10}),', re.MULTILINE)
-_UNIT = re.compile(r"^/proc/(\d+)/cgroup:\.slice/(\S+)", re.MULTILINE)
-_RESOURCE = re.compile(r"^/proc/(\d+)/environ:OCF_RESOURCE_INSTANCE=(\S+)", re.MULTILINE)
+_SOCKET = regex(r'^LISTEN +\d+ +\d+ +(\S+):(\d{1,5}) .*\("([^"]{0,64})",pid=(\d{1,10}),', re.MULTILINE)
+_UNIT = regex(r"^/proc/(\d+)/cgroup:\.slice/(\S+)", re.MULTILINE)
+_RESOURCE = regex(r"^/proc/(\d+)/environ:OCF_RESOURCE_INSTANCE=(\S+)", re.MULTILINE)
 PACEMAKER_UNIT = "pacemaker.service"
 
 

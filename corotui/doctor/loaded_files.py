@@ -8,6 +8,7 @@ from dataclasses import field
 
 from corotui.classes import dataclass
 from corotui.conf.constants import AUTHKEY_PATH
+from corotui.patterns import regex
 from corotui.ssh.remote_script import OutputSection, text_of
 
 HOSTS_PATH = "/etc/hosts"
@@ -41,10 +42,10 @@ section loaded loaded
 """
 
 _MARGIN = 2  # seconds; start times are calculated from the uptime in whole seconds
-_NOW = re.compile(r"^now ([0-9]{1,11})$", re.MULTILINE)
-_STARTED = re.compile(r"^started (\S{1,15}) ([0-9]{1,10}) ([0-9]{1,11})$", re.MULTILINE)
-_FILE = re.compile(r"^file ([0-9]{1,11}) ([0-9]{1,11}) (\S{1,200})$", re.MULTILINE)
-_REPLACED = re.compile(r"^/proc/([0-9]{1,10})/maps:[^/\n]*(/\S{1,200}) \(deleted\)$", re.MULTILINE)
+_NOW = regex(r"^now ([0-9]{1,11})$", re.MULTILINE)
+_STARTED = regex(r"^started (\S{1,15}) ([0-9]{1,10}) ([0-9]{1,11})$", re.MULTILINE)
+_FILE = regex(r"^file ([0-9]{1,11}) ([0-9]{1,11}) (\S{1,200})$", re.MULTILINE)
+_REPLACED = regex(r"^/proc/([0-9]{1,10})/maps:[^/\n]*(/\S{1,200}) \(deleted\)$", re.MULTILINE)
 _FULL_NAMES = {"corosync-qdevic": "corosync-qdevice"}  # the kernel keeps 15 characters
 
 

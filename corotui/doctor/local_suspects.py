@@ -12,10 +12,11 @@ from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.logged_problems import logged_problems
 from corotui.doctor.traffic import other_nodes
 from corotui.facts.interface_stack import stack_of
+from corotui.patterns import regex
 from corotui.prerequisites.filter_rules import Packet, filter_packet, read_rules, read_tables
 
-_NAT_CHAIN = re.compile(r"type nat hook (\w+) [^\n]*\n(.*?)\n\t\}", re.DOTALL)
-_NAT_RULE = re.compile(r'(.*?)(?:\b(?:snat|dnat|masquerade|redirect)\b|xt target "?(?:[SD]NAT|MASQUERADE)).*')
+_NAT_CHAIN = regex(r"type nat hook (\w+) [^\n]*\n(.*?)\n\t\}", re.DOTALL)
+_NAT_RULE = regex(r'(.*?)(?:\b(?:snat|dnat|masquerade|redirect)\b|xt target "?(?:[SD]NAT|MASQUERADE)).*')
 _KERNEL_MAX_AGE = 300.0  # seconds
 
 

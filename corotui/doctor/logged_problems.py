@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 
@@ -13,6 +12,7 @@ from corotui.logs.conditions import without_ended
 from corotui.logs.formats import parse_line
 from corotui.messages import ExplainedMessage, Message
 from corotui.messages.scope import explain_logged
+from corotui.patterns import regex
 
 COROSYNC = "corosync"
 QDEVICE = "corosync-qdevice"
@@ -22,12 +22,12 @@ _MIN_SPAN = 2.0  # seconds; a burst of lines is one occurrence
 _MIN_SILENCE = 4.0  # seconds without a repetition after which a message has stopped
 _MAX_SILENCE = 90.0
 _SETTLING = 10.0  # seconds after a start or a membership change in which daemons complain about each other
-_LEVEL = re.compile(r"^\s*(?:\[[a-z]+\] )?(emerg|alert|crit|error|warning|notice|info): +(?:\w+_\w+: +)?")
+_LEVEL = regex(r"^\s*(?:\[[a-z]+\] )?(emerg|alert|crit|error|warning|notice|info): +(?:\w+_\w+: +)?")
 _SEVERE_LEVELS = ("emerg", "alert", "crit", "error")
-_SOUNDS_SEVERE = re.compile(r"(?i)\b(?:error|unable|cannot|can't|couldn't|could not|failed|denied)\b")
-_AGENT_OUTPUT = re.compile(r"\S+\[\d+\] stderr: ")
+_SOUNDS_SEVERE = regex(r"(?i)\b(?:error|unable|cannot|can't|couldn't|could not|failed|denied)\b")
+_AGENT_OUTPUT = regex(r"\S+\[\d+\] stderr: ")
 """pacemaker-fenced 2.1 logs all that an agent prints to stderr as a warning, even if the agent succeeds."""
-_NUMBER = re.compile(r"\b[0-9a-f]*[0-9][0-9a-f]*\b")
+_NUMBER = regex(r"\b[0-9a-f]*[0-9][0-9a-f]*\b")
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,9 +13,10 @@ from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.listeners import PACEMAKER_UNIT
 from corotui.doctor.symptoms import FindingSubject
+from corotui.patterns import regex
 
-_IN_USE = re.compile(r"already in use|address in use|EADDRINUSE", re.IGNORECASE)  # the C libraries' words for the error
-_PORT = re.compile(r"(?:(?:\.\d+|[a-z\]*: ]):|port\W{1,2}|', )(\d{2,5})\b", re.IGNORECASE)
+_IN_USE = regex(r"already in use|address in use|EADDRINUSE", re.IGNORECASE)  # the C libraries' words for the error
+_PORT = regex(r"(?:(?:\.\d+|[a-z\]*: ]):|port\W{1,2}|', )(\d{2,5})\b", re.IGNORECASE)
 _CLEAN_ENDS = ("Deactivated successfully.", "Succeeded.")  # systemd's words, by release
 _LOAD_STATES = {
     "masked": ("is masked", "unmask"),

@@ -10,6 +10,7 @@ from itertools import pairwise
 
 from corotui.classes import dataclass
 from corotui.cluster.limits import bounded_lines
+from corotui.patterns import regex
 from corotui.ssh.remote_script import OutputSection, text_of
 
 NETWORK_SECTIONS = r"""
@@ -42,17 +43,17 @@ _MAX_RULES = 50
 _NO_ARP = 0x80  # IFF_NOARP in netdevice(7)
 _DAD_FAILED = 0x08  # IFA_F_DADFAILED in linux/if_addr.h
 _PORT_STATES = {"0": "disabled", "1": "listening", "2": "learning", "4": "blocking"}  # BR_STATE_* in linux/if_bridge.h
-_SETTING = re.compile(
+_SETTING = regex(
     r"/(?:proc/sys/net/ipv4/conf|sys/class/net)/([^/]{1,15})/(?:\w+/)?(\w+):(0x[0-9a-f]{1,8}|\w{1,10})", re.ASCII
 )
-_CONNTRACK = re.compile(r"nf_conntrack_(count|max):([0-9]{1,10})$", re.MULTILINE)
-_IPV6_ADDRESS = re.compile(r"^/proc/net/if_inet6:([0-9a-f]{32}) \w+ \w+ \w+ ([0-9a-f]{2,8}) ", re.MULTILINE)
-_ROUTE = re.compile(r"(?:(local|broadcast) )?([0-9A-Fa-f:.]{2,45}) ((?:.* )?dev \S{1,15}.*)")
-_NEIGHBOR = re.compile(r"([0-9A-Fa-f:.]{2,45}) dev \S+ .*?\b(PERMANENT|FAILED|INCOMPLETE)\b.*")
-_RULE = re.compile(r"[0-9]{1,10}:\s+(.*)")
+_CONNTRACK = regex(r"nf_conntrack_(count|max):([0-9]{1,10})$", re.MULTILINE)
+_IPV6_ADDRESS = regex(r"^/proc/net/if_inet6:([0-9a-f]{32}) \w+ \w+ \w+ ([0-9a-f]{2,8}) ", re.MULTILINE)
+_ROUTE = regex(r"(?:(local|broadcast) )?([0-9A-Fa-f:.]{2,45}) ((?:.* )?dev \S{1,15}.*)")
+_NEIGHBOR = regex(r"([0-9A-Fa-f:.]{2,45}) dev \S+ .*?\b(PERMANENT|FAILED|INCOMPLETE)\b.*")
+_RULE = regex(r"[0-9]{1,10}:\s+(.*)")
 _DEFAULT_RULES = ("from all lookup local", "from all lookup main", "from all lookup default")
-_SHAPER = re.compile(r"^qdisc ((?:netem|tbf|htb|hfsc|cake|blackhole|plug)) \S+ dev (\S{1,15}) (.{0,200})", re.MULTILINE)
-_DROPPED = re.compile(r"\(dropped ([0-9]{1,19}),")
+_SHAPER = regex(r"^qdisc ((?:netem|tbf|htb|hfsc|cake|blackhole|plug)) \S+ dev (\S{1,15}) (.{0,200})", re.MULTILINE)
+_DROPPED = regex(r"\(dropped ([0-9]{1,19}),")
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,13 +22,14 @@ from corotui.doctor.surplus_nodes import surplus_members
 from corotui.logs.parts import PartKind, TextPart
 from corotui.messages.dictionary import ExplainedMessage
 from corotui.messages.scope import names_stack_unit
+from corotui.patterns import regex
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.ring.resource_findings import failures_of
 from corotui.ring.resources import remembered_node
 
 _RELEASES: tuple[Version, ...] = (DEFAULT_RELEASE, Version(2, 4, 5), Version(1, 4, 7))
-_UNIT = re.compile(r"(?s)([\w@.-]+\.service).*?Loaded: (\S+)([^\n]*).*?Active: (\w+)")
-_ELISION = re.compile(r"(?im)\.\.\.|…|<[\w -]+>|\bx{1,3}\.|\.x{1,3}\b|\*\*|\.\*")
+_UNIT = regex(r"(?s)([\w@.-]+\.service).*?Loaded: (\S+)([^\n]*).*?Active: (\w+)")
+_ELISION = regex(r"(?im)\.\.\.|…|<[\w -]+>|\bx{1,3}\.|\.x{1,3}\b|\*\*|\.\*")
 _ENTRIES = {
     "majority-lost": "pacemaker-quorum-lost",
     "node-unclean": "node-unclean",

@@ -30,6 +30,7 @@ from corotui.facts.model import PortUse
 from corotui.incidents.model import DowntimeEnding, Incident, LoggedChange
 from corotui.incidents.text import headline, summary
 from corotui.logs.summary import summarize_log
+from corotui.patterns import regex
 from corotui.review.model import Review
 from corotui.review.text import HEADINGS, TEST_HEADINGS, last_test_cells, outcome_cells
 from corotui.ring.history.legacy import with_error_reason
@@ -85,9 +86,9 @@ DATA_ID = "corotui-report"
 """The ID of the HTML element that contains the JSON document."""
 MAX_BYTES = 256 << 20
 """The maximum size of a report that corotui reads. A report for 384 nodes is less than half this size."""
-_LEGACY_LOOKALIKE = re.compile(r"process ([0-9]{1,10}) \(named corosync, not its daemon\)")
+_LEGACY_LOOKALIKE = regex(r"process ([0-9]{1,10}) \(named corosync, not its daemon\)")
 """Matches the text in which older reports store a PID in `PortUse.process`. Do not reword this stored format."""
-_DATA = re.compile(rb'<script type="application/json" id="corotui-report">(.*?)</script>', re.DOTALL)
+_DATA = regex(rb'<script type="application/json" id="corotui-report">(.*?)</script>', re.DOTALL)
 
 
 def write_document(bundle: Bundle, findings: tuple[Finding, ...]) -> str:

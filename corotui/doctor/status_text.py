@@ -10,19 +10,19 @@ from collections.abc import Iterable
 from itertools import islice
 from xml.etree import ElementTree as ET
 
+from corotui.patterns import regex
+
 _MAX_LINE = 2000
 _MAX_LINES = 20_000
-_DC = re.compile(r"Current DC: (\S+)")
-_NODE = re.compile(r"(Remote|Guest)?Node:? (?!Attributes:|List:)([^\s:]+)(?: \([\w-]+\))?:(.*)")
-_NODE_LIST = re.compile(r"(Remote|Guest)?(Online|OFFLINE|Standby|Maintenance)[\w ()]*: \[(.*)\]")
-_RESOURCE = re.compile(r"(\S+)\s+\((\w+:[\w:.@/-]+)\):\s*(.+)")
-_COLLECTION = re.compile(
-    r"(Clone Set|Master/Slave Set|Resource Group|[\w ]*[Cc]ontainer[\w ]*): (\S+)(?: \[(\S+)\])?(.*)"
-)
+_DC = regex(r"Current DC: (\S+)")
+_NODE = regex(r"(Remote|Guest)?Node:? (?!Attributes:|List:)([^\s:]+)(?: \([\w-]+\))?:(.*)")
+_NODE_LIST = regex(r"(Remote|Guest)?(Online|OFFLINE|Standby|Maintenance)[\w ()]*: \[(.*)\]")
+_RESOURCE = regex(r"(\S+)\s+\((\w+:[\w:.@/-]+)\):\s*(.+)")
+_COLLECTION = regex(r"(Clone Set|Master/Slave Set|Resource Group|[\w ]*[Cc]ontainer[\w ]*): (\S+)(?: \[(\S+)\])?(.*)")
 _ROLES = r"Started|Master|Promoted|Slave|Unpromoted|Stopped|Starting|Stopping|Migrating|Promoting|Demoting"
-_INSTANCES = re.compile(rf"({_ROLES})s?( \([\w ,]+\))?: \[(.*)\]")
-_STATE_WORD = re.compile(rf"\([^)]*\)|(?<![\w-])(?:{_ROLES}|FAILED|ORPHANED|REMOVED)(?![\w-])|[\[\]]|: .*")
-_ATTRIBUTE = re.compile(r"(\S+)\s*: (\S+)")
+_INSTANCES = regex(rf"({_ROLES})s?( \([\w ,]+\))?: \[(.*)\]")
+_STATE_WORD = regex(rf"\([^)]*\)|(?<![\w-])(?:{_ROLES}|FAILED|ORPHANED|REMOVED)(?![\w-])|[\[\]]|: .*")
+_ATTRIBUTE = regex(r"(\S+)\s*: (\S+)")
 _KEY = r"(?P<resource>\S+?)_(?P<task>migrate_to|migrate_from|[a-z-]+)_(?P<interval>\d+)"
 _FAILURES = (
     re.compile(rf"{_KEY} on (?P<node>\S+) '(?P<result>[^']*)'"),
@@ -32,12 +32,12 @@ _FAILURES = (
         r"(?:returned '(?P<result>[^']*)'|could not be executed)"
     ),
 )
-_EXIT_REASON = re.compile(
+_EXIT_REASON = regex(
     r"exit-?reason='(.*?)(?:',? *(?:last-rc|$)|$)|returned '[^']*' \((.*)\)(?: at |$)|because '(.*)'"
     r"|executed \([\w ]+: (.*)\)(?: at |$)"
 )
-_EXECUTION = re.compile(r"status='?([\w ]+)|could not be executed \(([\w ]+)")
-_FENCING = re.compile(r"(reboot|off|on|turning o\w+|unfencing) of (\S+) (failed|pending)(?: \((.*?)\))?")
+_EXECUTION = regex(r"status='?([\w ]+)|could not be executed \(([\w ]+)")
+_FENCING = regex(r"(reboot|off|on|turning o\w+|unfencing) of (\S+) (failed|pending)(?: \((.*?)\))?")
 _MAX_CONTINUATION = 3
 _MAIL_WIDTH = 78  # a mail program wraps shorter lines, and only between words
 

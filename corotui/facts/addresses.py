@@ -13,9 +13,10 @@ from ipaddress import ip_address, ip_interface
 from itertools import pairwise
 
 from corotui.facts.model import Address, Interface, IpAddress
+from corotui.patterns import regex
 
-_LINK = re.compile(r"\d+: (?P<name>[^\s@:]+)(?:@(?P<parent>[^\s:]+))?: <(?P<flags>[^>]*)>(?P<rest>.*)")
-_ADDRESS = re.compile(r"\d+: (?P<name>[^\s@:]+)(?:@\S+)?\s+inet6? (?P<words>[^\s\\][^\\]*)")
+_LINK = regex(r"\d+: (?P<name>[^\s@:]+)(?:@(?P<parent>[^\s:]+))?: <(?P<flags>[^>]*)>(?P<rest>.*)")
+_ADDRESS = regex(r"\d+: (?P<name>[^\s@:]+)(?:@\S+)?\s+inet6? (?P<words>[^\s\\][^\\]*)")
 _UP_STATES = {"UP": True, "DOWN": False, "LOWERLAYERDOWN": False, "NOTPRESENT": False, "DORMANT": False}
 
 

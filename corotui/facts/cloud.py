@@ -14,8 +14,9 @@ from ipaddress import ip_address, ip_network
 
 from corotui.facts.addresses import mac_address
 from corotui.facts.model import Cloud, CloudInterface, IpAddress, IpNetwork
+from corotui.patterns import regex
 
-_RESPONSE = re.compile(r"(.*?)\n@@ http://169\.254\.169\.254/(\S*) (\d{3})(?:\n|\Z)", re.DOTALL)
+_RESPONSE = regex(r"(.*?)\n@@ http://169\.254\.169\.254/(\S*) (\d{3})(?:\n|\Z)", re.DOTALL)
 
 
 def parse_cloud(text: str) -> Cloud | None:

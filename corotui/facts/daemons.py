@@ -5,11 +5,10 @@ The parsers never raise. Unrecognized lines are ignored.
 
 from __future__ import annotations
 
-import re
-
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.text import lines_of, one_line
+from corotui.patterns import regex
 
 _ACTIVE_STATES = ("active", "activating", "reloading")
 _ENABLED_STATES = ("enabled", "enabled-runtime", "static", "alias", "")
@@ -18,7 +17,7 @@ _STOPS_WITH_COROSYNC = 5_000_000
 
 If Pacemaker stopped at most this long before corosync, one command is assumed to have stopped both.
 """
-_PROCESS = re.compile(
+_PROCESS = regex(
     r"(?P<name>[a-z]+) (?P<pid>[0-9]{1,10})(?: (?P<state>[A-Za-z]) (?P<parent>[0-9]{1,10}))?"
     r"(?: since=(?P<since>[0-9]{1,12}) policy=(?P<policy>[0-9]?) in=(?P<container>\S*))? ?(?P<command>.*)"
 )

@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from corotui.cluster.limits import bounded_conf
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
+from corotui.errors import WorkError
 from corotui.facts import addresses, daemons, machine
 from corotui.facts.cloud import parse_cloud
 from corotui.facts.daemons import DaemonProcess
@@ -193,3 +194,19 @@ async def _gather(script: FramedScript, shell: Shell, names: Sequence[str]) -> N
 async def gather_all(shells: Shells, *, names: Sequence[str] = ()) -> NodeResults[NodeFacts]:
     """Run `gather_facts` on all nodes in parallel."""
     return await on_nodes(shells, lambda shell: gather_facts(shell, names=names))
+
+
+def complete_conf(node: str, facts: NodeFacts) -> bytes | None:
+    """Return a node's corosync.conf, or None if it has none. Raises WorkError if the file was truncated."""
+    corosync = facts.corosync
+    if corosync.conf is None or corosync.conf_file is None:
+        return None
+    text = corosync.conf.encode("latin-1")
+    if len(text) != corosync.conf_file.size:
+        # The facts contain only the beginning of an oversized file.
+        raise WorkError(
+            f"{CONF_PATH} is too large: only {len(text):,} of its {corosync.conf_file.size:,} bytes were read.",
+            node=node,
+            next_step="Check the file on the node. Even the largest cluster does not need a file of this size.",
+        )
+    return text

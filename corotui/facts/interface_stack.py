@@ -12,6 +12,7 @@ from functools import cached_property
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.facts.model import Interface, NodeFacts
+from corotui.patterns import regex
 
 _PURPOSES = (
     (re.compile(r"docker\d*|docker_gwbridge|br-[0-9a-f]{12}"), "docker bridge"),
@@ -24,7 +25,7 @@ _PURPOSES = (
     ),
     (re.compile(r"nozzle\d*"), "kronosnet interface"),
 )
-_GUEST_END = re.compile(r"vnet\d+|tap\d+.*|lxc[0-9a-f_]{6,}|veth[0-9a-f]{6,}|ve-.+|vb-.+|fwpr\d+p\d+|fwln\d+i\d+")
+_GUEST_END = regex(r"vnet\d+|tap\d+.*|lxc[0-9a-f_]{6,}|veth[0-9a-f]{6,}|ve-.+|vb-.+|fwpr\d+p\d+|fwln\d+i\d+")
 _TUNNEL_KINDS = frozenset(
     {"tun", "wireguard", "vxlan", "geneve", "ppp", "ovpn", "ovpn-dco", "xfrm", "vti", "vti6", "ipip", "sit", "ip6tnl"}
     | {"gre", "gretap", "erspan", "ip6gre", "ip6gretap", "ip6erspan"}

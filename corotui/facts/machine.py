@@ -13,6 +13,7 @@ from itertools import pairwise
 
 from corotui.conf.version import FEATURES
 from corotui.facts.model import Clock, Disk, File, Firewall, IpAddress, Os, PortUse, Route
+from corotui.patterns import regex
 
 _FAMILIES = dict.fromkeys(("debian", "ubuntu"), "debian") | dict.fromkeys(("suse", "opensuse", "sles"), "suse")
 _FAMILIES |= dict.fromkeys(("rhel", "centos", "fedora", "rocky", "almalinux", "ol", "amzn", "scientific"), "rhel")
@@ -137,12 +138,12 @@ def corosync_version(text: str) -> tuple[str, str]:
 
 # `UNCONN 0 0 10.0.0.1%eth0:5405 0.0.0.0:* users:(("corosync",pid=7,fd=8)) uid:5 ino:9 sk:a`. Older releases of ss print
 # `:::5405`.
-_SOCKET = re.compile(r"\bUNCONN\s+\d+\s+\d+\s+(\S+):(\d{1,5})\s(.*)")
+_SOCKET = regex(r"\bUNCONN\s+\d+\s+\d+\s+(\S+):(\d{1,5})\s(.*)")
 # A user can put quotes and commas in a process name, but its 15 bytes are too few for `corosync",pid=7,`.
-_PROCESS = re.compile(r'\("([^"]*)",pid=([0-9]{1,10}),')
+_PROCESS = regex(r'\("([^"]*)",pid=([0-9]{1,10}),')
 # The socket's owner follows its processes; ss omits the UID for root. The first match is genuine because a process name
 # is too short to contain this pattern.
-_OWNER = re.compile(r"\)\)(?: uid:([0-9]{1,10}))? ino:[0-9]{1,20} sk:")
+_OWNER = regex(r"\)\)(?: uid:([0-9]{1,10}))? ino:[0-9]{1,20} sk:")
 
 
 def parse_ports(text: str, daemons: Collection[str]) -> tuple[PortUse, ...]:

@@ -16,13 +16,14 @@ from typing import Final
 from corotui.classes import dataclass
 from corotui.cluster.text import one_line
 from corotui.conf.constants import MAX_NODES
+from corotui.patterns import regex
 from corotui.ssh.shell import TIMEOUT_EXIT_CODE
 
 SYNC_LIMIT: Final = 10
 """Seconds after which a synchronization counts as blocked. It normally takes a fraction of a second."""
 _RECONNECT_LIMIT = 15  # seconds after corosync's start; pmxcfs reconnects every 6 s (pve-cluster 9.1, loop.c)
-_LINE = re.compile(r"^([a-z-]+)(?: (.*))?$", re.MULTILINE)
-_COPY = re.compile(r"([0-9a-f]{64}) ?(\d{0,20})", re.ASCII)
+_LINE = regex(r"^([a-z-]+)(?: (.*))?$", re.MULTILINE)
+_COPY = regex(r"([0-9a-f]{64}) ?(\d{0,20})", re.ASCII)
 
 
 class PmxcfsState(StrEnum):

@@ -16,7 +16,7 @@ from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.outages import MeasuredOutage
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import ClientProbe
 
 TITLE = "Failover test"

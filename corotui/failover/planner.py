@@ -21,11 +21,11 @@ from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.moves import SimulatedCycles, move_warnings, refuse_unmanaged, simulate_cycles
 from corotui.rollout.cycle.remote_nodes import describe_untested_remotes
 from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import known_failures
 from corotui.rollout.plan.data import data_impacts, with_replicas_of
 from corotui.rollout.plan.prediction import failed_simulation, fault_impact, release_risks
 from corotui.rollout.plan.takeovers import former_primary_risks
+from corotui.rollout.refusal import Refusal
 from corotui.ssh.fanout import Shells
 from corotui.stack.consequences import Reset, ResetReason, StackRisk
 

@@ -14,8 +14,8 @@ from corotui.fencing.devices import configured_devices
 from corotui.fencing.matrix import PowerMatrix, PowerState
 from corotui.fencing.query import query_power
 from corotui.rollout.cycle.run import CycleRun
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.power import refuse_failed_queries
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import Shells
 

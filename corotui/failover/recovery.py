@@ -19,10 +19,11 @@ from corotui.rollout.change.kind import CheckedRecord, Interrupted
 from corotui.rollout.change.takeover import report_after_takeover
 from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact, worst_impacts
 from corotui.rollout.outages import Availability, ServiceObserver
-from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
+from corotui.rollout.overrides import NO_OVERRIDES, Overrides
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.rejoin import predict_rejoin, unknown_rejoin
 from corotui.rollout.plan.situation import Situation
+from corotui.rollout.refusal import Override
 from corotui.ssh.fanout import Shells
 
 _INTERRUPTING = (ServiceEffect.INTERRUPTED, ServiceEffect.SWITCHES_OVER, ServiceEffect.RESTARTS)

@@ -15,7 +15,8 @@ from corotui.ring.health import DEGRADED, UNKNOWN_STATE, describe_problems, pace
 from corotui.rollout.approval import refusals_of
 from corotui.rollout.cycle.access import refuse_access_paths
 from corotui.rollout.impact import ServiceEffect
-from corotui.rollout.overrides import Overrides, Refusal
+from corotui.rollout.overrides import Overrides
+from corotui.rollout.refusal import Refusal
 
 PREDICTED_TO_FAIL = "predicted-to-fail"
 NOT_APPLICABLE = "not-applicable"

@@ -14,17 +14,18 @@ from corotui.fencing.devices import DeviceSettings
 from corotui.fencing.metadata import AgentMetadata
 from corotui.pacemaker.cib_secrets import STORED_ELSEWHERE
 from corotui.pacemaker.values import is_true, parse_seconds
+from corotui.patterns import regex
 
 READ_ONLY_ACTIONS = frozenset({"status", "monitor", "list", "list-status"})
 """The only actions that are ever sent to a device."""
 
 _MAX_SECONDS = 120
-_NAME = re.compile(r"[A-Za-z0-9][\w.-]*", re.ASCII)
-_NOT_PASSED = re.compile(r"(?i:action|option|operation)|pcmk_\w+|provides|stonith-timeout|CRM_meta_.*|crm_feature_set")
+_NAME = regex(r"[A-Za-z0-9][\w.-]*", re.ASCII)
+_NOT_PASSED = regex(r"(?i:action|option|operation)|pcmk_\w+|provides|stonith-timeout|CRM_meta_.*|crm_feature_set")
 """Pacemaker's own options, and all names under which agents have accepted the action."""
-_SIDE_EFFECTS = re.compile(r"quiet|verbose([_-]level)?|debug([_-]file)?|logfile|runonfail")
+_SIDE_EFFECTS = regex(r"quiet|verbose([_-]level)?|debug([_-]file)?|logfile|runonfail")
 """The parameters that would log a password, or run the operator's command if a query fails (fence_gce)."""
-_NOT_IDENTIFYING = re.compile(
+_NOT_IDENTIFYING = regex(
     r"action|nodename|username|login|cipher|auth|privlvl|method|delay|retry_on|identity_file|ssh_options"
     r"|(plug_)?separator|\w+_(path|script|timeout|wait|prompt)"
 )

@@ -20,8 +20,9 @@ from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fencing import is_banned
 from corotui.pacemaker.resource_config import ResourceConfig
 from corotui.pacemaker.status import Pacemaker
+from corotui.patterns import regex
 
-_LINE_BREAK = re.compile(r"[\0\r\n]")
+_LINE_BREAK = regex(r"[\0\r\n]")
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from xml.etree import ElementTree as ET
 
@@ -11,14 +10,15 @@ from corotui.cluster.password_syntax import is_secret_name
 from corotui.cluster.text import lines_of, one_line
 from corotui.errors import UsageError, WorkError
 from corotui.pacemaker.values import attribute_of, flag_of, parse_xml
+from corotui.patterns import regex
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
 AGENT_DIRECTORY = "/usr/sbin"
 """Where Pacemaker looks for fence agents."""
 
-_AGENT_NAME = re.compile(r"fence_[A-Za-z0-9_.-]{1,80}")
-_OTHER_PROGRAMS = re.compile(r"fence_(ack_manual|check|kdump_send|legacy|node|tool|virtd|\w+_check(_hardreboot)?)")
+_AGENT_NAME = regex(r"fence_[A-Za-z0-9_.-]{1,80}")
+_OTHER_PROGRAMS = regex(r"fence_(ack_manual|check|kdump_send|legacy|node|tool|virtd|\w+_check(_hardreboot)?)")
 """The programs that are named like an agent, but must not be run as one."""
 _MAX_ITEMS = 500
 _NOT_INSTALLED = 100

@@ -9,6 +9,7 @@ from corotui.cluster.text import lines_of
 from corotui.fencing.calls import AgentCall
 from corotui.fencing.matrix import PowerReason
 from corotui.fencing.runner import AgentReply, DevicePath
+from corotui.patterns import regex
 
 _MESSAGES = (
     (PowerReason.TOOL_MISSING, r"not found or not accessible|no module named|unable to run |command not found"),
@@ -37,12 +38,10 @@ _MESSAGES = (
 )
 """What the libraries and tools below the agents print. The first row that matches any line decides."""
 _PATTERNS = tuple((reason, re.compile(pattern, re.IGNORECASE)) for reason, pattern in _MESSAGES)
-_SILENCE = re.compile(r"timed out|timeout:|no response from|get auth capabilities error", re.IGNORECASE)
-_NOISE = re.compile(
-    r"please use '-h'|executing: |running command: |sent: |deprecationwarning|^(killed)?\s*$", re.IGNORECASE
-)
-_GENERIC = re.compile(r"unable to obtain correct plug status|unable to connect/login to fencing device", re.IGNORECASE)
-_LOG_PREFIX = re.compile(r"^\d{4}-\d\d-\d\d [\d:,]+ [A-Z]+: ")
+_SILENCE = regex(r"timed out|timeout:|no response from|get auth capabilities error", re.IGNORECASE)
+_NOISE = regex(r"please use '-h'|executing: |running command: |sent: |deprecationwarning|^(killed)?\s*$", re.IGNORECASE)
+_GENERIC = regex(r"unable to obtain correct plug status|unable to connect/login to fencing device", re.IGNORECASE)
+_LOG_PREFIX = regex(r"^\d{4}-\d\d-\d\d [\d:,]+ [A-Z]+: ")
 _MAX_LINES = 2000
 _MAX_LINE = 8192
 _MAX_PLUGS = 100_000

@@ -15,6 +15,7 @@ from corotui.cluster.text import lines_of, one_line
 from corotui.errors import WorkError
 from corotui.fencing.calls import READ_ONLY_ACTIONS, AgentCall
 from corotui.fencing.metadata import AGENT_DIRECTORY, is_agent_name
+from corotui.patterns import regex
 from corotui.ssh.remote_script import (
     CHECK_SH,
     MISSING_SECTION,
@@ -31,7 +32,7 @@ from corotui.ssh.shell import Shell
 _SCRIPT = FramedScript(read_script("corotui.fencing", "call.sh"), name="fence-query", limit=4 << 20)
 _SECRET_DIRECTORY = "/var/lib/pacemaker/lrm/secrets"  # noqa: S105 - a path
 _EXAMINATION_SECONDS = 60
-_HOST = re.compile(r"[A-Za-z0-9:][\w.:%-]{0,254}", re.ASCII)
+_HOST = regex(r"[A-Za-z0-9:][\w.:%-]{0,254}", re.ASCII)
 _MAX_QUOTE = 160
 _NOT_FOUND = 2  # the exit code of getent
 _VERBOSITY = {"verbose": "1", "verbose_level": "2"}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
@@ -26,6 +25,7 @@ from corotui.logs.kinds import LogKind
 from corotui.logs.last_errors import Gravity
 from corotui.logs.model import LogEvent, LogLine
 from corotui.pacemaker.agents import traits_of
+from corotui.patterns import regex
 
 RESOURCE_TRIGGERS = (TriggerKind.RESOURCE_FAILED, TriggerKind.STOP_FAILED)
 _DAEMON_TRIGGERS = (TriggerKind.DAEMON_DIED, TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE, TriggerKind.UNKNOWN)
@@ -40,7 +40,7 @@ _LEAD = 60.0  # seconds before the end of a daemon
 _LONGEST_JOB = 600.0
 _PLACEMENT_ATTRIBUTES = ("standby", "pingd", "ethmonitor-", "#health")
 _MAX_ERRORS = 3
-_SIGNAL = re.compile(r"code=killed|signal (?:\d|SIG)")
+_SIGNAL = regex(r"code=killed|signal (?:\d|SIG)")
 _KILL_COMMANDS = ("kill", "pkill", "killall")
 
 

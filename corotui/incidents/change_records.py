@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime, tzinfo
@@ -10,12 +9,13 @@ from datetime import datetime, tzinfo
 from corotui.cluster.text import lines_of, one_line
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import JOURNAL, LogEvent, LogLine
+from corotui.patterns import regex
 
-_DPKG = re.compile(r"(\S{10} \S{8}) (install|upgrade|remove|purge) ([^\s:]{1,100})\S* (\S{1,100}) (\S{1,100})")
-_RPM = re.compile(r"(\d{1,11}) (\S{1,100}) (\S{1,100})")
-_FILE = re.compile(r"(\d{1,11}(?:\.\d+)?) (\w) (/.{1,300})")
-_SSH_LOGIN = re.compile(r"(\S+) \S+ \S+ Accepted \S+ for (\S{1,64}) from (\S{1,64}) .*")
-_TERMINAL_LOGIN = re.compile(r"(\S{1,64}) +(pts/\d+|tty\w+) +(?:(\S{1,255}) +)??(\d{4}-\S+) .*")
+_DPKG = regex(r"(\S{10} \S{8}) (install|upgrade|remove|purge) ([^\s:]{1,100})\S* (\S{1,100}) (\S{1,100})")
+_RPM = regex(r"(\d{1,11}) (\S{1,100}) (\S{1,100})")
+_FILE = regex(r"(\d{1,11}(?:\.\d+)?) (\w) (/.{1,300})")
+_SSH_LOGIN = regex(r"(\S+) \S+ \S+ Accepted \S+ for (\S{1,64}) from (\S{1,64}) .*")
+_TERMINAL_LOGIN = regex(r"(\S{1,64}) +(pts/\d+|tty\w+) +(?:(\S{1,255}) +)??(\d{4}-\S+) .*")
 
 
 def package_events(node: str, text: str, zone: tzinfo | None) -> Iterator[LogEvent]:

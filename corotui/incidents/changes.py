@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
@@ -12,6 +11,7 @@ from corotui.incidents.index import CONTROLLERS, TIME, EventIndex
 from corotui.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
+from corotui.patterns import regex
 
 _SIMPLE_KINDS = {
     LogKind.SUDO_COMMAND: LoggedChangeKind.COMMAND,
@@ -19,7 +19,7 @@ _SIMPLE_KINDS = {
     LogKind.LOGIN: LoggedChangeKind.LOGIN,
 }
 _UNIT_VERBS = {LogKind.UNIT_STARTING: "started", LogKind.UNIT_STARTED: "started", LogKind.UNIT_STOPPING: "stopped"}
-_ON_DEMAND = re.compile(r"systemd-(?:time|host|locale|tmpfiles)|Time & Date|Hostname Service")
+_ON_DEMAND = regex(r"systemd-(?:time|host|locale|tmpfiles)|Time & Date|Hostname Service")
 """The services that any query can start, including corotui's."""
 _ONE_DIFF = 0.1  # seconds between two lines of one update of the CIB
 _SAME_CHANGE = 3.0  # seconds within which all nodes log a change, and a command takes effect

@@ -13,14 +13,15 @@ from corotui.incidents.index import EventIndex
 from corotui.incidents.model import Confidence, SchedulerDecision, Trigger, TriggerKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
+from corotui.patterns import regex
 
-_SHUTDOWN = re.compile(r"\b(?:reboot|shutdown|poweroff|halt|kexec|sysrq-trigger|init [06])(?![\w.=/-])")
-_SERVICE = re.compile(r"\b(?:systemctl|service) .*\b(?:corosync|pacemaker|sbd|pve-cluster)(?![\w-])|cfgtool .*-H")
-_UNIT_STOP = re.compile(r"\b(?:systemctl|service|pg_ctl\w*) .*\b(?:stop|restart)\b")
-_CLUSTER_SHELL = re.compile(r"\b(?:pcs|crm) .*\bcluster (?:stop|restart)")
-_PACKAGES = re.compile(r"\b(?:apt|apt-get|dnf|yum|zypper) ")
-_UPGRADE = re.compile(r"(?:dist-|full-)?upgrade|dup|patch|distro-sync")
-_RPM_UPDATE = re.compile(r"\b(?:dnf|yum|zypper) .*\b(?:update|up)\b")
+_SHUTDOWN = regex(r"\b(?:reboot|shutdown|poweroff|halt|kexec|sysrq-trigger|init [06])(?![\w.=/-])")
+_SERVICE = regex(r"\b(?:systemctl|service) .*\b(?:corosync|pacemaker|sbd|pve-cluster)(?![\w-])|cfgtool .*-H")
+_UNIT_STOP = regex(r"\b(?:systemctl|service|pg_ctl\w*) .*\b(?:stop|restart)\b")
+_CLUSTER_SHELL = regex(r"\b(?:pcs|crm) .*\bcluster (?:stop|restart)")
+_PACKAGES = regex(r"\b(?:apt|apt-get|dnf|yum|zypper) ")
+_UPGRADE = regex(r"(?:dist-|full-)?upgrade|dup|patch|distro-sync")
+_RPM_UPDATE = regex(r"\b(?:dnf|yum|zypper) .*\b(?:update|up)\b")
 _COROSYNC_PACKAGES = r"corosync|corosynclib|lib(?:corosync|knet|qb)[\w.+-]*|pve-cluster|sbd"
 _DAEMON_PACKAGES = {
     "corosync": re.compile(_COROSYNC_PACKAGES),
@@ -29,13 +30,13 @@ _DAEMON_PACKAGES = {
 """The packages whose change can stop each daemon. Others, such as corosync-qdevice, have their own daemons or none."""
 _STARTED = {"corosync": LogKind.COROSYNC_STARTED, "pacemaker": LogKind.PACEMAKER_STARTED}
 _INSTALLATION = 300.0  # seconds from unpacking a package until its scripts restart the daemon
-_FENCE = re.compile(r"stonith_admin |stonith (?:fence|confirm)|node fence|sbd .*message")
-_RESOURCE = re.compile(r"\b(?:pcs|crm) .*\b(?:resource|standby)\b|crm_resource |crm_standby|ha-manager ")
+_FENCE = regex(r"stonith_admin |stonith (?:fence|confirm)|node fence|sbd .*message")
+_RESOURCE = regex(r"\b(?:pcs|crm) .*\b(?:resource|standby)\b|crm_resource |crm_standby|ha-manager ")
 _ERROR_TO_STOP = 10.0  # seconds from a fatal error until Pacemaker has stopped itself and corosync
 _LONGEST_RESTART = 600.0  # seconds; after that, a stop and a start are separate
-_KILL = re.compile(r"\b(?:p?kill|killall)\b")
-_KILL_NODE = re.compile(r"cfgtool .*-k|dlm_tool .*kick")
-_NETWORK = re.compile(r"\b(?:iptables|nft|ip|ifdown|ifreload) |\b(?:networking|network|NetworkManager|firewalld)\b")
+_KILL = regex(r"\b(?:p?kill|killall)\b")
+_KILL_NODE = regex(r"cfgtool .*-k|dlm_tool .*kick")
+_NETWORK = regex(r"\b(?:iptables|nft|ip|ifdown|ifreload) |\b(?:networking|network|NetworkManager|firewalld)\b")
 
 
 def _latest(index: EventIndex, pattern: re.Pattern[str], at: float, seconds: float, node: str = "") -> LogEvent | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 
 from corotui.incidents import commands
@@ -14,8 +13,9 @@ from corotui.incidents.loss import LOOKBACK, Loss, left_and_rejoined
 from corotui.incidents.model import Confidence, FenceMethod, FenceOutcome, Trigger, TriggerKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import JOURNAL, LogEvent
+from corotui.patterns import regex
 
-_PROCESS_REASON = re.compile(r"process is no longer available|unexpectedly down")
+_PROCESS_REASON = regex(r"process is no longer available|unexpectedly down")
 _UNTIL_RESET = 15.0  # seconds from a fencing request until the other nodes miss the node that was reset
 _SIMULTANEOUS = 2.5  # seconds within which the running nodes lose the token
 

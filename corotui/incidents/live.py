@@ -31,6 +31,7 @@ from corotui.logs.messages import OWN_ATTRIBUTES
 from corotui.logs.model import JOURNAL, Boot, GapKind, LogEvent, LogGap, LogLine, LogSet, LogSource, NodeLogs
 from corotui.logs.parser import KEY_PHRASES, PROGRAMS, parse_events
 from corotui.pacemaker.cib_secrets import remember_secrets
+from corotui.patterns import regex
 from corotui.ssh.fanout import Shells, StopRequest, cancel_on_stop, on_nodes
 from corotui.ssh.remote_script import CHECK_SH, new_sentinel, read_script, sentinel_line, with_functions
 from corotui.ssh.shell import Shell
@@ -44,9 +45,9 @@ _NEXT_NOTICE = 20.0
 _MARGIN = 3600  # seconds that are read before the period, to find the beginning of an incident
 _PHRASES = (*KEY_PHRASES, "Journal started")  # in a container, the latter is the first line of a boot
 _SCRIPT = read_script("corotui.incidents", "collect.sh")
-_BOOT = re.compile(rb"([0-9a-f]{32}) \D*([\d-]{10} [\d:]{8}) \D*([\d-]{10} [\d:]{8})")
-_NUMBERED = re.compile(rb"^(\d{1,12}):(.*)", re.MULTILINE)
-_NODE_OPTION = re.compile(r"(name|nodeid|ring0_addr):\s*(\S+)")
+_BOOT = regex(rb"([0-9a-f]{32}) \D*([\d-]{10} [\d:]{8}) \D*([\d-]{10} [\d:]{8})")
+_NUMBERED = regex(rb"^(\d{1,12}):(.*)", re.MULTILINE)
+_NODE_OPTION = regex(r"(name|nodeid|ring0_addr):\s*(\S+)")
 
 
 @dataclass(frozen=True, slots=True)

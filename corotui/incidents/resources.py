@@ -10,12 +10,13 @@ from math import inf
 
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
+from corotui.patterns import regex
 
 PROMOTED_ROLES = ("Promoted", "Master")
 _PROMOTABLE_ROLES = (*PROMOTED_ROLES, "Unpromoted", "Slave")
 _ACTIONS = frozenset({"start", "stop", "monitor", "promote", "demote", "migrate_to", "migrate_from"})
-_FENCE_DEVICE_NAME = re.compile(r"(?i)fenc|stonith|kdump|(?<![a-z])(?:sbd|ipmi|ipmilan|ilo|i?drac)(?![a-z])")
-_BUNDLE_PART = re.compile(r"-(?:(?:bundle|podman|docker|rkt)-\d+|ip-[\d.]+)$")
+_FENCE_DEVICE_NAME = regex(r"(?i)fenc|stonith|kdump|(?<![a-z])(?:sbd|ipmi|ipmilan|ilo|i?drac)(?![a-z])")
+_BUNDLE_PART = regex(r"-(?:(?:bundle|podman|docker|rkt)-\d+|ip-[\d.]+)$")
 _SCHEDULER_KINDS = (LogKind.RESOURCE_ACTION, LogKind.OPERATION_FAILED, LogKind.PVE_SERVICE_RECOVERED)
 _PROMPTLY = 10.0  # seconds in which the scheduler reacts to a result
 _LONGEST_TIMEOUT = 300.0  # the scheduler dates an operation that timed out by its start

@@ -16,17 +16,18 @@ from math import inf
 from corotui.classes import dataclass
 from corotui.incidents.index import TIME
 from corotui.incidents.model import LoggedChange, LoggedChangeKind
+from corotui.patterns import regex
 
 _RECENT = 600.0  # seconds before a symptom in which a change is listed
 _JUST_BEFORE = 120.0
 _MAX_LISTED = 5
 MAX_FILE_AGE = 86400.0  # a daemon reads a broken file only at its next start
-_WORD = re.compile(r"[\w./@:+-]+")
-_REFERENCE = re.compile(r"(?<![\w.])(?:/[\w.@+-]+){2,}|\b\d{1,3}(?:\.\d{1,3}){3}\b|\b[a-z]+(?:-[a-z]+)+\b")
-_ADDRESS = re.compile(r"\d{1,3}(?:\.\d{1,3}){3}")
-_SUFFIX = re.compile(r"\.(?:service|mount|socket)(?:\.d)?$|(?<=\d)/\d{1,3}$|\.conf$")
-_CLUSTER_TOOL = re.compile(r"(?:^|/)(?:pcs|crm|crm_\w+|cibadmin|ha-manager) ")
-_PROMOTION_SCORE = re.compile(r"(?:set|removed) master-\S+")
+_WORD = regex(r"[\w./@:+-]+")
+_REFERENCE = regex(r"(?<![\w.])(?:/[\w.@+-]+){2,}|\b\d{1,3}(?:\.\d{1,3}){3}\b|\b[a-z]+(?:-[a-z]+)+\b")
+_ADDRESS = regex(r"\d{1,3}(?:\.\d{1,3}){3}")
+_SUFFIX = regex(r"\.(?:service|mount|socket)(?:\.d)?$|(?<=\d)/\d{1,3}$|\.conf$")
+_CLUSTER_TOOL = regex(r"(?:^|/)(?:pcs|crm|crm_\w+|cibadmin|ha-manager) ")
+_PROMOTION_SCORE = regex(r"(?:set|removed) master-\S+")
 _COMMON_PATHS = frozenset({"/etc/passwd", "/etc/group", "/dev/null", "/usr/bin", "/var/lib", "/var/log", "/var/run"})
 _NETWORK_TOOLS = (
     *("nft", "nftables", "iptables", "netfilter-persistent", "ufw", "firewalld", "firewall-cmd", "ip", "tc", "ethtool"),

@@ -6,7 +6,6 @@ If a node was lost first, its own log tells whether it was stopped, crashed, pau
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
@@ -20,12 +19,13 @@ from corotui.incidents.model import Confidence, FenceMethod, FenceOutcome, Trigg
 from corotui.incidents.resources import failed_resource
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
+from corotui.patterns import regex
 
-_CLUSTER_PROCESS = re.compile(r"corosync|pacemaker|crmd|cib$|lrmd|pengine|stonith|sbd|dlm_controld|pmxcfs|pve-ha")
-_VIRTUAL_INTERFACE = re.compile(r"veth|tap|fw(?:br|ln|pr)|vnet|docker|virbr|cali|ata\d")
-_RESOURCE_REASON = re.compile(r"failed there|resource failure")
-_REQUEST_REASON = re.compile(r"was requested")
-_UNSEEN_REASON = re.compile(r"not been seen")
+_CLUSTER_PROCESS = regex(r"corosync|pacemaker|crmd|cib$|lrmd|pengine|stonith|sbd|dlm_controld|pmxcfs|pve-ha")
+_VIRTUAL_INTERFACE = regex(r"veth|tap|fw(?:br|ln|pr)|vnet|docker|virbr|cali|ata\d")
+_RESOURCE_REASON = regex(r"failed there|resource failure")
+_REQUEST_REASON = regex(r"was requested")
+_UNSEEN_REASON = regex(r"not been seen")
 
 
 def find_trigger(loss: Loss) -> Trigger:

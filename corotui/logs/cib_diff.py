@@ -11,24 +11,25 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from corotui.cluster.password_syntax import is_secret_name
+from corotui.patterns import regex
 
 DIFF_LINE: Final = (
     r"(?P<action>\+\+|\+|--) +(?P<detail>(?:/cib/configuration|<nvpair |<primitive |<date_expression ).*)"
 )
 """Matches a line of a diff. The children of a new element have no path."""
-_STEP = re.compile(r"/([\w-]+)(?:\[@id='([^']*)'\])?")
-_ELEMENT = re.compile(r"<([\w-]+)")
-_ATTRIBUTE = re.compile(r'([\w-]+)="([^"]*)"')
-_NEW_VALUE = re.compile(r"@([\w-]+)=(.*?)(?=, @|$)")
+_STEP = regex(r"/([\w-]+)(?:\[@id='([^']*)'\])?")
+_ELEMENT = regex(r"<([\w-]+)")
+_ATTRIBUTE = regex(r'([\w-]+)="([^"]*)"')
+_NEW_VALUE = regex(r"@([\w-]+)=(.*?)(?=, @|$)")
 _RESOURCES = ("primitive", "group", "clone", "master", "bundle", "template")
-_SETS = re.compile(r"\w+_attributes|utilization|operations|cluster_property_set|\w+_defaults")
-_SHOWN_ATTRIBUTES = re.compile(r"with-rsc|node|score|role|first|then|type|name|timeout|interval|on-fail|devices")
-_HARMLESS_VALUE = re.compile(
+_SETS = regex(r"\w+_attributes|utilization|operations|cluster_property_set|\w+_defaults")
+_SHOWN_ATTRIBUTES = regex(r"with-rsc|node|score|role|first|then|type|name|timeout|interval|on-fail|devices")
+_HARMLESS_VALUE = regex(
     r"(?i)[-+]?(?:\d{1,5}|10{5,6}|\d{1,7}(?:ms|s|m|min|h)|INFINITY)|\d{1,3}(?:\.\d{1,3}){3}|(?:/[\w.-]+){2,}/?"
     r"|(?:eth|en[a-z]|bond|br|vlan)[\w.]{0,8}\d|true|false|yes|no|on|off|started|stopped|(?:un)?promoted|master|slave"
     r"|stop|block|ignore|freeze|demote|fence|suicide|reboot|red|yellow|green|\(unset\)"
 )
-_BOOKKEEPING = re.compile(r"status-.*|.*(?:dc-version|last-lrm-refresh|cluster-infrastructure|have-watchdog)")
+_BOOKKEEPING = regex(r"status-.*|.*(?:dc-version|last-lrm-refresh|cluster-infrastructure|have-watchdog)")
 
 
 class DiffLine(NamedTuple):

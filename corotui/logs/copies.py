@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.short_names import comparable_name
 from corotui.logs.model import LogLine
+from corotui.patterns import regex
 
 MAX_DELAY = 5.0
 """The most seconds between two copies. A syslog daemon stamps a line when it arrives, which can be late."""
-_DECORATION = re.compile(r"(?:(?:emerg|alert|crit|error|warning|notice|info): +)?(?:[a-z]+_\w+: +)?")
+_DECORATION = regex(r"(?:(?:emerg|alert|crit|error|warning|notice|info): +)?(?:[a-z]+_\w+: +)?")
 
 MessageKey = tuple[str, str, str]
 

@@ -5,7 +5,6 @@ less ends such a line with ">". `journalctl --no-full` and `systemctl status` re
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -14,12 +13,13 @@ from corotui.logs.parser import PROGRAMS
 from corotui.logs.phrase_search import shape_of
 from corotui.logs.recognize import message_event
 from corotui.logs.text_input import TextLine
+from corotui.patterns import regex
 
 _ELLIPSIS = "…"
 _WIDTHS = range(40, 251)
-_OWN_BRACKET = re.compile(r"<[^<>]*>$|[-=/]>$")
+_OWN_BRACKET = regex(r"<[^<>]*>$|[-=/]>$")
 """The end of a line that was not cut, such as "<null>"."""
-_DOTS = re.compile(r"\.\.\.(?=.{3,30}$)")
+_DOTS = regex(r"\.\.\.(?=.{3,30}$)")
 
 
 def trim_cut_lines(lines: list[TextLine]) -> tuple[list[TextLine], int]:

@@ -6,7 +6,6 @@ first: the same message in a log with complete timestamps, a Unix timestamp insi
 
 from __future__ import annotations
 
-import re
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
@@ -20,6 +19,7 @@ from corotui.logs.copies import message_key
 from corotui.logs.formats import ParsedLine
 from corotui.logs.model import GapKind, LogGap
 from corotui.logs.timestamps import DAY, Stamp, parse_stamp, year_of
+from corotui.patterns import regex
 
 _ZONE_STEP = 900
 _MAX_OFFSET = 14 * 3600
@@ -27,11 +27,11 @@ _MAX_DISORDER = 90 * DAY
 """A line that seems to be this much later than the next one belongs to the year before."""
 _SAME_HOST_DELAY = 10
 _OTHER_HOST_SKEW = 120
-_MEMBERSHIP = re.compile(r"A new membership \(([^)]+)\) was formed")
+_MEMBERSHIP = regex(r"A new membership \(([^)]+)\) was formed")
 CLUE_PHRASES = ("Setting last-failure-", "was recorded for")
 """Phrases of the messages that contain a complete time."""
-_FAILURE_TIME = re.compile(r"Setting last-failure-.* -> ([0-9]{10})\b")
-_FAILURE_DATE = re.compile(r" was recorded for .* at (\w{3} +[0-9]+ [0-9:]{8}) ([0-9]{4})\b")
+_FAILURE_TIME = regex(r"Setting last-failure-.* -> ([0-9]{10})\b")
+_FAILURE_DATE = regex(r" was recorded for .* at (\w{3} +[0-9]+ [0-9:]{8}) ([0-9]{4})\b")
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import field
@@ -13,6 +12,7 @@ from corotui.classes import dataclass
 from corotui.logs.formats import MAX_LINE, split_message
 from corotui.logs.phrase_search import PhraseSearch, shaped_lines
 from corotui.logs.text_input import decode_line
+from corotui.patterns import regex
 
 _WORDS = PhraseSearch(
     (
@@ -24,7 +24,7 @@ _WORDS = PhraseSearch(
     )
 )
 """A quick test, on lower-case text, for the lines that `gravity` can rate."""
-_CLUSTER_TROUBLE = re.compile(
+_CLUSTER_TROUBLE = regex(
     rb"(?i)error|crit: |fail-count|timed out|not (?:running|installed|configured)|exit(?:ed|ing with)|output \["
 )
 _FULLY_SEARCHED = 12 << 20  # bytes of each file

@@ -6,7 +6,6 @@ the author, the names in a message, its time and its novelty must show whether i
 
 from __future__ import annotations
 
-import re
 import time
 from bisect import bisect_left
 from collections import defaultdict
@@ -24,6 +23,7 @@ from corotui.logs.formats import split_message
 from corotui.logs.last_errors import Gravity, explanatory_weight, stated_gravity
 from corotui.logs.timestamps import Stamp, stamp_of
 from corotui.messages.scope import is_pacemaker_program
+from corotui.patterns import regex
 
 _LEAD = 120.0  # seconds by which a cause may precede the failure
 _CLOSE = 10.0
@@ -36,8 +36,8 @@ _OCCASIONAL = 5  # occurrences
 _FAINT = 0.75  # in place of the gravity
 _MAX_QUOTE = 240
 _LEAP_YEAR = 2000
-_NUMBER = re.compile(r"[a-f]{0,8}[0-9][0-9a-f]*")
-_WORD = re.compile(r"[a-z]{3,}")
+_NUMBER = regex(r"[a-f]{0,8}[0-9][0-9a-f]*")
+_WORD = regex(r"[a-z]{3,}")
 _COMMON_WORDS = frozenset(
     ("res", "rsc", "resource", "service", "server", "clone", "cluster", "group", "node", "system", "systemd", "daemon")
 )
@@ -50,7 +50,7 @@ _SERVERS = {
 }
 """The programs of the agents that are not named after them."""
 _CONTROLLED = "Cluster Controlled "  # begins the description of a unit that Pacemaker runs
-_DEBUG = re.compile(r"(?:debug|trace) +\[")  # corosync.log has the level in its prefix
+_DEBUG = regex(r"(?:debug|trace) +\[")  # corosync.log has the level in its prefix
 _BYSTANDERS = ("sshd", "sudo", "cron", "pam_", "systemd-journald", "systemd-tmpfiles")
 _AUTHOR_BONUS = {Author.AGENT: 2.0, Author.STACK: 1.0, Author.UNNAMED: 0.75, Author.OTHER: 0.0}
 

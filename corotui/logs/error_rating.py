@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 from enum import Enum, auto
 from functools import lru_cache
@@ -16,29 +15,30 @@ from corotui.logs.messages import AGENT_OUTPUT
 from corotui.logs.recognize import diagnostic_event, message_event
 from corotui.messages.dictionary import Message
 from corotui.messages.scope import explain_logged, is_pacemaker_program, is_stack_program, names_stack_unit
+from corotui.patterns import regex
 
-_AGENT_TAG = re.compile(r"[\w./-]+\((?P<resource>[\w.-]+)(?::\d+)?\)|fence_\w+|external/\w+")
-_RELAYED = re.compile(AGENT_OUTPUT)
-_OLD_RELAYED = re.compile(r"RA output: \(([\w.-]+)(?::\d+)?:(\w+):stderr\) (.*)")  # before Pacemaker 1.1.8
-_UNLABELED_OUTPUT = re.compile(r"^(?:notice: +)?[\w.-]+_\d+:\d+ \[")  # the controller's copy, before Pacemaker 2.1.2
-_REACTION = re.compile(
+_AGENT_TAG = regex(r"[\w./-]+\((?P<resource>[\w.-]+)(?::\d+)?\)|fence_\w+|external/\w+")
+_RELAYED = regex(AGENT_OUTPUT)
+_OLD_RELAYED = regex(r"RA output: \(([\w.-]+)(?::\d+)?:(\w+):stderr\) (.*)")  # before Pacemaker 1.1.8
+_UNLABELED_OUTPUT = regex(r"^(?:notice: +)?[\w.-]+_\d+:\d+ \[")  # the controller's copy, before Pacemaker 2.1.2
+_REACTION = regex(
     r"(?i)\bno quorum|unrunnable|unclean$|lost (?:\w+ )?connection"
     r"|connection (?:to .{1,40} )?(?:closed|lost|failed)\W*$"
     r"|will retry|leaving \w+ group"
 )
 """How Pacemaker and pmxcfs react when a node or another daemon has gone, also in a clean stop."""
-_OPERATION = re.compile(r"(?<![\w.-])([\w.-]+?)(?::\d+)?_(?:start|stop|monitor|promote|demote|migrate_to)_\d+")
-_FENCE_AGENT = re.compile(r"\bfence_[a-z0-9_]+?(?=_(?:monitor|reboot|off|on|list|status)_|\b)")
-_FUNCTION = re.compile(r"^(?:\[[a-z]+\] [a-z]+: )?(?:[a-z]\w*_\w+:\s+)?")
-_CLUSTER_STORAGE = re.compile(r"(?i)(?:block )?(?:drbd|dlm|gfs2|ocfs2|o2net)")
-_PROSE = re.compile(r"\bI\b(?!/)|(?i:\b(?:we|my|our|me|thanks|hello|hi|anyone|seems?|following)\b)|[?:]$")
-_COMPLAINT = re.compile(
+_OPERATION = regex(r"(?<![\w.-])([\w.-]+?)(?::\d+)?_(?:start|stop|monitor|promote|demote|migrate_to)_\d+")
+_FENCE_AGENT = regex(r"\bfence_[a-z0-9_]+?(?=_(?:monitor|reboot|off|on|list|status)_|\b)")
+_FUNCTION = regex(r"^(?:\[[a-z]+\] [a-z]+: )?(?:[a-z]\w*_\w+:\s+)?")
+_CLUSTER_STORAGE = regex(r"(?i)(?:block )?(?:drbd|dlm|gfs2|ocfs2|o2net)")
+_PROSE = regex(r"\bI\b(?!/)|(?i:\b(?:we|my|our|me|thanks|hello|hi|anyone|seems?|following)\b)|[?:]$")
+_COMPLAINT = regex(
     r"(?i)\b(?:failed(?: to| for| with| -|[:!.,]|$)|unable to|cannot|can't|can not|could ?n[o']t"
     r"|error\b|no such|invalid\b"
     r"|(?:is|are|does|did|was) ?n[o']t|not (?:found|installed|supported)|denied|refused|timed out|split.brain)"
 )
 """How a program complains, as opposed to a table or a counter that has such a word."""
-_NOT_A_MESSAGE = re.compile(
+_NOT_A_MESSAGE = regex(
     r"[#${+]|<(?!error>)|e?grep |"
     r"\[?\w[\w.-]*[@:]\S{0,80}(?: \S+\])? ?[#$] |[\w.-]+=|(?:Active|Loaded|Process):"
 )

@@ -5,7 +5,6 @@ from __future__ import annotations
 import codecs
 import csv
 import json
-import re
 from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import NamedTuple
@@ -13,12 +12,13 @@ from typing import NamedTuple
 from corotui.logs.formats import parse_line
 from corotui.logs.records import KNOWN_FIELDS, MESSAGE_FIELDS, LogRecord, flat_fields, is_log_record
 from corotui.logs.text_input import TextBlock, decode_line, split_lines
+from corotui.patterns import regex
 
 _MAX_RECORD = 1 << 16
 _MAX_TITLE_LINES = 5
 """The most lines before the data, such as a shell prompt or a title."""
-_JSON_START = re.compile(rb'(?:\xef\xbb\xbf)?[\s\x1e\[]{0,100}(?:data: )?\{\s*"')
-_VALUE_START = re.compile(r'(?P<labels>"stream"\s{0,9}:\s{0,9})?(?P<value>\{\s{0,200}"|\[\s{0,200}"[0-9]{19}")')
+_JSON_START = regex(rb'(?:\xef\xbb\xbf)?[\s\x1e\[]{0,100}(?:data: )?\{\s*"')
+_VALUE_START = regex(r'(?P<labels>"stream"\s{0,9}:\s{0,9})?(?P<value>\{\s{0,200}"|\[\s{0,200}"[0-9]{19}")')
 """An object, or Loki's pair of a time and a line. The labels of a Loki stream precede its pairs."""
 _DELIMITERS = ",;\t"
 _DECODER = json.JSONDecoder()

@@ -6,7 +6,6 @@ the form "PATH: LINE".
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import field
 from itertools import takewhile
@@ -21,6 +20,7 @@ from corotui.logs.model import JOURNAL
 from corotui.logs.recognize import diagnostic_event, message_event
 from corotui.messages.explain import explain_line
 from corotui.messages.scope import explain_logged
+from corotui.patterns import regex
 
 KERNEL_LOG = "kernel log"
 DAEMON_TAGS = {
@@ -32,11 +32,11 @@ DAEMON_TAGS = {
     "dlm": ("dlm_controld",),
 }
 """The beginnings of the syslog tags of each unit's programs. The first is the main program."""
-_AGENT_OUTPUT = re.compile(AGENT_OUTPUT)
-_AGENT_LEVEL = re.compile(r"(?:[\d/_:,. -]{19,})?(?:ERROR|CRIT|CRITICAL|WARNING|ocf-exit-reason):")
-_CHANGE_OF_STATE = re.compile(r": +terminating (?!walreceiver due to timeout)|is (?:shutting down|starting up)")
+_AGENT_OUTPUT = regex(AGENT_OUTPUT)
+_AGENT_LEVEL = regex(r"(?:[\d/_:,. -]{19,})?(?:ERROR|CRIT|CRITICAL|WARNING|ocf-exit-reason):")
+_CHANGE_OF_STATE = regex(r": +terminating (?!walreceiver due to timeout)|is (?:shutting down|starting up)")
 """A server reports as an error each worker and client that its own stop or start turns away."""
-_REPLICATING = re.compile(
+_REPLICATING = regex(
     r"(?:LOG: +started streaming WAL from primary at \S+ on timeline \d+"
     r"|sync: (?:Finished with success|Master accepted a Partial Resynchronization\.)"
     r"|WSREP: Synchronized with group, ready for connections)$"

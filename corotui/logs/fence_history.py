@@ -14,12 +14,13 @@ from typing import Final
 from corotui.cluster.redaction import redact
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent, LogLine
+from corotui.patterns import regex
 
 HISTORY_PROGRAM: Final = "stonith_admin"
 """The program of events that come from the fence history and not from a log."""
 _SOURCE = "fence history"
-_ELEMENT = re.compile(r"<fence_event [^<>]{1,2000}>")
-_ATTRIBUTE = re.compile(r'([\w-]+)="([^"]*)"')
+_ELEMENT = regex(r"<fence_event [^<>]{1,2000}>")
+_ATTRIBUTE = regex(r'([\w-]+)="([^"]*)"')
 _SAME_FENCING = 5.0  # seconds
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import posixpath
-import re
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -44,17 +43,18 @@ from corotui.logs.unpack import (
     describe_damage,
     walk_path,
 )
+from corotui.patterns import regex
 
 _MAX_GAPS = 50
 _MAX_REPORT_BLOCKS = 256  # as `doctor --from`, which reads reports of up to 256 MiB
 _STACK_PROGRAMS = ("corosync", "pacemaker", "crmd", "pengine", "stonith", "sbd", "pmxcfs", "pve-ha", "watchdog-mux")
 _LOCALTIME = "etc/localtime"
-_CONF_SECTION = re.compile(
+_CONF_SECTION = regex(
     rb"(?ms)^# (?:cat )?/etc/(?:corosync|pve)/corosync\.conf[^\n]*\n(.*?)(?:^#==\[|^# [a-z]+ [-/a-z]|^==== |\Z)"
 )
 _PVEREPORT = b"==== general system info ===="
-_REPORT_START = re.compile(rb'\s*(?:<!DOCTYPE html>|\{\s*"corotui_report")')
-_REPORT_DATA = re.compile(rb'(?s)<script type="application/json" id="corotui-report">(.*?)</script>')
+_REPORT_START = regex(rb'\s*(?:<!DOCTYPE html>|\{\s*"corotui_report")')
+_REPORT_DATA = regex(rb'(?s)<script type="application/json" id="corotui-report">(.*?)</script>')
 _MIN_UNKNOWN_SHARE = 0.2
 """A file is reported if at least this share of its lines is not understood."""
 _NO_LOG_REASONS = {

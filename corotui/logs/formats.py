@@ -15,6 +15,7 @@ from typing import NamedTuple
 from corotui.classes import dataclass
 from corotui.logs.timestamps import Stamp, parse_stamp
 from corotui.logs.unit_programs import program_of_unit
+from corotui.patterns import regex
 
 MAX_LINE = 2000
 """The maximum number of characters that are kept of a line."""
@@ -97,15 +98,15 @@ _HEADERS = tuple(
         ),
     )
 )
-_QUOTING = re.compile(r"[\s>|\"'`]*(?:[-*] )?(?:<[0-9]{1,3}>(?:1 )?)?")
+_QUOTING = regex(r"[\s>|\"'`]*(?:[-*] )?(?:<[0-9]{1,3}>(?:1 )?)?")
 """What may precede the timestamp: mail quoting, a list marker or a syslog priority."""
-_ORIGIN = re.compile(r"(?:\(standard input\)|[^\s:]{1,200})(?::[0-9]{1,12})?:\s*|[0-9]{1,12}[-\s]\s*")
+_ORIGIN = regex(r"(?:\(standard input\)|[^\s:]{1,200})(?::[0-9]{1,12})?:\s*|[0-9]{1,12}[-\s]\s*")
 """The file name or line number from grep, `cat -n` or pdsh."""
-_CONTEXT_ORIGIN = re.compile(r"[^\s:]{1,200}?-(?=[0-9]{4}-[0-9]{2}-[0-9]{2}T|[A-Z][a-z]{2} )")
+_CONTEXT_ORIGIN = regex(r"[^\s:]{1,200}?-(?=[0-9]{4}-[0-9]{2}-[0-9]{2}T|[A-Z][a-z]{2} )")
 """The same before a line of context from `grep -C`."""
-_TAG_FIRST = re.compile(rf"(?P<program>[\w.-]{{1,100}}(?:\([^\s)]{{1,100}}\))?){_PID}:\s+")
+_TAG_FIRST = regex(rf"(?P<program>[\w.-]{{1,100}}(?:\([^\s)]{{1,100}}\))?){_PID}:\s+")
 """Resource agents and Heartbeat can write their tag before the timestamp."""
-_LOOSE_TAG = re.compile(
+_LOOSE_TAG = regex(
     r"(?:[^\s\[]{0,40}[^\s:\[] +|\[[0-9. ]{1,20}\] +){0,6}?"
     r"(?:([A-Za-z][\w./-]{0,60}(?:\([\w.:-]{1,100}\))?) *\[[0-9]{1,10}\](?::| \(\w+\))"
     r"|(kernel|systemd|corosync|pacemaker[a-z-]+|crmd|pengine|lrmd|stonith-ng|sbd|pmxcfs"
@@ -116,11 +117,11 @@ _CLOSING = {quote: re.compile(rf"{quote}(?:[,;\t](?:{quote}|\S*$)|\s*\]?$)") for
 _TAGS_WITHOUT_PID = ("kernel", "systemd", "sudo", "corosync")
 _OLD_DAEMONS = ("pacemakerd", "crmd", "pengine", "stonith-ng", "stonithd", "lrmd", "cib", "attrd")
 _NEW_LEVELS = {"WARN:": "warning:", "ERROR:": "error:", "CRIT:": "crit:"}
-_OLD_LEVEL = re.compile("|".join(_NEW_LEVELS))
-_UPTIME = re.compile(r"\[ *[0-9]+\.[0-9]{1,6}\](?:\[ *[TC][0-9]+\])? *")
-_REPEATED = re.compile(r"message repeated [0-9]+ times: \[ *(.*)\]$")
-_BOOT_MARKER = re.compile(r"[\s>|]*(?:\S{1,200}[:-])?-- (?:Reboot|Boot ([0-9a-f]{32})) --")
-_JOURNAL_HEADER = re.compile(r"[\s>|]*-- (?:Logs begin|Journal begins) at .*, ends? at ")
+_OLD_LEVEL = regex("|".join(_NEW_LEVELS))
+_UPTIME = regex(r"\[ *[0-9]+\.[0-9]{1,6}\](?:\[ *[TC][0-9]+\])? *")
+_REPEATED = regex(r"message repeated [0-9]+ times: \[ *(.*)\]$")
+_BOOT_MARKER = regex(r"[\s>|]*(?:\S{1,200}[:-])?-- (?:Reboot|Boot ([0-9a-f]{32})) --")
+_JOURNAL_HEADER = regex(r"[\s>|]*-- (?:Logs begin|Journal begins) at .*, ends? at ")
 
 
 def parse_line(line: str) -> ParsedLine | None:

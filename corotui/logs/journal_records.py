@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator
 
 from corotui.logs.records import LogRecord, flat_fields
 from corotui.logs.text_input import TextBlock, decode_line
+from corotui.patterns import regex
 
-_FIELDS_START = re.compile(rb"(?m)^__REALTIME_TIMESTAMP=|^\w{3} [0-9-]{10} [0-9:.]+ \S+ \[s=[0-9a-f]{32};")
-_FIELD = re.compile(
+_FIELDS_START = regex(rb"(?m)^__REALTIME_TIMESTAMP=|^\w{3} [0-9-]{10} [0-9:.]+ \S+ \[s=[0-9a-f]{32};")
+_FIELD = regex(
     rb"(?m)^(?:    )?(__REALTIME_TIMESTAMP|_BOOT_ID|_HOSTNAME|SYSLOG_IDENTIFIER|_COMM|_PID|SYSLOG_PID|MESSAGE)=(.*)"
     rb"|^\w{3} .{20,50} \[s=[0-9a-f]{32};.*;t=([0-9a-f]{1,16});"
 )

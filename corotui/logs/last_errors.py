@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from enum import IntEnum
 
 from corotui.logs.formats import parse_line
+from corotui.patterns import regex
 
 _MAX_LENGTH = 1000  # characters; bounds the time that the patterns can take
 
@@ -35,20 +36,20 @@ _LEVELS = {
 }
 _NAMES = "|".join(_LEVELS)
 # "ERROR: ", "[emerg] " and "[core:error] ", after at most a time, a process ID and a subsystem
-_LEVEL = re.compile(
+_LEVEL = regex(
     rf"(?i).{{0,100}}?(?:(?<![\w./-])({_NAMES}):"
     rf"|\[(?:\w*:)?({_NAMES})\]|\blevel=({_NAMES})\b)"
 )
-_BARE_LEVEL = re.compile(rf"(?:{_NAMES.upper()})(?= )")
-_TIME = re.compile(r"[\[(]?(?:\d+:[A-Z] )?(?:[A-Za-z]{3} |[\d/.-]+[ T_]+){0,4}\d?\d:\d\d:\d\d[\d.,:+Z-]*(?: \d{4})?")
-_CHUNK = re.compile(r"^\[\d+(?:-\d+)?\] ")  # PostgreSQL numbers the lines that it sends to syslog
-_ESCAPED_SPACE = re.compile(r" ?(?:#01[125])+")  # how rsyslog writes a tab or the end of a line
-_DECORATION = re.compile(
+_BARE_LEVEL = regex(rf"(?:{_NAMES.upper()})(?= )")
+_TIME = regex(r"[\[(]?(?:\d+:[A-Z] )?(?:[A-Za-z]{3} |[\d/.-]+[ T_]+){0,4}\d?\d:\d\d:\d\d[\d.,:+Z-]*(?: \d{4})?")
+_CHUNK = regex(r"^\[\d+(?:-\d+)?\] ")  # PostgreSQL numbers the lines that it sends to syslog
+_ESCAPED_SPACE = regex(r" ?(?:#01[125])+")  # how rsyslog writes a tab or the end of a line
+_DECORATION = regex(
     rf"(?i)(?:[\s\]):#*-]+|[A-Z]{{3,4}} (?=\[)|\[(?:(?:\w*:)?(?:{_NAMES})|\d+|pid [^\]]*)\]|\d+#\d+:|\d+ (?=\[)"
     rf"|(?:{_NAMES}|log):)+"
 )
 # strerror(3) and gai_strerror(3)
-_SYSTEM_ERROR = re.compile(
+_SYSTEM_ERROR = regex(
     r"(?i)no such (?:file|device(?! or address)|process|user)|permission denied|not permitted|already in use"
     r"|cannot assign requested"
     r"|no space left|quota exceeded|read-only file system|input/output error|i/o error|(?:resource|target|is) busy"
@@ -57,7 +58,7 @@ _SYSTEM_ERROR = re.compile(
     r"|command not found|not a directory|is a directory|stale file handle|segfault|segmentation fault"
     r'|avc: +denied|apparmor="denied"|blocked for more than'
 )
-_PROBLEM = re.compile(
+_PROBLEM = regex(
     r"(?i)error(?!s?=)|(?<!on-)fail(?!over|back|ure-timeout)|fatal|panic"
     r"|cannot|can't|can not|could ?n[o']t|denied|no such|invalid|unable|refus|reject|in use"
     r"|\bnot (?:\w+ )?(?:found|exist|permitted|allowed|supported|installed|configured|valid|set|active|available)"
@@ -66,17 +67,17 @@ _PROBLEM = re.compile(
     r"|malformed|incompatible|insufficient|exceed|\bmust\b|\bbad\b|\bwrong\b|\babort|unmet condition|is masked"
     r"|unsupported|conflict|duplicate|split.brain|unreachable|\btoo (?:many|few|long|short|small|large|old)"
 )
-_ZERO_COUNT = re.compile(r"(?i)(?:fail|error)\w{0,8}[:= ]{1,2}0(?![\w.])|\b(?:0|no|without) (?:fail|error)")
-_NOT_RUNNING = re.compile(r"\S+ (?:is )?(?:not running|down)\.?")
-_FINAL = re.compile(r"(?i)\b(?:fatal|panic|unrecoverable|aborting|corrupt)")
-_AFTERMATH = re.compile(
+_ZERO_COUNT = regex(r"(?i)(?:fail|error)\w{0,8}[:= ]{1,2}0(?![\w.])|\b(?:0|no|without) (?:fail|error)")
+_NOT_RUNNING = regex(r"\S+ (?:is )?(?:not running|down)\.?")
+_FINAL = regex(r"(?i)\b(?:fatal|panic|unrecoverable|aborting|corrupt)")
+_AFTERMATH = regex(
     r"(?i)failed with result|^failed to start |process exited|repeated too quickly|scheduled restart job"
     r"|exiting with (?:status|code)|exited with |^traceback|^see .* for details|(?:examine|check|see) the .*log"
     r"|test failed$|^(?:action '\w+'|\w+) failed\.?$|^aborting$|^aborted connection \d+ to db"
     r'|^file ".*", line \d|^raise |for usage$|exit code 0\b'
     r"|^invalid record length at .* got 0$"  # the normal end of PostgreSQL's WAL
 )
-_REASON = re.compile(
+_REASON = regex(
     r"(?i)\bno (?!longer|such device or address)"
     r"|(?:\bnot|n't) (?:\w+ )?(?:found|find|exist|permitted|allowed|supported|installed|configured"
     r"|valid|set|match|resolve|authorized)|to (?:find|resolve)|denied|invalid|in use|missing|unknown (?!error)|corrupt"
@@ -89,8 +90,8 @@ _ACTIONS = (
     r"(?:re)?start|stop|monitor|probe|promot|demot|action|operation|transition|exit|return|rc\b|job|command"
     r"|shut|recover|fail-?count|input|respawn"
 )
-_ACTION = re.compile(rf"(?i)(?<![a-z])(?:{_ACTIONS})")
-_REPORTING = re.compile(
+_ACTION = regex(rf"(?i)(?<![a-z])(?:{_ACTIONS})")
+_REPORTING = regex(
     rf"(?i)'[^']*'|\b(?:on|for|of|from) \S+|(?<!\S)\S*[\d_=]\S*|\b(?:{_ACTIONS}|fail|error|abort|process|updat)\w*"
     r"|\b(?:the|with|was|has|not|could|couldn|can|cannot|unable|after|and|but|got|expected|unexpected|unknown|generic"
     r"|code|status|state|result|target|resource|service|event|received|timed|out|down|fatal|internal|child|will|task)\b"

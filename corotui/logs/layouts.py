@@ -10,6 +10,7 @@ from enum import Enum, auto
 from pathlib import PurePosixPath
 
 from corotui.logs.unpack import COMPRESSION_SUFFIX
+from corotui.patterns import regex
 
 
 class FileRole(Enum):
@@ -25,15 +26,15 @@ class FileRole(Enum):
     """The file is read if its content looks like a log or an archive."""
 
 
-_SECRET = re.compile(r"(?i).*authkey.*|id_(?:rsa|ecdsa|ed25519).*|.*\.(?:key|pem|p12)|g?shadow-?|pwdfile.*")
+_SECRET = regex(r"(?i).*authkey.*|id_(?:rsa|ecdsa|ed25519).*|.*\.(?:key|pem|p12)|g?shadow-?|pwdfile.*")
 _ROTATED = r"(?:[.-][0-9]{1,10}(?:-[0-9]+)*)?(?:\.extract\.txt|\.tailed|\.txt)?"
-_LOG = re.compile(
+_LOG = regex(
     r"(?:var\.log\.(?:\w+\.)?)?"
     r"(?:messages|syslog|secure|warn|ha-log|cluster-log|journal"
     r"|(?:journal(?:_\w+)?|pacemaker|corosync|daemon|kern|auth)\.log)"
     rf"{_ROTATED}|.*journalctl_--no-pager(?!.*(?:_verbose|_json|--list-boots)).*"
 )
-_SUPPORTCONFIG = re.compile(r"(?:scc|nts)_.*")
+_SUPPORTCONFIG = regex(r"(?:scc|nts)_.*")
 _SUPPORTCONFIG_LOGS = ("ha.txt", "boot.txt")
 _DATE_FILES = (
     ".env",
@@ -46,14 +47,14 @@ _DATE_FILES = (
     "sos_commands/general/date",
     "sos_commands/systemd/timedatectl",
 )
-_HOST_NAME = re.compile(r"[A-Za-z][\w.-]*|[0-9]+(?:\.[0-9]+){3}")
-_NO_NODE = re.compile(
+_HOST_NAME = regex(r"[A-Za-z][\w.-]*|[0-9]+(?:\.[0-9]+){3}")
+_NO_NODE = regex(
     r"(?i)(?:logs?|cluster|corosync|pacemaker|tmp|downloads|desktop|out|output|export|paste|mail|attachment|untitled)"
     r"(?:[-_][0-9]+)*"
 )
-_SOS = re.compile(r"sosreport-.*|sos_\w+")
+_SOS = regex(r"sosreport-.*|sos_\w+")
 # Summaries that quote the logs, and large files that have timestamps but no log.
-_NOT_LOGS = re.compile(
+_NOT_LOGS = regex(
     r"(?:events|analysis|sysstats|sysinfo|crm_mon|ocfs2|dlm_dump|quorum_qdevice_qnetd)\.txt|collector|report\.out"
     r"|.*blackbox.*|fdata-.*|.*\.(?:info|xml|journal~?)|pe-\w+-[0-9]+"
 )

@@ -7,25 +7,25 @@ from __future__ import annotations
 
 import binascii
 import html
-import re
 from collections.abc import Iterator
 from itertools import pairwise
 
 from corotui.logs.formats import is_certain_log_line
 from corotui.logs.parser import PROGRAMS
 from corotui.logs.text_input import TextLine, decode_line, without_decoration
+from corotui.patterns import regex
 
 _QUOTED_PRINTABLE_HEADER = "content-transfer-encoding: quoted-printable"
 _MAX_ENCODED_LINE = 77
 _MIN_BROKEN_LINE = 40
-_BARE_EQUALS = re.compile(r"=(?![0-9A-F]{2}|$)")
-_ENTITY = re.compile(r"&(?:#[0-9]{2,5}|#[xX][0-9a-fA-F]{2,4}|amp|lt|gt|quot|apos|nbsp|[lr]squo|[lr]dquo|hellip);")
-_LINE_TAG = re.compile(r"(?i)<br ?/?>|</(?:div|p|pre|li|tr)>")
-_TAG = re.compile(r"(?i)</?(?:a|b|i|u|em|strong|span|font|code|tt|div|p|pre|li|tr|td|html|body)(?: [^<>]{0,300})?>")
-_STAMP_START = re.compile(
+_BARE_EQUALS = regex(r"=(?![0-9A-F]{2}|$)")
+_ENTITY = regex(r"&(?:#[0-9]{2,5}|#[xX][0-9a-fA-F]{2,4}|amp|lt|gt|quot|apos|nbsp|[lr]squo|[lr]dquo|hellip);")
+_LINE_TAG = regex(r"(?i)<br ?/?>|</(?:div|p|pre|li|tr)>")
+_TAG = regex(r"(?i)</?(?:a|b|i|u|em|strong|span|font|code|tt|div|p|pre|li|tr|td|html|body)(?: [^<>]{0,300})?>")
+_STAMP_START = regex(
     r"""["']?(?<![0-9])(?:[0-9]{4}-[0-9]{2}-[0-9]{2}[T ]|[A-Z][a-z]{2} +[0-9]{1,2} )[0-9]{2}:[0-9]{2}:"""
 )
-_ESCAPED_LINE_END = re.compile(r"""(?:\\r)?\\n["']?,?$""")
+_ESCAPED_LINE_END = regex(r"""(?:\\r)?\\n["']?,?$""")
 _LINE_MARKS = ("^M$", "^M", "$", "\\")
 _MIN_MARKED_LINES = 3
 _MIN_FRAMED_SHARE = 0.3

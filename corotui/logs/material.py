@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -21,6 +20,7 @@ from corotui.logs.reader import LogReader
 from corotui.logs.summary import LogSummarizer, LogSummary
 from corotui.logs.text_input import as_utf8, decode_line, read_chunks, split_lines
 from corotui.logs.unpack import DAMAGE, ArchivePlace, OpenFile, UnreadableFile, WalkItem, describe_damage
+from corotui.patterns import regex
 
 _SAMPLE = 1 << 16
 _MAX_REVERSED = 32 << 20
@@ -31,8 +31,8 @@ _MAX_NOTE = 1 << 15
 """A file in a directory that is not a log is searched for errors only up to this size."""
 _MAX_PARTS = 100
 _MAX_CIBS = 4
-_CIB_START = re.compile(rb"<cib\s+[\w-]+=|<(?:cib|configuration)>\s*<")
-_STATUS_FILE = re.compile(r"crm_mon.*|.*\.xml")
+_CIB_START = regex(rb"<cib\s+[\w-]+=|<(?:cib|configuration)>\s*<")
+_STATUS_FILE = regex(r"crm_mon.*|.*\.xml")
 
 
 class Material:

@@ -24,6 +24,7 @@ from corotui.logs.messages import AGENT_PROGRAM, PACEMAKER_PROGRAMS, PATTERNS, U
 from corotui.logs.model import LogEvent, LogLine
 from corotui.logs.sudo_commands import shown_command
 from corotui.logs.timestamps import parse_stamp
+from corotui.patterns import regex
 
 PROGRAMS: Final = tuple(PATTERNS)
 """The syslog tags of all programs that log events."""
@@ -42,20 +43,20 @@ HUMAN: Final = "a human"
 """The `user` of a fencing result if a person confirmed that the node is down."""
 
 _MAX_TEXT = 1000  # bounds the time that a pattern can take
-_PACEMAKER_PREFIX = re.compile(
+_PACEMAKER_PREFIX = regex(
     r"\s*(?:\(\w+(?:@[\w.:]+)?\)\s+)?(?:(?:(?i:crit|error|warn|warning|notice|info|debug)):\s+)?"
     r"(?:(?:[a-z]\w*_\w+|Log\w+|stage\d):\s+)?"
 )
-_PACEMAKER_NODE_ID = re.compile(r"\bnodeid=(\d{1,10})")
-_KERNEL_PREFIX = re.compile(r"\s*(?:\[\s*[\d.]+\]\s*)?(?:\[\s*[TC]\d+\]\s*)?")
-_SUCCESS = re.compile(r"(?i)(?:0\b|ok\b|started$|stopped$|(?:8 \()?(?:master|promoted)\)?$)")
-_PROMOTED = re.compile(r"(?i)(?:[89] \()?(?:master|promoted)\b")
-_NO_RESULT = re.compile(r"(?i)cancel|pending|result arrived too late|.*\bdegraded")
-_AGENT_TAG = re.compile(r"[\w.-]+\((?P<resource>[\w.-]+)(?::\d+)?\)")
-_RESULT_CODE = re.compile(r"-?\d+ \((.*)\)")
-_DURATION = re.compile(r"(\d+(?:\.\d+)?)(ms|[dhms])")
+_PACEMAKER_NODE_ID = regex(r"\bnodeid=(\d{1,10})")
+_KERNEL_PREFIX = regex(r"\s*(?:\[\s*[\d.]+\]\s*)?(?:\[\s*[TC]\d+\]\s*)?")
+_SUCCESS = regex(r"(?i)(?:0\b|ok\b|started$|stopped$|(?:8 \()?(?:master|promoted)\)?$)")
+_PROMOTED = regex(r"(?i)(?:[89] \()?(?:master|promoted)\b")
+_NO_RESULT = regex(r"(?i)cancel|pending|result arrived too late|.*\bdegraded")
+_AGENT_TAG = regex(r"[\w.-]+\((?P<resource>[\w.-]+)(?::\d+)?\)")
+_RESULT_CODE = regex(r"-?\d+ \((.*)\)")
+_DURATION = regex(r"(\d+(?:\.\d+)?)(ms|[dhms])")
 _UNIT_SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
-_LOGIN_UNIT = re.compile(r"user@|user-runtime-dir@|[Ss]ession |User (?:Manager|Runtime|Slice)|[Uu]ser-\d")
+_LOGIN_UNIT = regex(r"user@|user-runtime-dir@|[Ss]ession |User (?:Manager|Runtime|Slice)|[Uu]ser-\d")
 _NULL = "(null)"
 _NO_NODE = ("<no-one>", "<anyone>", "the cluster", "unknown node")
 _OPERATION_KINDS = (LogKind.OPERATION_RESULT, LogKind.OPERATION_STARTED, LogKind.OPERATION_TIMEOUT)

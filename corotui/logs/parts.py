@@ -9,6 +9,7 @@ from enum import Enum, auto
 from corotui.classes import dataclass
 from corotui.logs.formats import MAX_LINE, split_message
 from corotui.logs.text_input import decode_line, without_decoration
+from corotui.patterns import regex
 
 _MARKERS = (
     *(
@@ -26,9 +27,9 @@ _MARKERS = (
     *(b"Summary:", b"be executed (", b"primitive ", b"(class="),
 )
 """Each part contains one of these."""
-_UNTIMED_LINE = re.compile(rb"\n(?![A-Z][a-z]{2} [ 0-9]{2} [0-9]|[0-9]{4}-[0-9]{2}-).*")
-_QUOTING = re.compile(r"^(?: {0,3}>)+")
-_PROMPT = re.compile(r"(?:\[?\w[\w.-]*[@:][^#$]{0,80})?[#$](?: |$)|```")
+_UNTIMED_LINE = regex(rb"\n(?![A-Z][a-z]{2} [ 0-9]{2} [0-9]|[0-9]{4}-[0-9]{2}-).*")
+_QUOTING = regex(r"^(?: {0,3}>)+")
+_PROMPT = regex(r"(?:\[?\w[\w.-]*[@:][^#$]{0,80})?[#$](?: |$)|```")
 _SECTION = r"(?:totem|nodelist|quorum|logging|system|resources|service|amf|aisexec|qb|uidgid|nozzle)\s*\{"
 _MAX_INTERRUPTION = 3  # lines
 
@@ -117,7 +118,7 @@ _FORMS = (
     ),
     _Form(PartKind.CONF, start=_SECTION, body=r"\w+\s*\{|\}|[a-z]\w*\s*:|#", once=r"totem|nodelist"),
 )
-_ANY_START = re.compile("|".join(form.start.pattern for form in _FORMS))
+_ANY_START = regex("|".join(form.start.pattern for form in _FORMS))
 
 
 def split_parts(source: str, data: bytes) -> tuple[list[TextPart], bytes]:

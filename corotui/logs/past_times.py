@@ -10,6 +10,7 @@ from typing import NamedTuple
 from corotui.cluster.phrasing import TIME_FORMS
 from corotui.errors import UsageError
 from corotui.logs.timestamps import DAY, parse_stamp, parse_zone
+from corotui.patterns import regex
 
 _MAX_TEXT = 100
 _UNIT_NAMES = {
@@ -20,15 +21,15 @@ _UNIT_NAMES = {
     7 * DAY: "w week weeks",
 }
 _UNITS = {name: seconds for seconds, names in _UNIT_NAMES.items() for name in names.split()}
-_AMOUNT = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,3})?) ?([a-z]+) ?")
-_AGO = re.compile(rf"-?((?:{_AMOUNT.pattern})+)")
+_AMOUNT = regex(r"([0-9]{1,9}(?:\.[0-9]{1,3})?) ?([a-z]+) ?")
+_AGO = regex(rf"-?((?:{_AMOUNT.pattern})+)")
 _DAYS_AGO = {"today": 0, "yesterday": 1}
-_CLOCK = re.compile(
+_CLOCK = regex(
     r"(?i)(?:(?P<day>today|yesterday) )?(?P<hour>[0-9]{1,2}):(?P<minute>[0-9]{2})"
     r"(?::(?P<second>[0-9]{2})(?:[.,](?P<fraction>[0-9]{1,9}))?)?(?: ?(?P<half>[ap]m))?"
 )
-_UNIX = re.compile(r"@?([0-9]{10}(?:\.[0-9]{1,9})?)")
-_ZONE_SUFFIX = re.compile(r"(.*:[0-9.,]+(?: ?[APap][Mm])?) ?(Z|[A-Z]{3,4}|[+-][0-9:]{2,5}|[A-Z][a-z]+/[\w/+-]+)")
+_UNIX = regex(r"@?([0-9]{10}(?:\.[0-9]{1,9})?)")
+_ZONE_SUFFIX = regex(r"(.*:[0-9.,]+(?: ?[APap][Mm])?) ?(Z|[A-Z]{3,4}|[+-][0-9:]{2,5}|[A-Z][a-z]+/[\w/+-]+)")
 _LEAP_CYCLE = 8
 
 

@@ -6,7 +6,6 @@ it is.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
 from itertools import chain
@@ -20,17 +19,18 @@ from corotui.logs.records import LogRecord, record_lines
 from corotui.logs.separators import is_filler, is_separator
 from corotui.logs.text_input import TextBlock, TextLine, as_utf8, decode_line, join_lines, split_lines, text_blocks
 from corotui.logs.wrapping import MAX_WRAPS, unwrap
+from corotui.patterns import regex
 
 _FIRST_SAMPLE = 128 << 10
 """The bytes that are examined of the first block. A shorter text is examined as a whole."""
 _FIRST_WINDOWS = 8
 _LATER_SAMPLE = 1500
 _MAX_CARRIED = 1 << 14
-_BASE64 = re.compile(rb"(?im)^content-transfer-encoding: base64|^(?:[A-Za-z0-9+/]{60,76}\r?\n){3}")
-_MONOTONIC = re.compile(rb"(?m)^\[ *[0-9]+\.[0-9]{6}\] ")
-_TIME_OF_DAY = re.compile(rb"[0-9]:[0-9]{2}:[0-9]{2}")
-_UNTIMED = re.compile(r"\[[0-9]{1,10}\] \S+ corosync ?[a-z]+ +\[")
-_TABLE_HEADER = re.compile(rb'(?:\xef\xbb\xbf)?"?[\w@. ]{1,40}"?(?:[,;\t]"?[\w@. ]{1,40}"?)+\r?\n')
+_BASE64 = regex(rb"(?im)^content-transfer-encoding: base64|^(?:[A-Za-z0-9+/]{60,76}\r?\n){3}")
+_MONOTONIC = regex(rb"(?m)^\[ *[0-9]+\.[0-9]{6}\] ")
+_TIME_OF_DAY = regex(rb"[0-9]:[0-9]{2}:[0-9]{2}")
+_UNTIMED = regex(r"\[[0-9]{1,10}\] \S+ corosync ?[a-z]+ +\[")
+_TABLE_HEADER = regex(rb'(?:\xef\xbb\xbf)?"?[\w@. ]{1,40}"?(?:[,;\t]"?[\w@. ]{1,40}"?)+\r?\n')
 
 
 class TextForm(Enum):

@@ -6,7 +6,6 @@ The field names are those of the journal, Splunk, Loki, Grafana, Elastic, Graylo
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import NamedTuple
@@ -15,6 +14,7 @@ from corotui.logs.dating import completed
 from corotui.logs.formats import MAX_LINE, find_stamp, parse_line
 from corotui.logs.text_input import TextLine, decode_line
 from corotui.logs.timestamps import Stamp, format_stamp, parse_stamp, stamp_of
+from corotui.patterns import regex
 
 # In each list, the first field that has a value wins.
 MESSAGE_FIELDS = (
@@ -40,9 +40,9 @@ KNOWN_FIELDS = frozenset((*MESSAGE_FIELDS, *_TIME_FIELDS, *_HOST_FIELDS, *_PROGR
 _WRAPPERS = ("result", "_source", "fields", "labels", "stream", "message", "line", "_raw", "attributes")
 """Fields whose own fields belong to the record."""
 _MAX_DEPTH = 4
-_EPOCH = re.compile(r"([0-9]{10})\.?([0-9]{0,9})")
-_BOOT_ID = re.compile(r"[0-9a-f]{32}")
-_HEADER = re.compile(r"(?P<host>\w[\w.-]{0,254} )?(?P<tag>[^\s\[\]]{1,100}(?:\[[0-9]{1,10}\])|kernel|sudo|systemd): ")
+_EPOCH = regex(r"([0-9]{10})\.?([0-9]{0,9})")
+_BOOT_ID = regex(r"[0-9a-f]{32}")
+_HEADER = regex(r"(?P<host>\w[\w.-]{0,254} )?(?P<tag>[^\s\[\]]{1,100}(?:\[[0-9]{1,10}\])|kernel|sudo|systemd): ")
 
 
 class LogRecord(NamedTuple):

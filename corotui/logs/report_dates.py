@@ -7,10 +7,11 @@ from datetime import timedelta, timezone, tzinfo
 
 from corotui.logs.dating import LogClock
 from corotui.logs.timestamps import Stamp, parse_stamp, parse_zone
+from corotui.patterns import regex
 
-_LOG_END = re.compile(r"^LOG_END=['\"]?([0-9]{9,10})\b", re.MULTILINE)
-_LABEL = re.compile(r"^(?:Date: |Time: | *Local time: |# (?:/usr)?/bin/date\n)|\A", re.MULTILINE)
-_ZONE_NAME = re.compile(r"(?:Time zone: |zoneinfo/(?:posix/)?|\A)([A-Z][\w+-]*(?:/[\w+-]+){0,2})(?:\s|$)")
+_LOG_END = regex(r"^LOG_END=['\"]?([0-9]{9,10})\b", re.MULTILINE)
+_LABEL = regex(r"^(?:Date: |Time: | *Local time: |# (?:/usr)?/bin/date\n)|\A", re.MULTILINE)
+_ZONE_NAME = regex(r"(?:Time zone: |zoneinfo/(?:posix/)?|\A)([A-Z][\w+-]*(?:/[\w+-]+){0,2})(?:\s|$)")
 _UTC_FILE = "date_--utc"
 _ZONE_STEP = 900
 

@@ -6,7 +6,6 @@ show which period the log covers, and when a node went silent.
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from collections.abc import Iterator
 from functools import cache
@@ -21,10 +20,11 @@ from corotui.logs.parser import PROGRAMS, can_log_events
 from corotui.logs.phrase_search import PhraseSearch
 from corotui.logs.text_input import TextBlock, decode_line
 from corotui.logs.timestamps import Stamp
+from corotui.patterns import regex
 
 _SECTION = b"#==[ "  # begins each file and command output of a supportconfig
 _STRUCTURE = ("-- Boot ", "-- Reboot --", "-- Logs begin at", "-- Journal begins at", KERNEL_START, _SECTION.decode())
-_STACK_LINE = re.compile(
+_STACK_LINE = regex(
     r"\b(?:corosync|pacemaker[\w-]{0,20}|crmd|pengine|stonith-ng|sbd|pve-ha-[lc]rm):? {0,20}\[[0-9]{1,10}\]"
     r"|\[(?:TOTEM|QUORUM|KNET) {0,2}\]"
 )

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
+from corotui.patterns import regex
 
-_SEPARATOR = re.compile(
+_SEPARATOR = regex(
     r"\s*$|--(?: |$)|[-=~*`_#]{3}|#(?: |==)|lines [0-9]+-[0-9]+|[^\s@]{0,40}@\S{1,200}(?: \S{1,200})?[#$](?: |$)"
     r"|.{0,300}(?:last message repeated|-- MARK --|-- Boot |-- Reboot --)"
 )
-_FILLER = re.compile(r"\s{16}|\W?(?:\.\.\.|…|snip)\W?$")
+_FILLER = regex(r"\s{16}|\W?(?:\.\.\.|…|snip)\W?$")
 
 
 def is_separator(text: str) -> bool:

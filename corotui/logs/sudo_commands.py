@@ -4,27 +4,29 @@ from __future__ import annotations
 
 import re
 
-_READ_ONLY_PROGRAM = re.compile(
+from corotui.patterns import regex
+
+_READ_ONLY_PROGRAM = regex(
     r"cat|less|more|head|tail|[ez]?grep|ls\w*|stat|find|diff|df|du|ps|pgrep|h?top|ss|netstat|dmesg|journalctl|id|true"
     r"|test|which|ping|tcpdump|crm_(?:mon|verify|simulate|report)|ip6?tables-save|corosync-(?:cmapctl|qdevice-tool)"
 )
-_READ_ONLY_ARGUMENT = re.compile(
+_READ_ONLY_ARGUMENT = regex(
     r"status|show|list(?:-[\w-]+)?|is-[\w-]+|cat|--(?:query|list|locate|wait|help|version|history)|-[QGL]"
 )
-_STATUS_QUERY = re.compile(r"corosync-(?:quorumtool|cfgtool)(?: -[slnbi]+)*|ip(?: -\w+)* \w+|pcs(?: \w+)?(?: config)?")
-_PLAIN_PROGRAM = re.compile(
+_STATUS_QUERY = regex(r"corosync-(?:quorumtool|cfgtool)(?: -[slnbi]+)*|ip(?: -\w+)* \w+|pcs(?: \w+)?(?: config)?")
+_PLAIN_PROGRAM = regex(
     r"systemctl|service|ch(?:mod|own|grp|attr)|rm|rmdir|mkdir|mv|cp|ln|touch|truncate|fallocate|umount|ifup|ethtool|tc"
     r"|ip6?tables|nft|ufw|firewall-cmd|sysctl|modprobe|rmmod|setenforce|swapoff|(?:user|group)del|hostnamectl|dpkg"
     r"|apt(?:-get)?|rpm|dnf|yum|zypper|vim?|nano|sudoedit|corosync-\w+|pg_ctl\w*|[lv]g?v?change|drbdadm|timedatectl"
     r"|networkctl|netplan|logrotate|a2(?:en|dis)\w+|apache2?ctl"
 )
 """The programs whose arguments hold no secret."""
-_SHELL_WORD = re.compile(r"[^\s'\";|&<>]+")
-_HARMLESS_WORD = re.compile(
+_SHELL_WORD = regex(r"[^\s'\";|&<>]+")
+_HARMLESS_WORD = regex(
     r"/(?:etc|usr|var|srv|opt|run|dev|mnt|home|root|lib|proc|sys|tmp|data)(?:/[\w.@+-]+)*/?|[0-9.]{7,15}(?:/\d+)?"
 )
-_CLUSTER_TOOL = re.compile(r"pcs|crm|crm_\w+|cibadmin|attrd_updater|stonith_admin|ip")
-_BEFORE_VALUE = re.compile(r"-[vUX].*|--(?:parameter-value|update|xml-text).*|auth|xfrm|secret|param|.*=.*")
+_CLUSTER_TOOL = regex(r"pcs|crm|crm_\w+|cibadmin|attrd_updater|stonith_admin|ip")
+_BEFORE_VALUE = regex(r"-[vUX].*|--(?:parameter-value|update|xml-text).*|auth|xfrm|secret|param|.*=.*")
 
 
 def shown_command(command: str) -> str:

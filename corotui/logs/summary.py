@@ -23,13 +23,14 @@ from corotui.logs.recognize import phrases_of
 from corotui.logs.sequence import SEQUENCE_KEYS, Occurrence, SequenceJudge
 from corotui.messages.dictionary import ExplainedMessage, Message, Template, load_messages
 from corotui.messages.explain import message_for
+from corotui.patterns import regex
 
 _MAX_SHAPES = 5000
 _MAX_UNKNOWN = 20
 _MAX_VARIANTS = 8
 _SUBJECTS = ("node", "link", "resource")
 """Placeholders whose different values are listed separately."""
-_CLOCK = re.compile(rb"[0-9]:[0-9][0-9]:[0-9][0-9](?:[.,][0-9]+)?(?=[ Z+-])|^[0-9]{10}\.[0-9]+")
+_CLOCK = regex(rb"[0-9]:[0-9][0-9]:[0-9][0-9](?:[.,][0-9]+)?(?=[ Z+-])|^[0-9]{10}\.[0-9]+")
 _MAX_CLOCK_END = 48
 _WATCHDOG_KINDS = {LogKind.FENCE_WATCHDOG_WAIT, LogKind.FENCE_WATCHDOG_ASSUMED}
 

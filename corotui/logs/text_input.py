@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import codecs
-import re
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from itertools import chain
@@ -12,6 +11,7 @@ from typing import NamedTuple
 from corotui.classes import dataclass
 from corotui.logs.formats import ParsedLine, parse_line
 from corotui.logs.limits import MAX_WITHOUT_LINE_END, InputLimitError
+from corotui.patterns import regex
 
 BLOCK_SIZE = 1 << 20
 MAX_LINE_BYTES = 1 << 20
@@ -23,13 +23,13 @@ _BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
-_TERMINAL_CODE = re.compile(rb"\x1b(?:\[[0-9;:?]{0,40}[A-Za-z]|\][^\x07\x1b\n]{0,400}(?:\x07|\x1b\\)|\(B)")
+_TERMINAL_CODE = regex(rb"\x1b(?:\[[0-9;:?]{0,40}[A-Za-z]|\][^\x07\x1b\n]{0,400}(?:\x07|\x1b\\)|\(B)")
 _TYPOGRAPHY = tuple(
     (typographic.encode(), plain.encode())
     for characters, plain in (("\ufeff\u200b", ""), ("\u00a0\u202f", " "), ("\u2018\u2019", "'"), ("\u201c\u201d", '"'))
     for typographic in characters
 )
-_NUL_RUN = re.compile(rb"\0+")
+_NUL_RUN = regex(rb"\0+")
 _MAX_NUL_RUNS = 100
 
 

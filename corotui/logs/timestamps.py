@@ -10,6 +10,8 @@ from functools import lru_cache
 from typing import NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from corotui.patterns import regex
+
 DAY = 86_400
 _EPOCH = date(1970, 1, 1).toordinal()
 _YEARS = range(1970, 2200)
@@ -56,22 +58,22 @@ _TIME = r"(?P<hour>[01]?[0-9]|2[0-3]):(?P<minute>[0-5][0-9]):(?P<second>[0-6][0-
 _OFFSET = r"[+-](?:0[0-9]|1[0-4])(?::?[0-5][0-9])?"
 _WEEKDAY = r"(?:[^\W\d]{2,3}\.?,? +)"
 _MONTH = r"(?P<month>[^\W\d]{3,9}|[0-9]{1,2}[月월])\.?"
-_ISO = re.compile(
+_ISO = regex(
     rf"(?P<weekday>{_WEEKDAY})?(?P<year>[0-9]{{4}})[-/](?P<month>[0-9]{{2}})[-/](?P<day>[0-9]{{2}})[T _]{_TIME}"
     rf"(?:(?P<zone>Z| ?{_OFFSET}| UTC|(?(weekday) [A-Z]{{3,5}}|(?!)))(?![\w.-]))?"
 )
 # Kibana writes "Nov 3, 2026 @ 03:12:10.141".
-_SYSLOG = re.compile(rf"{_MONTH} +(?P<day>[0-9]{{1,2}}),? +(?:(?P<year>[0-9]{{4}}) +(?:@ )?)?{_TIME}")
-_DOTTED = re.compile(rf"(?P<day>[0-9]{{2}})\.(?P<month>[0-9]{{2}})\.(?P<year>[0-9]{{4}}) {_TIME}")
-_CTIME = re.compile(
+_SYSLOG = regex(rf"{_MONTH} +(?P<day>[0-9]{{1,2}}),? +(?:(?P<year>[0-9]{{4}}) +(?:@ )?)?{_TIME}")
+_DOTTED = regex(rf"(?P<day>[0-9]{{2}})\.(?P<month>[0-9]{{2}})\.(?P<year>[0-9]{{4}}) {_TIME}")
+_CTIME = regex(
     rf"{_WEEKDAY}{_MONTH} +(?P<day>[0-9]{{1,2}}) +{_TIME}(?: (?P<half>[AP]M))?"
     rf"(?: +(?P<zone>[A-Z]{{3,5}}|{_OFFSET}))? +(?P<year>[0-9]{{4}})"
 )
-_RFC_2822 = re.compile(
+_RFC_2822 = regex(
     rf"{_WEEKDAY}(?P<day>[0-9]{{1,2}})\.? +{_MONTH} +(?P<year>[0-9]{{4}}) +{_TIME}(?: (?P<half>[AP]M))?"
     rf"(?: +(?P<zone>[A-Z]{{3,5}}|{_OFFSET}))?"
 )
-_UNIX = re.compile(r"[0-9]{10}\.[0-9]{3,9}")
+_UNIX = regex(r"[0-9]{10}\.[0-9]{3,9}")
 
 
 class Stamp(NamedTuple):

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import re
+from corotui.patterns import regex
 
 _PROGRAMS = {"init": "systemd", "pve-cluster": "pmxcfs", "dlm": "dlm_controld", "chrony": "chronyd"}
-_SUDO = re.compile(r"\s*\S+ : (?:HOST|TTY|PWD)=")
-_PACEMAKER_DAEMONS = re.compile(
+_SUDO = regex(r"\s*\S+ : (?:HOST|TTY|PWD)=")
+_PACEMAKER_DAEMONS = regex(
     r"(?:\w+: +)?(?:"
     r"(?P<fenced>Operation '?(?:reboot|off|on)\b|Client \S+ wants|Requesting (?:that|peer)|Delaying |Self-fencing"
     r"|Waiting \S+ for \S+ to self-fence|Couldn't find anyone)"

@@ -6,7 +6,6 @@ import bz2
 import gzip
 import lzma
 import os
-import re
 import sys
 import tarfile
 import time
@@ -20,6 +19,7 @@ from typing import IO, NamedTuple, cast
 from corotui.classes import dataclass
 from corotui.logs import limits
 from corotui.logs.limits import InputLimitError, ReadBudget
+from corotui.patterns import regex
 
 DAMAGE = (
     tarfile.TarError,
@@ -41,7 +41,7 @@ _MAX_READ = 8 << 20
 _MAX_PADDING = 1 << 20
 _MAX_XZ_MEMORY = 128 << 20  # `xz -9` needs 65 MiB
 _GZIP = b"\x1f\x8b"
-_BZIP2 = re.compile(rb"BZh[1-9]")
+_BZIP2 = regex(rb"BZh[1-9]")
 _XZ = b"\xfd7zXZ\0"
 _ZIP = b"PK\3\4"
 _UNSUPPORTED = {
@@ -51,7 +51,7 @@ _UNSUPPORTED = {
     b"LPKSHHRH": "it is a binary journal; convert it with `journalctl --file FILE -o short-iso-precise`",
     _ZIP: "it is a zip archive in a pipe or in another archive; unpack it with `unzip`",
 }
-COMPRESSION_SUFFIX = re.compile(r"\.(?:gz|bz2|xz|zst|lz4)$")
+COMPRESSION_SUFFIX = regex(r"\.(?:gz|bz2|xz|zst|lz4)$")
 
 Read = Callable[[int], bytes]
 

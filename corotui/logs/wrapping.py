@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence, Set
 from functools import cache
@@ -13,6 +12,7 @@ from corotui.logs.messages import PATTERNS
 from corotui.logs.separators import is_filler, is_separator
 from corotui.logs.text_input import TextLine
 from corotui.messages.dictionary import load_messages
+from corotui.patterns import regex
 
 MAX_WRAPS = 60
 """The most lines into which one log line is wrapped."""
@@ -22,16 +22,16 @@ _USUAL_WIDTHS = range(60, 133)
 _SLACK = 12
 """By how much a line may miss the width. Quoting differs within a mail, and the spaces at a break are lost."""
 _HEADER_LINES = 3
-_QUOTING = re.compile(r"(?: ?>)* ?")
-_BAR_QUOTING = re.compile(r"(?: ?[>|])* ?")
-_UNDATED = re.compile(r"\[[A-Z]{2,6} *\] |(?:corosync|pacemaker[\w-]{0,20}|crmd|pengine|sbd|systemd)\[[0-9]+\]: ")
+_QUOTING = regex(r"(?: ?>)* ?")
+_BAR_QUOTING = regex(r"(?: ?[>|])* ?")
+_UNDATED = regex(r"\[[A-Z]{2,6} *\] |(?:corosync|pacemaker[\w-]{0,20}|crmd|pengine|sbd|systemd)\[[0-9]+\]: ")
 """A log line without a timestamp."""
-_COMMENT = re.compile(r"<[-<= ]|\^|[A-Z].*[:?]$")
+_COMMENT = regex(r"<[-<= ]|\^|[A-Z].*[:?]$")
 """Text with which no message ends."""
 _MAX_UNBOUNDED_RUN = 5
 """The most lines of odd lengths that can continue a log line if no log line follows them."""
-_WORD = re.compile(r"[A-Za-z]+")
-_HYPHENATED = re.compile(r"[^\W\d]-$")
+_WORD = regex(r"[A-Za-z]+")
+_HYPHENATED = regex(r"[^\W\d]-$")
 
 
 @dataclass(frozen=True, slots=True)

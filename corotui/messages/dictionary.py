@@ -6,7 +6,6 @@ other keys are the fields of `Message`, except that the templates are listed und
 
 from __future__ import annotations
 
-import re
 import tomllib
 from collections.abc import Mapping
 from dataclasses import field
@@ -16,8 +15,9 @@ from typing import Any, Literal
 
 from corotui.classes import dataclass
 from corotui.conf.version import Version, version_or_none
+from corotui.patterns import regex
 
-_PLACEHOLDER = re.compile(r"\{(\w+)\}")
+_PLACEHOLDER = regex(r"\{(\w+)\}")
 
 
 @dataclass(frozen=True, slots=True)

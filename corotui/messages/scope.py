@@ -6,6 +6,7 @@ import re
 
 from corotui.messages.dictionary import ExplainedMessage, Message, load_messages
 from corotui.messages.explain import explain_line, message_for
+from corotui.patterns import regex
 
 UNRELATED_UNIT = "unit unrelated"
 
@@ -19,24 +20,24 @@ _PROGRAMS_BY_FILE = {
     "status": r"(?!)",
 }
 """The syslog tags that log the messages of each dictionary file. The other files are about corosync."""
-_COROSYNC_CLIENTS = re.compile("|".join(_PROGRAMS_BY_FILE[file] for file in ("pacemaker", "sbd", "dlm", "proxmox")))
-_COROSYNC_PROGRAM = re.compile(r"(?i)^[^(]*(?:corosync|qdevice|qnetd)")
-_FROM_COROSYNC = re.compile(r"\bcorosync[\w-]*\[\d+\]|\[(?:TOTEM|KNET|MAIN|QUORUM|VOTEQ|SERV|CFG|CPG|CMAP|QB|WD) *\]")
+_COROSYNC_CLIENTS = regex("|".join(_PROGRAMS_BY_FILE[file] for file in ("pacemaker", "sbd", "dlm", "proxmox")))
+_COROSYNC_PROGRAM = regex(r"(?i)^[^(]*(?:corosync|qdevice|qnetd)")
+_FROM_COROSYNC = regex(r"\bcorosync[\w-]*\[\d+\]|\[(?:TOTEM|KNET|MAIN|QUORUM|VOTEQ|SERV|CFG|CPG|CMAP|QB|WD) *\]")
 """Marks a message of corosync that has the tag of a container or of a forwarder."""
-_OTHER_CLUSTER_PROGRAMS = re.compile(r"booth.*|drbd.*|lvmlockd|clvmd|ha-manager|cibadmin")
-_ERROR_LEVEL = re.compile(r"\s*(?:\[\w+ *\] )?(?:emerg|alert|crit|error):")
-_FAILED_RESULT = re.compile(r"(?i)(?<![\w-])(?:failed|[SI]_ERROR|error|timed out|exit-code:[1-69]\d*)(?![\w.-])")
-_PROBE = re.compile(r"Result of probe operation for (?P<resource>\S+) on (?P<node>\S+): (?P<outcome>.*)")
-_GOOD_PROBE = re.compile(r"(?i)(?:\d+ \()?(?:ok|not running|cancelled|(?:promoted|master)(?! \(failed))")
-_FIRST_PROBE = re.compile(r" after 1 (?:tries|attempt)$")  # pacemakerd logs this for a daemon that is still starting
+_OTHER_CLUSTER_PROGRAMS = regex(r"booth.*|drbd.*|lvmlockd|clvmd|ha-manager|cibadmin")
+_ERROR_LEVEL = regex(r"\s*(?:\[\w+ *\] )?(?:emerg|alert|crit|error):")
+_FAILED_RESULT = regex(r"(?i)(?<![\w-])(?:failed|[SI]_ERROR|error|timed out|exit-code:[1-69]\d*)(?![\w.-])")
+_PROBE = regex(r"Result of probe operation for (?P<resource>\S+) on (?P<node>\S+): (?P<outcome>.*)")
+_GOOD_PROBE = regex(r"(?i)(?:\d+ \()?(?:ok|not running|cancelled|(?:promoted|master)(?! \(failed))")
+_FIRST_PROBE = regex(r" after 1 (?:tries|attempt)$")  # pacemakerd logs this for a daemon that is still starting
 _MIN_DISTINCTIVE = 20  # literal characters below which other programs use the same words
-_LEVEL = re.compile(r"^(?:crit|error|warning|notice|info): +")
-_COROSYNC_UNIT = re.compile(r"(?i)\bcorosync")
-_STACK_UNIT = re.compile(
+_LEVEL = regex(r"^(?:crit|error|warning|notice|info): +")
+_COROSYNC_UNIT = regex(r"(?i)\bcorosync")
+_STACK_UNIT = regex(
     r"(?<![\w-])(?:pacemaker|sbd|dlm|pve-cluster|pve-ha-[lc]rm|watchdog-mux)\.service"
     r"|Pacemaker High Availability|storage based fencing|Proxmox VE cluster filesystem"
 )
-_UNIT = re.compile(r"[\w@-]\.(?:service|mount|socket|timer|target|scope|slice|path|device|swap)\b")
+_UNIT = regex(r"[\w@-]\.(?:service|mount|socket|timer|target|scope|slice|path|device|swap)\b")
 
 
 def explain_logged(program: str, text: str) -> ExplainedMessage | None:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from corotui.messages.dictionary import Message
 from corotui.messages.explain import explain_line, matches_entry
+from corotui.patterns import regex
 
 # Finding codes.
 AUTHKEY = "authkey-missing"
@@ -20,9 +21,7 @@ NAME = "name-unresolved"
 LIBRARY = "library-missing"
 CONF = "conf-refused"
 
-_TROUBLE = re.compile(
-    r"\b(?:error|unable|cannot|can't|couldn't|could not|failed|invalid|refused|denied)\b", re.IGNORECASE
-)
+_TROUBLE = regex(r"\b(?:error|unable|cannot|can't|couldn't|could not|failed|invalid|refused|denied)\b", re.IGNORECASE)
 _MAX_CAUSES = 3
 _RELOAD_BEGAN = "reload-requested"
 

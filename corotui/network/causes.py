@@ -7,7 +7,6 @@ inferred from the packet counts.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from enum import StrEnum
@@ -25,6 +24,7 @@ from corotui.network.probing.observations import (
     ProbePath,
     SendError,
 )
+from corotui.patterns import regex
 from corotui.prerequisites.filter_rules import Packet, filter_packet
 
 Cell = tuple[str, str]
@@ -440,7 +440,7 @@ def _reason(path: PathPairs, cell: Cell, facts: Mapping[str, NodeFacts]) -> Reas
     return Symptom.REJECTED, Owner.FIREWALL if node else Owner.NETWORK, node, "" if node else by, None
 
 
-_COUNTERS = re.compile(r" packets \d+ bytes \d+")
+_COUNTERS = regex(r" packets \d+ bytes \d+")
 """Matches the packet counters of a firewall rule, which were read before the probe ran."""
 
 

@@ -5,12 +5,12 @@ A simulation assumes that promotion scores stay as they are. Some agents change 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from enum import Enum, auto
 
 from corotui.classes import dataclass
 from corotui.pacemaker.values import PROMOTION_SCORE, is_true, parse_score
+from corotui.patterns import regex
 
 
 class Software(Enum):
@@ -155,7 +155,7 @@ _AGENTS = {
 }
 """The traits by agent type. Distributions install the same agents under different providers."""
 _UNKNOWN = AgentTraits()
-_DATA_AGENTS = re.compile(
+_DATA_AGENTS = regex(
     r"Filesystem|LVM|LVM-activate|Raid1|mdraid|ZFS|drbd|iSCSILogicalUnit|VirtualDomain|Xen|SAPDatabase|db2|oracle"
     r"|pgsql|(postgresql|mysqld?|mariadb|redis(-server)?)(-[\d.]+)?(@.+)?(\.service)?"
 )

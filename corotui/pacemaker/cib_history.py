@@ -13,6 +13,7 @@ from corotui.cluster.redaction import redact
 from corotui.cluster.text import one_line, parse_int
 from corotui.pacemaker.resource_config import AgentAction
 from corotui.pacemaker.values import PROBE, attribute_of, resource_id
+from corotui.patterns import regex
 
 FAIL_COUNT = "fail-count-"
 FAILURE_ATTRIBUTES = (FAIL_COUNT, "last-failure-")
@@ -27,7 +28,7 @@ _PROBE_RESULTS = (0, 7, 8, 190, 191)  # running, stopped, promoted or degraded, 
 _RUNNING = ("0", "8")  # the results of a probe that finds a resource running or promoted
 _NOT_RUNNING = "7"
 _MAX_REASON = 240
-_TRANSITION_KEY = re.compile(r"\d+:(?P<transition>\d{1,12}):(?P<expected>\d+):(?P<dc>.+)", re.ASCII)
+_TRANSITION_KEY = regex(r"\d+:(?P<transition>\d{1,12}):(?P<expected>\d+):(?P<dc>.+)", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)

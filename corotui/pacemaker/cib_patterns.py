@@ -10,6 +10,8 @@ from collections import deque
 from collections.abc import Callable
 from functools import cache, lru_cache
 
+from corotui.patterns import regex
+
 _POSIX_CLASSES = {
     "[:alnum:]": "a-zA-Z0-9",
     "[:alpha:]": "a-zA-Z",
@@ -23,8 +25,8 @@ _POSIX_CLASSES = {
     "[:space:]": r"\s",
     "[:blank:]": r" \t",
 }
-_TOKEN = re.compile(r"\[\^?\]?(?:\\.|[^\]\\])*\]|\{\d*,?\d*\}|\\?.")
-_INTERVAL = re.compile(r"\{(\d*)(,?)(\d*)\}")
+_TOKEN = regex(r"\[\^?\]?(?:\\.|[^\]\\])*\]|\{\d*,?\d*\}|\\?.")
+_INTERVAL = regex(r"\{(\d*)(,?)(\d*)\}")
 _SHORT_INTERVALS = {"*": "{0,}", "+": "{1,}", "?": "{0,1}"}
 
 _Part = Callable[[int], set[int]]

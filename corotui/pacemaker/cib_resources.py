@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from itertools import pairwise
@@ -16,24 +15,25 @@ from corotui.pacemaker.cib import FenceDevice
 from corotui.pacemaker.cib_sets import PairSets
 from corotui.pacemaker.resource_config import Dependency, DependencyKind, ResourceConfig, Setting
 from corotui.pacemaker.values import PROMOTED_ROLES, attribute_of, parse_boolean, parse_seconds
+from corotui.patterns import regex
 
-_META = re.compile(
+_META = regex(
     r"target-role|is-managed|maintenance|migration-threshold|multiple-active|allow-unhealthy-nodes|requires|provides"
     r"|remote-node|promotable|clone-min|clone-node-max|(clone|promoted|master)-max|container-attribute-target"
     r"|resource-stickiness|failure-timeout"
 )
-_PUBLIC_PARAMETERS = re.compile(
+_PUBLIC_PARAMETERS = regex(
     r"ip|ipaddr|nic|cidr_netmask|device|directory|fstype|host_list|name|config|configfile|server|port|pgdata|datadir"
     r"|interface|binary|binfile|vgname|volgrpname|drbd_resource|reconnect_interval|socket|pid|pid_?file|user|pgdba"
     r"|log|log_?file|errlogfile|log_?dir|pgctl|psql|bindir|httpd|conf|config_?file|conffile"
 )
 """The parameters that are known to hold no secret. All others are dropped."""
-_FENCING_OPTIONS = re.compile(r"pcmk_\w+|delay|timeout")
+_FENCING_OPTIONS = regex(r"pcmk_\w+|delay|timeout")
 _COLLECTIONS = ("group", "clone", "master", "bundle")
 DEFAULT_TIMEOUT = 20.0  # seconds, for an action without a timeout
-_SEPARATOR = re.compile(r"[\s,;]+")
-_MAP_ENTRY = re.compile(r"(?:\\.|[^\s;])+")
-_MAP_PART = re.compile(r"((?:\\.|[^\\:=])*+)([:=]?)")
+_SEPARATOR = regex(r"[\s,;]+")
+_MAP_ENTRY = regex(r"(?:\\.|[^\s;])+")
+_MAP_PART = regex(r"((?:\\.|[^\\:=])*+)([:=]?)")
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,23 +3,23 @@
 from __future__ import annotations
 
 import html
-import re
 from collections.abc import Iterator
 from functools import lru_cache
 
 from corotui.cluster.known_secrets import KNOWN_SECRETS
 from corotui.cluster.password_syntax import is_secret_name
 from corotui.cluster.redaction import password_spans
+from corotui.patterns import regex
 
-_ELEMENT = re.compile(r"<(nvpair|node|primitive|template|group|clone|master|bundle)\s([^<]*)")
-_ATTRIBUTE = re.compile(r"""\b(name|value|id|uname|type)=(?:"([^"]*)"|'([^']*)')""")
+_ELEMENT = regex(r"<(nvpair|node|primitive|template|group|clone|master|bundle)\s([^<]*)")
+_ATTRIBUTE = regex(r"""\b(name|value|id|uname|type)=(?:"([^"]*)"|'([^']*)')""")
 _NAMING_PARAMETERS = ("cluster-name", "remote-node", "pcmk_host_list")
-_REFERENCE = re.compile(r"(?i)file|path|dir|script|command|cmd|name|user|id|type|method|mode|url|timeout|encryption")
+_REFERENCE = regex(r"(?i)file|path|dir|script|command|cmd|name|user|id|type|method|mode|url|timeout|encryption")
 """Matches the last word of a name whose value only describes a secret, such as password_file."""
-_LOGIN = re.compile(r"[\w.-]+[:/]([^\s/]+)@(?!sha256:)")
+_LOGIN = regex(r"[\w.-]+[:/]([^\s/]+)@(?!sha256:)")
 """Matches USER:PASSWORD@HOST and Oracle's USER/PASSWORD@SERVICE. In a log, too many other words have this form."""
-_NEXT_OPTION = re.compile(r"[,;&](?=[\w ]{1,40}(?:[=,;]|$))")
-_USER = re.compile(r"\A[\w.-]+[:%]")
+_NEXT_OPTION = regex(r"[,;&](?=[\w ]{1,40}(?:[=,;]|$))")
+_USER = regex(r"\A[\w.-]+[:%]")
 STORED_ELSEWHERE = "lrm://"
 """The value of a parameter that cibsecret manages."""
 

@@ -5,7 +5,6 @@ The XML holds passwords. It stays in a `CibCopy` in memory, and only values that
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import field
@@ -44,13 +43,14 @@ from corotui.pacemaker.values import (
     parse_xml,
     version_numbers,
 )
+from corotui.patterns import regex
 
-_PLACEMENT_OPTIONS = re.compile(
+_PLACEMENT_OPTIONS = regex(
     r"symmetric-cluster|placement-strategy|node-health-\w+|dc-deadtime|transition-delay|shutdown-lock"
     r"|hana_\w+_site_sr(Hook|Poll|Mode)_.+"
 )
-_RESET_OPTIONS = re.compile(r"(stonith|fencing)-(enabled|watchdog-timeout)|startup-fencing|no-quorum-policy")
-_PLACEMENT_ATTRIBUTES = re.compile(
+_RESET_OPTIONS = regex(r"(stonith|fencing)-(enabled|watchdog-timeout)|startup-fencing|no-quorum-policy")
+_PLACEMENT_ATTRIBUTES = regex(
     rf"shutdown|standby|#health.*|{PROMOTION_SCORE}.*|.*-(data-)?status|hana_\w+_(state|roles|site|srmode)"
 )
 RENAMING_RELEASE = (3, 0, 2)

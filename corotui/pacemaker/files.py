@@ -22,13 +22,14 @@ from corotui.logs.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, Unread
 from corotui.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.pacemaker.query import OUTPUT_LIMIT
 from corotui.pacemaker.values import XmlError, read_xml
+from corotui.patterns import regex
 
-_CIB_FILE = re.compile(r"cib\.xml(\.live)?|cibadmin.*|pcs_cluster_cib.*|ha\.txt")
-_OTHER_FILE = re.compile(r"(?i).*\.xml|.*cib.*\.(txt|out)")
+_CIB_FILE = regex(r"cib\.xml(\.live)?|cibadmin.*|pcs_cluster_cib.*|ha\.txt")
+_OTHER_FILE = regex(r"(?i).*\.xml|.*cib.*\.(txt|out)")
 """The names under which people save a CIB. In a support archive, such a file may be an old copy."""
 _CONF_FILE = "corosync.conf"
-_CIB_TAG = re.compile(rb"<cib(?=\s|>\s*<)|</cib>")
-_CONFIGURATION_TAG = re.compile(rb"<configuration(?=[\s>])|</configuration>")
+_CIB_TAG = regex(rb"<cib(?=\s|>\s*<)|</cib>")
+_CONFIGURATION_TAG = regex(rb"<configuration(?=[\s>])|</configuration>")
 _MAX_DOCUMENTS = 100
 _DAMAGE = {
     re.compile(r"=3D|=\r?$"): "a mail program has encoded it as quoted-printable",

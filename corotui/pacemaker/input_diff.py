@@ -20,12 +20,13 @@ from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.input_changes import InputChange
 from corotui.pacemaker.input_changes import InputChangeKind as Kind
 from corotui.pacemaker.values import attribute_of, parse_seconds, resource_id
+from corotui.patterns import regex
 
 DATE = "execution-date"
 """The attribute with the time at which `crm_simulate` evaluates an input."""
 _RESOURCES = ("primitive", "group", "clone", "master", "bundle", "template")
-_SETS = re.compile(r"\w+_attributes|utilization|operations|cluster_property_set|\w+_defaults")
-_FAILURE_ATTRIBUTE = re.compile(r"(?:fail-count|last-failure)-([^#]+)")
+_SETS = regex(r"\w+_attributes|utilization|operations|cluster_property_set|\w+_defaults")
+_FAILURE_ATTRIBUTE = regex(r"(?:fail-count|last-failure)-([^#]+)")
 _OFFLINE = {"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "down"}
 _MAX_DEPTH = 12
 _NOT_CONFIGURED = "6"  # the OCF exit code

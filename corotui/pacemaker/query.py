@@ -16,6 +16,7 @@ from corotui.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus, QueryProblem
 from corotui.pacemaker.status_xml import parse_status
 from corotui.pacemaker.values import is_true
+from corotui.patterns import regex
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, RemoteScript, text_of
 from corotui.ssh.shell import Shell
 
@@ -57,13 +58,14 @@ if [ -n "$pacemaker_pids" ]; then
 fi
 """,
     name="pacemaker",
+    reuse_shell=True,
     seconds=45.0,
     limit=OUTPUT_LIMIT,
     section_limit=OUTPUT_LIMIT,
 )
 
-_EARLIER_LINE = re.compile(r"(cib\.xml|cib-\d+\.raw):(.*)")
-_ATTRIBUTE = re.compile(r'([\w-]+)="([^"]*)"')
+_EARLIER_LINE = regex(r"(cib\.xml|cib-\d+\.raw):(.*)")
+_ATTRIBUTE = regex(r'([\w-]+)="([^"]*)"')
 
 
 _FETCH_CIB = RemoteScript(
@@ -72,6 +74,7 @@ if [ -n "$(daemon_pids pacemakerd)" ]; then limit 15 cibadmin -Q; else [ "$2" !=
 """,
     limit=OUTPUT_LIMIT,
     name="fetch-cib",
+    reuse_shell=True,
 )
 _STORED_CIB = "/var/lib/pacemaker/cib/cib.xml"
 

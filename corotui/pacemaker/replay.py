@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import field
 from itertools import islice
@@ -19,6 +18,7 @@ from corotui.pacemaker.query import OUTPUT_LIMIT
 from corotui.pacemaker.scheduler import parse_scheduler
 from corotui.pacemaker.simulation import ON_COPY
 from corotui.pacemaker.values import resource_id
+from corotui.patterns import regex
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
@@ -28,7 +28,7 @@ _SIMULATE = RemoteScript(
     limit=OUTPUT_LIMIT,
     name="replay",
 )
-_ACTION = re.compile(r"(?m)^[ *]*(Start|Promote|Recover|Restart|Move|Stop|Demote) +(\S+) +\((.*?)\)")
+_ACTION = regex(r"(?m)^[ *]*(Start|Promote|Recover|Restart|Move|Stop|Demote) +(\S+) +\((.*?)\)")
 _MAX_TRIED = 30
 
 

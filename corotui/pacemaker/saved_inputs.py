@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from io import BytesIO
@@ -18,9 +17,10 @@ from corotui.pacemaker.cib_secrets import remember_secrets
 from corotui.pacemaker.input_diff import date_of
 from corotui.pacemaker.query import OUTPUT_LIMIT
 from corotui.pacemaker.values import parse_xml
+from corotui.patterns import regex
 from corotui.ssh.shell import Shell
 
-_NUMBERED = re.compile(r"(.*-)(\d{1,9})(\.bz2)")
+_NUMBERED = regex(r"(.*-)(\d{1,9})(\.bz2)")
 _MAX_PRECEDING = 10
 _MAX_UPDATES = 3  # changes of the configuration that follow each other too fast for a transition
 _ARCHIVE_SUFFIXES = frozenset({".tar", ".tgz", ".tbz", ".tbz2", ".txz", ".zip"})

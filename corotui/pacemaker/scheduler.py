@@ -6,7 +6,6 @@ The transition graph has neither the scores nor the actions that cannot run, so 
 from __future__ import annotations
 
 import asyncio
-import re
 
 from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import excerpt
@@ -16,6 +15,7 @@ from corotui.pacemaker.query import OUTPUT_LIMIT
 from corotui.pacemaker.scheduler_output import PlannedAction, SchedulerOutput
 from corotui.pacemaker.simulation import ON_COPY
 from corotui.pacemaker.values import parse_score, resource_id
+from corotui.patterns import regex
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
@@ -38,15 +38,15 @@ limit 30 crm_verify -x cib.xml -V 2>&1 | head -n 100
 )
 
 _MAX_LINE = 1000  # characters
-_ACTION = re.compile(
+_ACTION = regex(
     r"(Start|Promote|Recover|Restart|Move|Stop|Demote) +(\S+) +\(.*?\)(?: +due to (.*?))?( +\(?blocked\)?)?"
 )
-_FENCING = re.compile(r"Fence \((?!on\))\w+\) (\S+) (?:\(resource: \S+\) )?'(.*)'")
-_SCORE = re.compile(r"(?:pcmk__primitive_assign|pcmk__native_\w+|native_color): (\S+) \w+ score on (\S+): (\S+)")
-_PROMOTION_SCORE = re.compile(r"(\S+) promotion score(?: \(for \w+\))? on (\S+): (\S+)")
-_VERIFY_ERROR = re.compile(r"(?:\((\w+)[^)]*\)\s+)?\s*(?:error|crit): (?:(\w+): )?(.+)|(.*Relax-NG validity error.*)")
-_BLOCKED_SHUTDOWN = re.compile(r"Cannot shut down (?:node )?'?([^\s']+)'? because of (\S+): ")
-_REPORTED_ELSEWHERE = re.compile(r"STONITH|fencing resources|Preventing \S+ from|is active on|No further recovery")
+_FENCING = regex(r"Fence \((?!on\))\w+\) (\S+) (?:\(resource: \S+\) )?'(.*)'")
+_SCORE = regex(r"(?:pcmk__primitive_assign|pcmk__native_\w+|native_color): (\S+) \w+ score on (\S+): (\S+)")
+_PROMOTION_SCORE = regex(r"(\S+) promotion score(?: \(for \w+\))? on (\S+): (\S+)")
+_VERIFY_ERROR = regex(r"(?:\((\w+)[^)]*\)\s+)?\s*(?:error|crit): (?:(\w+): )?(.+)|(.*Relax-NG validity error.*)")
+_BLOCKED_SHUTDOWN = regex(r"Cannot shut down (?:node )?'?([^\s']+)'? because of (\S+): ")
+_REPORTED_ELSEWHERE = regex(r"STONITH|fencing resources|Preventing \S+ from|is active on|No further recovery")
 
 
 async def ask_scheduler(shell: Shell, cib: CibCopy) -> SchedulerOutput:

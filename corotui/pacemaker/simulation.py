@@ -60,6 +60,7 @@ printf '\0' && cat graph.xml && printf '\0' && pacemaker_status 2>/dev/null && p
 """,
     limit=2 * OUTPUT_LIMIT,
     name="simulate",
+    reuse_shell=True,
 )
 """Script that simulates one transition, within the seconds in its argument.
 

@@ -12,10 +12,11 @@ from xml.etree import ElementTree as ET
 from corotui.classes import dataclass
 from corotui.pacemaker.resource import PendingAction, Resource
 from corotui.pacemaker.values import PROMOTED_ROLES, UNPROMOTED_ROLES, attribute_of, flag_of, resource_id
+from corotui.patterns import regex
 
 _ACTIVE = ("started", *PROMOTED_ROLES, *UNPROMOTED_ROLES, *PendingAction)
 _COLLECTIONS = ("group", "clone", "bundle")
-_REPLICA_PART = re.compile(r"((docker|podman|rkt)-)?\d+|ip-[\da-fA-F.:_]+")
+_REPLICA_PART = regex(r"((docker|podman|rkt)-)?\d+|ip-[\da-fA-F.:_]+")
 _PENDING = "193"  # PCMK_OCF_UNKNOWN, the result of an operation that has not finished
 
 

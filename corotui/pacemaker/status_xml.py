@@ -6,7 +6,6 @@ are running. The node and resource states in such output are therefore ignored.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from xml.etree import ElementTree as ET
@@ -21,11 +20,12 @@ from corotui.pacemaker.status import Ban, Failure, Pacemaker, PacemakerNode, Pac
 from corotui.pacemaker.status_inference import with_dependencies, with_probe_states, without_stale_records
 from corotui.pacemaker.status_resources import History, read_history, read_resources
 from corotui.pacemaker.values import attribute_of, flag_of, parse_score, parse_xml, resource_id
+from corotui.patterns import regex
 
 # An operation key is RESOURCE_ACTION_INTERVAL. These are the actions that contain an underscore themselves.
-_ACTION_SUFFIX = re.compile(r"_(migrate_to|migrate_from|last_failure|(pre|post)_notify_[a-z]+|[a-z-]+)_\d+$")
+_ACTION_SUFFIX = regex(r"_(migrate_to|migrate_from|last_failure|(pre|post)_notify_[a-z]+|[a-z-]+)_\d+$")
 _ENTITIES = {"&quot;": '"', "&apos;": "'", "&lt;": "<", "&gt;": ">", "&amp;": "&"}
-_ENTITY = re.compile("|".join(_ENTITIES))
+_ENTITY = regex("|".join(_ENTITIES))
 
 
 def parse_status(text: bytes | str, now: float, copy: CibCopy | None = None) -> Pacemaker | None:

@@ -9,6 +9,7 @@ from xml.parsers.expat import ErrorString
 
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import one_line, parse_int
+from corotui.patterns import regex
 
 INFINITY = 1_000_000
 """The score that Pacemaker treats as infinite."""
@@ -23,8 +24,8 @@ UNPROMOTED_ROLES = ("unpromoted", "slave")
 _MAX_ELEMENTS = 1_000_000
 _MAX_ATTRIBUTES = 4_000_000
 _MAX_DEPTH = 100
-_PLAIN = re.compile(r"[!-~]*")
-_AMOUNT = re.compile(r"(-?\d{1,9}(?:\.\d{1,9})?)\s*([a-z]*)", re.ASCII)
+_PLAIN = regex(r"[!-~]*")
+_AMOUNT = regex(r"(-?\d{1,9}(?:\.\d{1,9})?)\s*([a-z]*)", re.ASCII)
 _UNITS = {"": 1.0, "s": 1.0, "sec": 1.0, "ms": 0.001, "msec": 0.001, "us": 1e-6, "usec": 1e-6}
 _UNITS |= {"m": 60.0, "min": 60.0, "h": 3600.0, "hr": 3600.0}
 _TRUE = frozenset({"true", "on", "yes", "y", "1"})

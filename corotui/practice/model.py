@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import asdict, replace
 from pathlib import Path
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_count
 from corotui.errors import UsageError
+from corotui.patterns import regex
 
 MAX_NODES = 48
 MAX_LINKS = 8  # the limit of knet
@@ -19,8 +19,8 @@ BMC_USER = "admin"
 BMC_PORT = 623
 BMC_OPTIONS = {"lanplus": "1"}  # the options that fence_ipmilan needs in addition to the address and the login
 
-_NAME = re.compile(r"[a-z][a-z0-9-]{0,19}")
-_USER = re.compile(r"[a-z_][a-z0-9_-]{0,30}")
+_NAME = regex(r"[a-z][a-z0-9-]{0,19}")
+_USER = regex(r"[a-z_][a-z0-9_-]{0,30}")
 
 
 def validate_name(name: str) -> str:

@@ -12,13 +12,14 @@ from itertools import pairwise
 from pathlib import Path
 
 from corotui.classes import dataclass
+from corotui.patterns import regex
 from corotui.practice import instances, write_client
 from corotui.practice.instances import InstanceRecord
 from corotui.practice.postgresql import virtual_address
 from corotui.practice.processes import GatedProcess, is_alive
 
 _CLIENT = "database client"  # used in place of a node name in the recorded processes
-_LINE = re.compile(r"^(\d+) ([\d.]+) ([\d.]+) (acknowledged|failed)$", re.MULTILINE)
+_LINE = regex(r"^(\d+) ([\d.]+) ([\d.]+) (acknowledged|failed)$", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)

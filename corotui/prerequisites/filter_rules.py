@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from corotui.classes import dataclass
 from corotui.facts.model import IpAddress, IpNetwork
+from corotui.patterns import regex
 
 
 @dataclass(frozen=True, slots=True)
@@ -250,8 +251,8 @@ def read_rules(tool: str, line: str) -> tuple[FilterRule, ...]:
     return tuple(_nft_rules(line) if tool == "nftables" else _iptables_rules(line))
 
 
-_WRAPPED = re.compile(r",\n\s*")
-_ELEMENT_METADATA = re.compile(r'^elements = | (?:timeout|expires|counter packets|bytes) \w+| comment "[^"]*"')
+_WRAPPED = regex(r",\n\s*")
+_ELEMENT_METADATA = regex(r'^elements = | (?:timeout|expires|counter packets|bytes) \w+| comment "[^"]*"')
 
 
 def _read_nftables(text: str) -> Iterator[tuple[str, Mapping[str, Chain]]]:
@@ -286,7 +287,7 @@ def _read_nftables(text: str) -> Iterator[tuple[str, Mapping[str, Chain]]]:
                 chain.rules += (replace(rule, text=line) for rule in read_rules("nftables", expanded))
 
 
-_TOKEN = re.compile(r'"[^"]*"|\{|\}|,|!=|<=|>=|==|<|>|[^\s{},"]+')
+_TOKEN = regex(r'"[^"]*"|\{|\}|,|!=|<=|>=|==|<|>|[^\s{},"]+')
 _VERDICTS = frozenset({"accept", "drop", "reject", "return", "jump", "goto", "queue"})
 _OTHER_PACKETS = frozenset(
     {"icmp", "icmpv6", "icmpx", "sctp", "igmp", "esp", "ah", "udplite", "dccp", "rt", "vlan", "arp"}
@@ -376,7 +377,7 @@ _OPTIONS = {
 }
 """The nft equivalent of each iptables option."""
 _TARGETS = {"ACCEPT": "accept", "DROP": "drop", "REJECT": "drop", "RETURN": "return", "LOG": "", "NFLOG": ""}
-_COMMENT = re.compile(r' --comment (?:"(?:\\.|[^"\\])*"|\S+)')
+_COMMENT = regex(r' --comment (?:"(?:\\.|[^"\\])*"|\S+)')
 
 
 def _read_iptables(tool: str, text: str) -> Mapping[str, Chain]:

@@ -6,9 +6,10 @@ import re
 from contextlib import suppress
 from ipaddress import ip_network
 
+from corotui.patterns import regex
 from corotui.prerequisites.filter_rules import Packet
 
-_ZONE = re.compile(r"^([\w/-]+)(?: \(([a-z, ]+)\))?\n((?:[ \t]+.*\n?)*)", re.MULTILINE)
+_ZONE = regex(r"^([\w/-]+)(?: \(([a-z, ]+)\))?\n((?:[ \t]+.*\n?)*)", re.MULTILINE)
 
 
 def zone_of(listing: str, packet: Packet) -> str:

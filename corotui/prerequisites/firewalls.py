@@ -16,6 +16,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import BASE_PORT
 from corotui.facts.interface_stack import is_host_internal
 from corotui.facts.model import Address, Firewall, Interface, IpAddress, IpNetwork, NodeFacts
+from corotui.patterns import regex
 from corotui.prerequisites.filter_rules import FilterOutcome, Packet, filter_packet
 from corotui.prerequisites.firewalld_zones import zone_of
 
@@ -31,7 +32,7 @@ FRONT_ENDS = {"firewalld": "firewalld", "ufw": "filter"}
 
 A rule added directly to one of these tables is lost when the front end is reloaded.
 """
-_ZONE = re.compile(r"(?:filter_)?IN_([\w-]+?)(?:_(?:pre|deny|allow|post))?")
+_ZONE = regex(r"(?:filter_)?IN_([\w-]+?)(?:_(?:pre|deny|allow|post))?")
 """Matches the name of a firewalld zone chain."""
 
 PortRange = tuple[int, int]

@@ -5,12 +5,12 @@ Unlike `ceph health`, `ok-to-stop` ignores flags such as noout, and knows the mi
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Mapping
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import excerpt
+from corotui.patterns import regex
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection
 from corotui.ssh.shell import Shell
 
@@ -34,7 +34,7 @@ done
     name="ceph",
     seconds=80.0,
 )
-_REFUSAL = re.compile(r"Error E(?:BUSY|AGAIN): (.+)")
+_REFUSAL = regex(r"Error E(?:BUSY|AGAIN): (.+)")
 _MAX_REASON = 200  # characters
 
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt
 from corotui.pacemaker.replica import Replica, ReplicaSource, ReplicaState
+from corotui.patterns import regex
 from corotui.replication.client import Client, Reply
 
 _DIVERGENCE = ("Split-Brain detected but unresolved", "Unrelated data")
@@ -22,7 +23,7 @@ _ERRORS = (
     "bind before",
     "Local IO failed",
 )
-_RECOVERY = re.compile(r"-> (Connected|Established|WFBitMap[ST]) ")
+_RECOVERY = regex(r"-> (Connected|Established|WFBitMap[ST]) ")
 # Without /proc/drbd, drbdsetup would load the module. The output of `show` has the shared secret.
 # Only the kernel's log tells a split brain from another disconnection.
 _SCRIPT = r"""
@@ -39,9 +40,9 @@ limit "$seconds" sh -c '
     dmesg -t | grep -E "^(block )?drbd.*($2)" | tail -n 100
 ' sh "$resource" "$messages"
 """
-_CONNECTION = re.compile(r"^  (?!volume:)(?=\S)", re.MULTILINE)
-_FIELD = re.compile(r"([\w-]+):(\S+)")
-_LOGGED = re.compile(r"(?:block|drbd (?P<resource>[^\s/]+)(?:/\d+)?)(?: drbd(?P<minor>\d+))?(?: (?P<peer>\S+))?")
+_CONNECTION = regex(r"^  (?!volume:)(?=\S)", re.MULTILINE)
+_FIELD = regex(r"([\w-]+):(\S+)")
+_LOGGED = regex(r"(?:block|drbd (?P<resource>[^\s/]+)(?:/\d+)?)(?: drbd(?P<minor>\d+))?(?: (?P<peer>\S+))?")
 _STEADY = ("Established", "VerifyS", "VerifyT", "SyncTarget", "PausedSyncT")
 """The replication states in which the peer needs no resync from this node."""
 _SENDING = ("Off", "StartingSyncS", "WFBitMapS", "SyncSource", "PausedSyncS")

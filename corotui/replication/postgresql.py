@@ -11,6 +11,7 @@ from posixpath import dirname
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode
 from corotui.pacemaker.replica import Replica, ReplicaSource, ReplicaState
+from corotui.patterns import regex
 from corotui.replication.client import MAX_DELAY, Client, Reply
 
 # Unlike su and runuser, chroot changes the user without logging a session for each query.
@@ -51,8 +52,8 @@ SELECT jsonb_build_object('is_standby', false, 'system', :'system', 'timeline', 
 \endif
 SQL
 """
-_FORK = re.compile(r"^(\d+)\t([0-9A-F]+)/([0-9A-F]+)\t", re.MULTILINE)
-_REQUIRED = re.compile(r"\s*(?:ANY|FIRST)?\s*(\d+)\s*\(", re.IGNORECASE)
+_FORK = regex(r"^(\d+)\t([0-9A-F]+)/([0-9A-F]+)\t", re.MULTILINE)
+_REQUIRED = regex(r"\s*(?:ANY|FIRST)?\s*(\d+)\s*\(", re.IGNORECASE)
 _NAME_LENGTH = 63  # PostgreSQL cuts application_name there
 
 

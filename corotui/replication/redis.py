@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping
 
 from corotui.pacemaker.replica import Replica, ReplicaSource, ReplicaState
+from corotui.patterns import regex
 from corotui.replication.client import MAX_DELAY, Client, Reply
 
 # The password is found as the agent finds it. The primary knows its replicas only by their addresses.
@@ -20,10 +21,10 @@ CLIENT LIST TYPE master
 COMMANDS
 ip -o address || true
 """
-_FIELD = re.compile(r"(\w+):(\S*)\s*")
-_LINK = re.compile(r"slave\d+:ip=(?P<ip>[^,]*),.*state=(?P<state>\w+),offset=(?P<offset>\d+),lag=(?P<silence>\d+)")
-_ADDRESS = re.compile(r" inet6? ([^/ ]+)")
-_BLOCKED = re.compile(r"id=.* flags=\w*b")
+_FIELD = regex(r"(\w+):(\S*)\s*")
+_LINK = regex(r"slave\d+:ip=(?P<ip>[^,]*),.*state=(?P<state>\w+),offset=(?P<offset>\d+),lag=(?P<silence>\d+)")
+_ADDRESS = regex(r" inet6? ([^/ ]+)")
+_BLOCKED = regex(r"id=.* flags=\w*b")
 _PING_INTERVAL = 10  # seconds; the default of repl-ping-replica-period
 _MIN_LAG = 256 << 10  # bytes; the nodes are not queried at the same instant, and the rates omit the last 100 ms
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import re
 from collections.abc import Iterator, Mapping
 from xml.etree import ElementTree as ET
 
@@ -16,12 +15,13 @@ from corotui.cluster.password_syntax import is_secret_name
 from corotui.cluster.redaction import redact, redact_option
 from corotui.pacemaker.agents import is_agent_state
 from corotui.pacemaker.cib_xml import CibCopy, attributes_in_rules
+from corotui.patterns import regex
 from corotui.stack.model import Stack, StackQuery
 
 _LENGTH = 16
 _MAX_DEPTH = 32
-_IRRELEVANT_SETTINGS = re.compile(r"totem\.(config_version|key)|logging\..*")
-_OPTIONS = re.compile(
+_IRRELEVANT_SETTINGS = regex(r"totem\.(config_version|key)|logging\..*")
+_OPTIONS = regex(
     r"(stonith|fencing|fence|node-health|default|stop|shutdown)-[a-z-]+|[a-z-]+-(fencing|delay|limit|timeout)"
     r"|no-quorum-policy|symmetric-cluster|placement-strategy|start-failure-is-fatal|enable-startup-probes"
     r"|dc-deadtime|have-watchdog|cluster-recheck-interval"

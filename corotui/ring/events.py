@@ -6,7 +6,6 @@ lost link, only the membership change is reported.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from math import inf
@@ -15,6 +14,7 @@ from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
 from corotui.conf.semantic_diff import diff_maps
 from corotui.pacemaker.status import Pacemaker
+from corotui.patterns import regex
 from corotui.ring.event_kinds import EventFields, EventKind
 from corotui.ring.links import LinkTracker, MetricTracker, RingTimers, ring_timers
 from corotui.ring.member_events import SETTLING, MemberTracker
@@ -162,7 +162,7 @@ class DeviceTracker:
         return [RingEvent(at, EventKind.QDEVICE_VOTE_LOST, Severity.WARNING, fields=fields)]
 
 
-_CONFIGURED = re.compile(r"(?:totem|nodelist\.node|quorum|logging|system)\.")
+_CONFIGURED = regex(r"(?:totem|nodelist\.node|quorum|logging|system)\.")
 Changes = tuple[str, ...]
 """A short description of each changed setting."""
 

@@ -12,6 +12,7 @@ from corotui.cluster.text import one_line, parse_int
 from corotui.conf.constants import MAX_LINKS, MAX_NODES
 from corotui.conf.document import running_nodes
 from corotui.facts.pmxcfs import parse_pmxcfs
+from corotui.patterns import regex
 from corotui.ring import tools
 from corotui.ring.change_record import SECTION, parse_node_changes
 from corotui.ring.model import DeviceView, ErrorReason, LinkView, NodeView
@@ -21,8 +22,8 @@ NO_PROVIDER = "NoProvider"
 """A flag added by corotui, not by corosync: no quorum provider is configured, so corosync does not compute quorum."""
 _MAX_ERROR_LENGTH = 400  # characters of unparsable output that are kept in an error
 
-_VERSION = re.compile(r"version '([^']{1,40})'")
-_STAT = re.compile(r"^stats\.knet\.node(\d{1,10})\.link(\d{1,2})\.(\w+)$")
+_VERSION = regex(r"version '([^']{1,40})'")
+_STAT = regex(r"^stats\.knet\.node(\d{1,10})\.link(\d{1,2})\.(\w+)$")
 _COUNTERS = ("stats.srp.", "runtime.totem.pg.mrp.srp.")
 KnetCounters = Mapping[tuple[int, int], Mapping[str, int]]
 """knet's counters by name (such as "rx_ping_packets"), for each pair of peer node ID and link number."""

@@ -15,6 +15,7 @@ from corotui.cluster.text import parse_int
 from corotui.conf.constants import QNETD_PORT
 from corotui.facts import daemons
 from corotui.messages import last_line
+from corotui.patterns import regex
 from corotui.ring import tools
 from corotui.ring.qnetd_handshake import HANDSHAKE_FUNCTIONS, uses_other_authority
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_of
@@ -242,8 +243,8 @@ SCRIPT = FramedScript(QDEVICE_SECTIONS, name="qdevice")
 """A read-only script that queries a node's quorum device. If none is configured, it checks only the package."""
 
 
-_FIELD = re.compile(r"^\s{0,12}([A-Z][A-Za-z -]{1,40}?)\s*:\s*(.*?)\s*$")
-_NAME = re.compile(r'CN=([^",]{1,255})')
+_FIELD = regex(r"^\s{0,12}([A-Z][A-Za-z -]{1,40}?)\s*:\s*(.*?)\s*$")
+_NAME = regex(r'CN=([^",]{1,255})')
 _TIME = "%a %b %d %H:%M:%S %Y"  # certutil prints GMT
 
 

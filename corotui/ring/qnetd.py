@@ -13,6 +13,7 @@ from corotui.cluster.text import one_line, parse_int
 from corotui.facts import daemons
 from corotui.facts.gather import gather_facts
 from corotui.facts.model import Firewall, Interface
+from corotui.patterns import regex
 from corotui.ring.qdevice import Certificate, parse_certificate
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_of
 from corotui.ssh.shell import Shell
@@ -20,11 +21,11 @@ from corotui.ssh.shell import Shell
 DATABASE = "/etc/corosync/qnetd/nssdb"
 _MAX_LINES = 5_000
 _MAX_JOURNAL_LINES = 40
-_CLIENT = re.compile(r"\s+Node ID (\d{1,10}):")
-_ADDRESS = re.compile(r"\s+Client address:\s*(?:::ffff:)?(\S{1,64}):\d{1,5}\s*")
-_NODELIST = re.compile(r"\s+Configured node list:\s*([\d, ]*)")
-_VOTE = re.compile(r"\s+Vote:\s*([ -~]{1,60})")
-_LISTENER = re.compile(r'LISTEN\s+\d+\s+\d+\s+(\S{1,64}):(\d{1,5})\s+\S+\s*(?:users:\(\("([^"]{1,15})")?')
+_CLIENT = regex(r"\s+Node ID (\d{1,10}):")
+_ADDRESS = regex(r"\s+Client address:\s*(?:::ffff:)?(\S{1,64}):\d{1,5}\s*")
+_NODELIST = regex(r"\s+Configured node list:\s*([\d, ]*)")
+_VOTE = regex(r"\s+Vote:\s*([ -~]{1,60})")
+_LISTENER = regex(r'LISTEN\s+\d+\s+\d+\s+(\S{1,64}):(\d{1,5})\s+\S+\s*(?:users:\(\("([^"]{1,15})")?')
 
 SCRIPT = FramedScript(
     rf"""

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import replace
 
 from corotui.cluster.events import Purpose
@@ -125,8 +127,28 @@ def as_unreachable(view: NodeView, error: CorotuiError) -> NodeView:
     )
 
 
+PacemakerQueries = Mapping[str, asyncio.Task[tuple[Pacemaker | None, CibCopy | None]]]
+"""Running queries by node."""
+
+
+@asynccontextmanager
+async def early_pacemaker_query(shells: Shells) -> AsyncIterator[PacemakerQueries]:
+    """Query Pacemaker on the first reachable node while the membership is read. Usually, that node is a member."""
+    started = {name: asyncio.create_task(fetch_state_and_cib(shells.shell(name))) for name in list(shells.ok)[:1]}
+    try:
+        yield started
+    finally:
+        for task in started.values():
+            task.cancel()
+        await asyncio.gather(*started.values(), return_exceptions=True)
+
+
 async def query_pacemaker_and_cib(
-    ring: Ring, shell: Callable[[str], Awaitable[Shell]], purpose: Purpose = Purpose.WORK
+    ring: Ring,
+    shell: Callable[[str], Awaitable[Shell]],
+    purpose: Purpose = Purpose.WORK,
+    *,
+    started: PacemakerQueries | None = None,
 ) -> tuple[Pacemaker | None, CibCopy | None]:
     """Return the Pacemaker state and the CIB from one node, preferably a member; None if no node has Pacemaker.
 
@@ -136,7 +158,10 @@ async def query_pacemaker_and_cib(
     found: Pacemaker | None = None
     for view in sorted(views, key=lambda view: view.name not in ring.members):
         try:
-            state, cib = await fetch_state_and_cib(await shell(view.name), purpose)
+            if started and view.name in started:
+                state, cib = await started[view.name]
+            else:
+                state, cib = await fetch_state_and_cib(await shell(view.name), purpose)
         except CorotuiError:
             state = Pacemaker(PacemakerStatus.UNKNOWN, view.name, time.time(), query_problem=QueryProblem.NO_RESPONSE)
             cib = None

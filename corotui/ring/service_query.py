@@ -10,9 +10,7 @@ from corotui.cluster.events import Purpose
 from corotui.errors import CorotuiError
 from corotui.facts.pmxcfs import PmxcfsState
 from corotui.pacemaker.cib_xml import CibCopy
-from corotui.pacemaker.inspection import fetch_errors
 from corotui.pacemaker.redundancy import Answers
-from corotui.pacemaker.resource_config import AgentAction
 from corotui.pacemaker.scheduler import ask_scheduler
 from corotui.pacemaker.scheduler_output import SchedulerOutput
 from corotui.pacemaker.services import ServiceState
@@ -52,15 +50,6 @@ async def query_replicas(ring: Ring, cib: CibCopy | None, shell: OpenShell) -> A
     reachable = {view.name for view in ring.nodes if view.reachable}
     names = {node.name: node.pacemaker_name for node in overview_nodes(ring) if node.name in reachable}
     return await query_replication(ring.pacemaker, cib, shell, names, QUICK_LIMIT)
-
-
-async def query_errors(ring: Ring, failure: AgentAction, shell: OpenShell) -> tuple[str, ...] | None:
-    """Return what was logged during a failed action, or None if its node is lost, remote or does not answer."""
-    for node in overview_nodes(ring):
-        if node.pacemaker_name == failure.node and node.name in ring.members and not node.is_unreachable and ring.cib:
-            with suppress(CorotuiError):
-                return await fetch_errors(await shell(node.name), failure, ring.cib.config(failure.resource))
-    return None
 
 
 async def query_ha(ring: Ring, shell: OpenShell, purpose: Purpose = Purpose.WORK) -> HaStatus | None:

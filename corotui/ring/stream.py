@@ -29,6 +29,7 @@ from corotui.cluster.text import parse_int
 from corotui.errors import UNRESPONSIVE_ADVICE, CommandError, NodeUnreachableError
 from corotui.logs.kinds import LogKind
 from corotui.logs.recognize import grep_command, message_event
+from corotui.patterns import regex
 from corotui.ring.node_report import KnetCounters, NodeReport, knet_counters
 from corotui.ring.query import fetch_report
 from corotui.ssh.remote_script import read_script, reading_command, with_functions
@@ -61,7 +62,7 @@ _HEARTBEAT_TIMEOUT = 2.5 * HEARTBEAT_SECONDS  # seconds without a line after whi
 _DEBOUNCE = 0.3  # seconds to wait for related changes, such as those of one reload
 _START_TIMEOUT = 10.0  # seconds to wait for the script to print "ready"
 _LINES_PER_KEEPALIVE = LEASE // HEARTBEAT_SECONDS // 3  # sends three keepalives per lease
-_STATISTIC = re.compile(r"(stats\.[a-z0-9._]{1,80}) (\d{1,20})", re.ASCII)
+_STATISTIC = regex(r"(stats\.[a-z0-9._]{1,80}) (\d{1,20})", re.ASCII)
 
 
 async def pushed_reports(

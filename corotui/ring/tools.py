@@ -10,9 +10,10 @@ from corotui.classes import dataclass
 from corotui.cluster.limits import bounded_lines
 from corotui.cluster.text import parse_int
 from corotui.conf.constants import MAX_CMAP_KEY
+from corotui.patterns import regex
 
-_CMAP = re.compile(rf"^(\S{{1,{MAX_CMAP_KEY}}}) \((?:[iu](?:8|16|32|64)|flt|dbl|str)\) = (.*)$")
-_OBJECT = re.compile(rf"^([A-Za-z0-9_.\-]{{1,{MAX_CMAP_KEY}}})=(.*)$")
+_CMAP = regex(rf"^(\S{{1,{MAX_CMAP_KEY}}}) \((?:[iu](?:8|16|32|64)|flt|dbl|str)\) = (.*)$")
+_OBJECT = regex(rf"^([A-Za-z0-9_.\-]{{1,{MAX_CMAP_KEY}}})=(.*)$")
 
 
 def parse_map(text: str) -> dict[str, str]:
@@ -34,9 +35,9 @@ def local_node_id(values: Mapping[str, str]) -> int | None:
     return None if position is None else parse_int(values.get(f"nodelist.node.{position}.nodeid"))
 
 
-_MEMBER_STATUS = re.compile(r"^runtime\.(?:totem\.pg\.mrp\.srp\.)?members\.(\d{1,10})\.status$")
-_MEMBER_IP = re.compile(r"^runtime\.(?:totem\.pg\.mrp\.srp\.)?members\.(\d{1,10})\.ip$")
-_RING_0 = re.compile(r"\br\(0\) ip\(([0-9A-Fa-f.:]{2,45})\)")
+_MEMBER_STATUS = regex(r"^runtime\.(?:totem\.pg\.mrp\.srp\.)?members\.(\d{1,10})\.status$")
+_MEMBER_IP = regex(r"^runtime\.(?:totem\.pg\.mrp\.srp\.)?members\.(\d{1,10})\.ip$")
+_RING_0 = regex(r"\br\(0\) ip\(([0-9A-Fa-f.:]{2,45})\)")
 
 
 def member_addresses(values: Mapping[str, str]) -> dict[int, str]:
@@ -77,8 +78,8 @@ def ring_sequence(ring_id: str) -> int | None:
     return int(match[1]) if match else None
 
 
-_PAUSE = re.compile(r"^(stats\.schedmiss\.\d{1,3})\.timestamp$")
-_MILLISECONDS = re.compile(r"\d{1,9}(?:\.\d{1,9})?$")
+_PAUSE = regex(r"^(stats\.schedmiss\.\d{1,3})\.timestamp$")
+_MILLISECONDS = regex(r"\d{1,9}(?:\.\d{1,9})?$")
 
 
 def last_pause(stats: Mapping[str, str]) -> tuple[int, float] | None:
@@ -138,11 +139,11 @@ class QuorumStatus:
     """The votes that the quorum device casts on this node; None if no device is registered on any member."""
 
 
-RING_ID = re.compile(r"[0-9a-f]{1,8}\.([0-9a-f]{1,16})")
+RING_ID = regex(r"[0-9a-f]{1,8}\.([0-9a-f]{1,16})")
 """The ring ID format of 3.x: a node ID and a sequence number, both hexadecimal."""
-_FIELD = re.compile(r"^([A-Z][A-Za-z ]*):[ \t]*(.*)$")
-_MEMBER = re.compile(r"\s*(\d{1,10})\s+(\d{1,10})(?:\s+([A-Z]+,[A-Z]+,[A-Z]+|NR))?(?!\S)")
-_MEMBER_WITHOUT_VOTES = re.compile(r"\s*(\d{1,10})(?!\S)")
+_FIELD = regex(r"^([A-Z][A-Za-z ]*):[ \t]*(.*)$")
+_MEMBER = regex(r"\s*(\d{1,10})\s+(\d{1,10})(?:\s+([A-Z]+,[A-Z]+,[A-Z]+|NR))?(?!\S)")
+_MEMBER_WITHOUT_VOTES = regex(r"\s*(\d{1,10})(?!\S)")
 
 
 def parse_quorum(text: str) -> QuorumStatus | None:
@@ -213,12 +214,12 @@ class CfgtoolStatus:
     """Whether corosync has marked each ring as faulty, by ring number (corosync 1.x and 2.x)."""
 
 
-_HEAD = re.compile(r"^Local node ID (-?\d{1,10})(?:, transport (\S*))?\s*$")
-_PART = re.compile(r"^(LINK|RING) ID (\d{1,2})\b")
-_STATE = re.compile(r"^\s+nodeid:?\s+(\d{1,10}):\s+(\S.*?)\s*$")
-_FLAGS = re.compile(r"^link enabled:([01])\s+link connected:([01])$")
+_HEAD = regex(r"^Local node ID (-?\d{1,10})(?:, transport (\S*))?\s*$")
+_PART = regex(r"^(LINK|RING) ID (\d{1,2})\b")
+_STATE = regex(r"^\s+nodeid:?\s+(\d{1,10}):\s+(\S.*?)\s*$")
+_FLAGS = regex(r"^link enabled:([01])\s+link connected:([01])$")
 """The state of a link as releases before 3.0.4 print it."""
-_NOT_RELOADED = re.compile(
+_NOT_RELOADED = regex(
     r"^(?:Could not reload configuration\. Error|ERROR from reload:) (.{1,300}?)(?: - see syslog.*)?$", re.MULTILINE
 )
 

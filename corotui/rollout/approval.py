@@ -18,7 +18,8 @@ from corotui.cluster.dataclass_json import encode
 from corotui.cluster.phrasing import format_list
 from corotui.errors import NOTHING_CHANGED, PlanChangedError, RefusedError
 from corotui.rollout.impact import Impact
-from corotui.rollout.overrides import NO_OVERRIDES, Overrides, Refusal, impact_refusals
+from corotui.rollout.overrides import NO_OVERRIDES, Overrides, impact_refusals
+from corotui.rollout.refusal import Refusal
 
 Fingerprint = Mapping[str, object]
 """A summary of a plan's inputs and actions. Comparing two summaries shows whether the plan is out of date.

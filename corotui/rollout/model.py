@@ -26,8 +26,8 @@ from corotui.rollout.link_detour import LinkDetour, format_links
 from corotui.rollout.members import NO_MEMBER_CHANGES, MemberChanges
 from corotui.rollout.new_nodes import NO_ADDITIONS, Additions, ManualStep
 from corotui.rollout.outages import MeasuredOutage
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.proxmox.steps import ProxmoxSteps
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import (
     DEFAULT_OPTIONS,
     ConfRequest,

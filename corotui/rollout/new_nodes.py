@@ -8,7 +8,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from corotui.classes import dataclass
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,7 +22,7 @@ from corotui.ring.membership import SURPLUS_MEMBER, VOTES_DIFFER
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.members import MemberRegistry, MemberState
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 
 CHANGED_ON_NODES = "changed-on-nodes"
 """The code of the finding, and of the refusal of a plan that would revert the change."""

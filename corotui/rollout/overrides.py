@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
@@ -11,6 +10,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.data_loss import describe_data
 from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect
 from corotui.rollout.impact_text import describe_actions, describe_blocked, describe_loss, describe_resources
+from corotui.rollout.refusal import Override, Refusal
 from corotui.stack.consequences import ResetReason
 from corotui.stack.reset_text import describe_resets, group_resets, safe_procedure
 
@@ -19,80 +19,6 @@ QUORUM_LOSS = "quorum"
 DATA_LOSS = "data-loss"
 SHUTDOWN_BLOCKED = "shutdown-blocked"
 """The code of the refusal, and of the risk, that Pacemaker cannot stop a resource on a node that shuts down."""
-
-
-class Override(StrEnum):
-    """A safety check that the operator can override. The values appear in JSON and in the journal."""
-
-    RUNNING = "running"
-    """Allow replacing the configuration of a running corosync that was not set up from this cluster directory."""
-    PACEMAKER = "pacemaker"
-    """Let Pacemaker move or stop resources."""
-    ABSENT_ADDRESS = "absent-address"
-    """Allow starting corosync with an address that is not assigned to the node yet."""
-    FINDING = "finding"
-    """Proceed although `corotui check` reports an error."""
-    SLOW = "slow"
-    """Allow changing a node that responds very slowly."""
-    KEY_SOURCE = "key-source"
-    """Replace the authkey of a node with the authkey of the plan's `key_source`."""
-    KEY_FILE = "key-file"
-    """Read or replace a file that is not known to be an authkey."""
-    QUORUM = "quorum"
-    """Let the cluster lose quorum, or gain quorum by removing nodes."""
-    RESET = "reset"
-    """Let SBD, Pacemaker or a watchdog reset the nodes that the plan names."""
-
-
-_FLAGS = {
-    Override.RUNNING: "--take-over",
-    Override.PACEMAKER: "--allow-pacemaker",
-    Override.ABSENT_ADDRESS: "--allow-absent-address",
-    Override.FINDING: "--allow-finding",
-    Override.SLOW: "--allow-slow",
-    Override.KEY_SOURCE: "--key-from",
-    Override.KEY_FILE: "--accept-key-file",
-    Override.QUORUM: "--allow-quorum-loss",
-    Override.RESET: "--allow-reset",
-}
-
-
-@dataclass(frozen=True, slots=True)
-class Refusal:
-    """A reason not to run a plan."""
-
-    code: str
-    """The stable identifier of the reason for the refusal."""
-    what: str
-    """A sentence that explains why the plan is refused."""
-    node: str | None = None
-    """The affected node, or None for the whole cluster."""
-    next_step: str = ""
-    override: Override | None = None
-    """The override that lets the plan run anyway, or None if the refusal cannot be overridden."""
-
-    @property
-    def sentence(self) -> str:
-        """The reason for the refusal, prefixed with the node name if the refusal concerns one node."""
-        return f"{self.node}: {self.what}" if self.node else self.what
-
-    @property
-    def flag(self) -> str:
-        """The command-line flag that overrides this refusal, or "" if it cannot be overridden."""
-        if self.override is None:
-            return ""
-        if self.override is Override.FINDING:
-            return f"{_FLAGS[self.override]} {self.code}"
-        return _FLAGS[self.override]
-
-    def to_json(self) -> dict[str, object]:
-        return {
-            "code": self.code,
-            "node": self.node,
-            "what": self.what,
-            "next": self.next_step,
-            "consent": self.override.value if self.override else None,
-        }
 
 
 @dataclass(frozen=True, slots=True)

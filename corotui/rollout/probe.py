@@ -20,6 +20,7 @@ from corotui.cluster.model import HOST_AND_PORT_FORM, ServiceChecks, split_host_
 from corotui.cluster.phrasing import excerpt, format_clock, format_list
 from corotui.cluster.text import bounded_text, one_line
 from corotui.errors import RefusedError, UsageError
+from corotui.patterns import regex
 from corotui.rollout.execute.waits import cancel
 from corotui.rollout.model import Outcome
 from corotui.rollout.requests import ClientProbe
@@ -39,9 +40,9 @@ _STALL = 2.0
 _MAX_TEXT = 200  # characters
 _MAX_COMMAND = 500  # characters
 _MAX_OUTAGES = 1_000
-_SHELL_TOKEN = re.compile(r"""(?P<word>(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\s'"\\;&|()<>`#])+)|[^ \t]""", re.DOTALL)
-_PROGRAM = re.compile(r"[\w./~+-]+")
-_KNOWN_CLIENT = re.compile(r"(?:[\w./-]*/)?(?:psql|pg_isready|mysql|mysqladmin|mariadb|(?:redis|valkey)-cli|nc|ping)")
+_SHELL_TOKEN = regex(r"""(?P<word>(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\s'"\\;&|()<>`#])+)|[^ \t]""", re.DOTALL)
+_PROGRAM = regex(r"[\w./~+-]+")
+_KNOWN_CLIENT = regex(r"(?:[\w./-]*/)?(?:psql|pg_isready|mysql|mysqladmin|mariadb|(?:redis|valkey)-cli|nc|ping)")
 """The programs whose ways to take a password `redact` knows."""
 
 

@@ -41,6 +41,7 @@ from corotui.errors import (
     OutputLimitError,
     WorkError,
 )
+from corotui.patterns import regex
 from corotui.ssh.fanout import all_or_first_error
 from corotui.ssh.prompts import CachedPrompts, Secret
 from corotui.ssh.remote_script import new_sentinel, without_sentinels
@@ -683,8 +684,8 @@ def connection_lost(node: str, error: ConnectionError) -> NodeUnreachableError:
 
 # Appended to PATH, because on Debian the PATH of a non-root user has no sbin directories.
 _PATHS = "/usr/local/sbin:/usr/sbin:/sbin"
-_QUOTED = re.compile(r"""'[^']*'|"[^"$`\\]*"|\\.""").sub
-_SHELL_SYNTAX = re.compile(r"[;&|<>()$`\n]|^\s*(?:!|\w+=)").search
+_QUOTED = regex(r"""'[^']*'|"[^"$`\\]*"|\\.""").sub
+_SHELL_SYNTAX = regex(r"[;&|<>()$`\n]|^\s*(?:!|\w+=)").search
 """Matches shell syntax that makes a line more than one simple command.
 
 Remove quoted text from the line before matching.

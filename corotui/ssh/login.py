@@ -13,6 +13,7 @@ from typing import cast
 import asyncssh
 
 from corotui.cluster.text import one_line
+from corotui.patterns import regex
 from corotui.ssh.openssh import HostKeys, SshTarget, public_key_text, revocation
 from corotui.ssh.prompts import CachedPrompts, Secret
 
@@ -22,8 +23,8 @@ PASSWORD_TRIES = 3
 """Maximum passwords sent to a node, for password and keyboard-interactive authentication together."""
 PASSPHRASE_TRIES = 3
 """Maximum passphrase attempts for one key file."""
-_OTHER_PASSWORD = re.compile(r"one.time|\b(otp|new|current)\b", re.IGNORECASE)  # not the login password
-_DEFAULT_KEY = re.compile(r"id_(rsa|dsa|ecdsa|ed25519|xmss)(_sk)?")  # `ssh -G` lists these even if they do not exist
+_OTHER_PASSWORD = regex(r"one.time|\b(otp|new|current)\b", re.IGNORECASE)  # not the login password
+_DEFAULT_KEY = regex(r"id_(rsa|dsa|ecdsa|ed25519|xmss)(_sk)?")  # `ssh -G` lists these even if they do not exist
 
 
 class LoginClient(asyncssh.SSHClient):

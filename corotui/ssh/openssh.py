@@ -28,6 +28,7 @@ from corotui.cluster.text import lines_of, one_line
 from corotui.directory.files import make_folder, read_optional, write_atomic
 from corotui.directory.known_clusters import user_known_hosts
 from corotui.errors import FileError, NodeUnreachableError
+from corotui.patterns import regex
 
 SSH_PORT = 22
 ANSWER_TIMEOUT = 10.0
@@ -35,7 +36,7 @@ ANSWER_TIMEOUT = 10.0
 MAX_HOPS = 8
 """Maximum depth of nested ProxyJump settings. A deeper chain is treated as a loop."""
 _USER_CONFIG = "~/.ssh/config"
-_CONFIG_ERROR = re.compile(r"^(.+?):? line (\d+): (.+)$", re.MULTILINE)
+_CONFIG_ERROR = regex(r"^(.+?):? line (\d+): (.+)$", re.MULTILINE)
 _KRL_MAGIC = b"SSHKRL\n\0"
 _IGNORED_KEYWORDS = {
     "bindinterface": "BindInterface",

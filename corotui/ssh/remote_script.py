@@ -21,6 +21,7 @@ from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import bounded_text, one_line
 from corotui.errors import CommandStoppedError, CommandTimeoutError, WorkError
+from corotui.patterns import regex
 from corotui.ssh.shell import TIMEOUT_EXIT_CODE, CommandResult, Shell
 
 CHECK_SH = "Test `sh -s` on the node. The usual cause is a login shell that prints output or replaces sh."
@@ -33,11 +34,11 @@ Other sections are decoded as UTF-8.
 
 _SECTION_LIMIT = 1 << 20
 _KILLED = range(129, 160)  # the exit codes with which sh and sudo report a signal
-_COMMENT = re.compile(r"^ *#.*\n", re.MULTILINE)
-_FUNCTION = re.compile(r"^(\w+)\(\) \{(?: [^\n]*\}|\n.*?^\})\n", re.MULTILINE | re.DOTALL)
-_WORD = re.compile(r"\w+")
-_HUNG_TOOL = re.compile(r"^ hung (\S{1,200}) (\d{1,4})$", re.MULTILINE)
-_SENTINEL = re.compile(r"\bcorotui-[0-9a-f]{16}\b")
+_COMMENT = regex(r"^ *#.*\n", re.MULTILINE)
+_FUNCTION = regex(r"^(\w+)\(\) \{(?: [^\n]*\}|\n.*?^\})\n", re.MULTILINE | re.DOTALL)
+_WORD = regex(r"\w+")
+_HUNG_TOOL = regex(r"^ hung (\S{1,200}) (\d{1,4})$", re.MULTILINE)
+_SENTINEL = regex(r"\bcorotui-[0-9a-f]{16}\b")
 _MARKER = rb"^%b (begin|hung|end) (\S{1,200})(?: (\d{1,4}))?\n"
 
 

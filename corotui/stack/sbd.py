@@ -9,13 +9,14 @@ from math import ceil
 
 from corotui.classes import dataclass
 from corotui.pacemaker.values import parse_boolean, parse_seconds
+from corotui.patterns import regex
 from corotui.stack.values import is_unit_active, is_unit_enabled, parse_assignments
 
 DEFAULT_WATCHDOG_TIMEOUT = 5
 """sbd's default watchdog timeout in seconds. It is 15 s on s390, where assuming 5 s errs on the safe side."""
 
-_HEADER_TIMEOUT = re.compile(r"^Timeout \((watchdog|msgwait)\)\s*:\s*(\d{1,6})\s*$", re.MULTILINE | re.ASCII)
-_DISK_OPTION = re.compile(r"(?:^|\s)-d\s*(\S+)")
+_HEADER_TIMEOUT = regex(r"^Timeout \((watchdog|msgwait)\)\s*:\s*(\d{1,6})\s*$", re.MULTILINE | re.ASCII)
+_DISK_OPTION = regex(r"(?:^|\s)-d\s*(\S+)")
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import re
-
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line
+from corotui.patterns import regex
 
-_ASSIGNMENT = re.compile(r"\s*(?:export\s+)?(\w+)\s*=\s*(.*)")
-_QUOTED = re.compile(r"""(["'])(.*?)\1""")
+_ASSIGNMENT = regex(r"\s*(?:export\s+)?(\w+)\s*=\s*(.*)")
+_QUOTED = regex(r"""(["'])(.*?)\1""")
 
 
 def parse_assignments(text: str) -> dict[str, str]:

@@ -9,13 +9,13 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from corotui.classes import dataclass
+from corotui.cluster.cluster_toml import with_absolute_key
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster, Node
 from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, write_atomic
 from corotui.directory.hosts import LOCALHOST
-from corotui.directory.known_clusters import remember_cluster
 from corotui.errors import CorotuiError, RefusedError, known_errors
 from corotui.ring.health import HealthState, cluster_health, ring_document
 from corotui.ring.model import Ring
@@ -26,9 +26,8 @@ from corotui.source.versions import UpgradeOffer, query_upgrade_offer
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.prompts import Prompter
-from corotui.workflow.discovery import DiscoveredCluster, discover, with_local
-from corotui.workflow.members import with_absolute_key
-from corotui.workflow.pull import record_found_conf
+from corotui.workflow.discovery import discover, with_local
+from corotui.workflow.new_directory import new_directory_path, write_directory
 from corotui.workflow.workflow import Workflow
 
 
@@ -137,7 +136,7 @@ async def _query_overview(path: Path, prompter: Prompter, *, on_disk: bool) -> C
         try:
             workflow.load(evaluate=False)
             name = workflow.state.cluster.name
-            ring = await workflow.ring.query() if workflow.state.nodes else None
+            ring = await workflow.status.query() if workflow.state.nodes else None
             notes = await _upgrade_notes(workflow) if on_disk and ring is not None else ()
         finally:
             await workflow.close()
@@ -186,16 +185,6 @@ def _describe_offer(offer: UpgradeOffer | CorotuiError) -> str:
     return f"corosync {offer.version} is available and accepts this configuration."
 
 
-def new_directory_path(target: Path) -> Path:
-    """Return the absolute path for a new cluster directory. Raises RefusedError if `target` is unsuitable."""
-    if target.exists() and (not target.is_dir() or any(target.iterdir())):
-        raise RefusedError(f"{target} already exists and is not empty.", next_step="Choose another directory.")
-    path = target.absolute()
-    if not path.parent.is_dir():
-        raise RefusedError(f"{path.parent} is not a directory.")
-    return path
-
-
 async def adopt(
     target: Path, seed: Node, prompter: Prompter, *, report: EventSink = ignore_event, warn: EventSink = ignore_event
 ) -> Cluster:
@@ -220,13 +209,3 @@ async def adopt(
     for warning in found.warnings:
         warn(Note(text=warning, is_warning=True))
     return found.cluster
-
-
-def write_directory(target: Path, found: DiscoveredCluster) -> Directory:
-    """Create the directory of a discovered cluster, and add it to the known clusters."""
-    cluster = found.cluster
-    directory = Directory.create(target, cluster.name, cluster.nodes, cluster.ssh)
-    directory.write_conf(found.conf)
-    record_found_conf(directory, found.conf)
-    remember_cluster(target)
-    return directory

@@ -15,7 +15,7 @@ from corotui.conf.host import parse_address
 from corotui.conf.size import MAX_CONF_SIZE
 from corotui.directory.hosts import is_cluster_node
 from corotui.errors import CorotuiError, WorkError
-from corotui.facts.gather import gather_identity
+from corotui.facts.gather import complete_conf, gather_identity
 from corotui.facts.model import NodeFacts
 from corotui.ssh.connections import Connections
 from corotui.ssh.openssh import SshTarget
@@ -30,7 +30,6 @@ from corotui.ssh.reachability import (
 )
 from corotui.workflow.imported_nodes import shared_address_warnings
 from corotui.workflow.peer_hosts import ListedNode, listed_nodes, node_names, shared_settings
-from corotui.workflow.pull import complete_conf
 
 # -k ignores a cached sudo password, as it does for all privileged commands. If sudo refuses without wanting a
 # password, it is still used unless the user can query corosync. Each node then reports its own refusal.

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import field
 from functools import partial
 
-from corotui import __version__
 from corotui.classes import dataclass
-from corotui.cluster.events import Note, ProgressState
+from corotui.cluster.events import Note
 from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.directory.directory import Directory
@@ -22,7 +21,6 @@ from corotui.doctor.explanations import with_changes
 from corotui.doctor.gather import past_logs
 from corotui.doctor.incident_findings import RECENT, missing_logs, unread_logs, with_incidents
 from corotui.doctor.past_events import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
-from corotui.doctor.report import Bundle, PastChange
 from corotui.errors import CorotuiError, WorkError, is_known_error, known_errors
 from corotui.incidents.coverage_text import unread_text, unreadable_nodes
 from corotui.incidents.live import SlowNodePolicy, find_incidents
@@ -36,8 +34,6 @@ from corotui.ring.history.store import latest_events
 from corotui.ring.resources import with_pacemaker
 from corotui.ring.unfinished import with_unfinished_findings
 from corotui.rollout.change.unfinished import find_unfinished, with_unfinished
-from corotui.rollout.history.generations import GenerationStore, describe_changes
-from corotui.rollout.history.journal import Journal
 from corotui.rollout.outside_changes import read_baseline
 from corotui.ssh.fanout import Shells
 from corotui.workflow.access import with_access_last
@@ -48,27 +44,18 @@ from corotui.workflow.missed_changes import missed_change_findings
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.qnetd_host import examine_qnetd
-from corotui.workflow.state import WorkflowState
 
 _VERIFY_LIMIT = 30.0  # seconds
 _NEW_SYMPTOM_LIMIT = 10.0  # seconds for which a problem that appears after a fix may be transient
 _VERIFY_INTERVAL = 2.0  # seconds between two diagnoses after a fix
 _BRIEF_TIMEOUT = 15.0
 """The timeout for diagnosing a failed change before it is rolled back, in seconds."""
-_MAX_CHANGES = 50
-"""The maximum number of rollouts in a diagnostic report. The same limit applies to configurations."""
 _LOG_TIMEOUT = 20.0
 """Seconds for which the search for incidents may run on a node, and may outlast the diagnosis."""
 _LOG_GRACE = 8.0
 """Seconds for which the search may delay a diagnosis that has found an error."""
 _ANALYSIS_GRACE = 3.0
 """Further seconds for analyzing the logs of the nodes that have responded."""
-_MAX_INCIDENTS = 30
-"""The maximum number of incidents in a report."""
-_MAX_EVENTS = 500
-"""The maximum number of cluster events in a report."""
-_EVENT_PERIOD = 7 * 86400
-"""The maximum age of the cluster events in a report, in seconds."""
 
 
 @dataclass
@@ -300,40 +287,3 @@ def _is_pacemaker_busy(node: NodeEvidence) -> bool:
         return False
     planned = node.scheduler_output.actions if node.scheduler_output else ()
     return node.pacemaker.in_transition or any(not action.is_blocked for action in planned)
-
-
-def make_bundle(
-    state: WorkflowState,
-    directory: Directory,
-    now: float,
-    incidents: Sequence[Incident] = (),
-    changes: Sequence[LoggedChange] = (),
-) -> Bundle:
-    """Return the diagnostic report built from the findings and evidence in `state`. `now` is in Unix seconds."""
-    return Bundle(
-        cluster=state.cluster,
-        nodes=state.evidence,
-        conf=state.conf,
-        made_at=now,
-        made_by=__version__,
-        history=tuple(sorted(_past_changes(directory, now), key=lambda change: -change.at)),
-        incidents=tuple(incidents[-_MAX_INCIDENTS:]),
-        changes=tuple(changes[-_MAX_EVENTS:]),
-        review=state.review,
-    )
-
-
-def _past_changes(directory: Directory, now: float) -> Iterator[PastChange]:
-    """Yield recent cluster events, rollouts with their failed steps, and the changes in each corosync.conf."""
-    for event in latest_events(directory, now - _EVENT_PERIOD)[-_MAX_EVENTS:]:
-        yield PastChange(event.at, event.text, (event.detail,) if event.detail else ())
-    with Journal(directory) as journal:
-        for run in journal.runs(_MAX_CHANGES):
-            failed = (entry for entry in journal.entries(run.id) if entry.state is ProgressState.FAILED)
-            details = tuple(f"{entry.step} failed on {entry.node or 'all nodes'}: {entry.detail}" for entry in failed)
-            yield PastChange(run.began, f"{run.title}: {run.state.value}", details)
-        store = GenerationStore(directory, journal)
-        generations = store.all()[-_MAX_CHANGES:]
-        changes = describe_changes([store.read_conf(generation.number) for generation in generations])
-    for generation, change in zip(generations, changes, strict=True):
-        yield PastChange(generation.at, f"corosync.conf, generation {generation.number}: {change}")

@@ -7,6 +7,7 @@ import time
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode, encode
@@ -17,7 +18,9 @@ from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, write_atomic
 from corotui.errors import CorotuiError
 from corotui.incidents.model import LoggedChange, LoggedChangeKind
-from corotui.rollout.model import Outcome
+
+if TYPE_CHECKING:
+    from corotui.rollout.model import Outcome
 
 _FILE = "failed-fixes.json"
 _MAX_AGE = 3600.0  # seconds; the logs do not show every correction

@@ -19,9 +19,9 @@ from corotui.failover.planner import plan_failover
 from corotui.failover.record import FailoverRecord, past_results, read_failover
 from corotui.failover.recovery import check_test_takeover, plan_test_recovery
 from corotui.rollout.approval import Approved
+from corotui.rollout.change.admission import refuse_unfinished
 from corotui.rollout.change.engine import run_change
 from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
-from corotui.rollout.change.unfinished import refuse_unfinished
 from corotui.rollout.cycle.remote_nodes import describe_untested_remotes
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan

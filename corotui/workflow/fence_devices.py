@@ -9,9 +9,9 @@ from corotui.classes import dataclass
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.rollout.approval import Approved
+from corotui.rollout.change.admission import refuse_unfinished
 from corotui.rollout.change.engine import run_change
 from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
-from corotui.rollout.change.unfinished import refuse_unfinished
 from corotui.rollout.fencing.addition import plan_addition, read_family
 from corotui.rollout.fencing.agents import AgentChoices, find_agents, plan_installation
 from corotui.rollout.fencing.execute import execute_fencing, resume_fencing
@@ -24,9 +24,9 @@ from corotui.rollout.fencing.recovery import plan_fencing_recovery
 from corotui.rollout.fencing.removal import plan_removal
 from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, InstallAgentRequest
 from corotui.rollout.model import Outcome
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import take_situation
+from corotui.rollout.refusal import Refusal
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.rollout import Rollout

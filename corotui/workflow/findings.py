@@ -20,7 +20,7 @@ from corotui.prerequisites import checks as prerequisites
 from corotui.prerequisites.bonds import bond_findings
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.rollout.model import Plan
-from corotui.rollout.overrides import Override, Refusal
+from corotui.rollout.refusal import Override, Refusal
 from corotui.source.oldest_release import release_for
 from corotui.workflow.link_selection import chosen_link_findings, link_addresses, links_of_conf
 from corotui.workflow.state import StateChanges, Step, WorkflowState

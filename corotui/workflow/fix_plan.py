@@ -16,7 +16,7 @@ from corotui.rollout.approval import Fingerprint
 from corotui.rollout.impact import NO_IMPACT, Duration, Impact, QuorumEffect, QuorumImpact, Rollback, worst_impacts
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.model import Plan
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import Repair, ServiceRequest
 from corotui.workflow.setup_errors import other_installations, remedy_commands
 from corotui.workflow.state import WorkflowState

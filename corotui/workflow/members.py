@@ -11,10 +11,9 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
 from ipaddress import ip_network
 from itertools import count
-from pathlib import Path
 
 from corotui.classes import dataclass
-from corotui.cluster.cluster_toml import parse_cluster, resolve_key
+from corotui.cluster.cluster_toml import parse_cluster
 from corotui.cluster.destination import NodeEntry
 from corotui.cluster.events import Note
 from corotui.cluster.model import Node, Ssh
@@ -391,12 +390,6 @@ def _network_of(link: str, present: Mapping[int, LinkProposal]) -> IpNetwork:
             f"{link} is not a network or the number of an existing link.",
             next_step="Specify a network such as 10.0.0.0/24.",
         ) from error
-
-
-def with_absolute_key(node: Node) -> Node:
-    """Return the node with its SSH key path resolved against the working directory, not the cluster directory."""
-    key = resolve_key(node.ssh.key or "", str(Path("cluster.toml").absolute()))
-    return replace(node, ssh=replace(node.ssh, key=key))
 
 
 def with_ssh_defaults(node: Node, defaults: Ssh) -> Node:

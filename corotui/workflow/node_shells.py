@@ -37,6 +37,7 @@ class NodeShells:
         self._directory = directory
         self._prompter = prompter
         self._connections: Connections | None = None
+        self._logins: list[asyncio.Task[Shells]] = []
         self._failures: dict[str, tuple[CorotuiError, float]] = {}  # the error and its expiry time, by node
         self._used_for: tuple[Node, ...] = ()  # the nodes of cluster.toml for which the connections were set up
 
@@ -70,6 +71,10 @@ class NodeShells:
             names = self._store.state.node_names
         connections = await self.connections()
         return Shells((await on_each(names, lambda name: self._shell(connections, name))).by_node)
+
+    def start_connecting(self) -> None:
+        """Connect to all nodes in the background. Later calls share these attempts and their errors."""
+        self._logins.append(asyncio.create_task(self.open()))
 
     @asynccontextmanager
     async def locked(
@@ -172,6 +177,10 @@ class NodeShells:
 
     async def close(self) -> None:
         """Close all connections. The next `open` reconnects."""
+        for login in self._logins:
+            login.cancel()
+        await asyncio.gather(*self._logins, return_exceptions=True)
+        self._logins.clear()
         connections = self._connections
         self._connections = None
         if connections is not None:

@@ -14,9 +14,9 @@ from corotui.conf.document import ConfNode
 from corotui.directory.directory import Directory
 from corotui.directory.files import write_atomic
 from corotui.errors import CorotuiError, RefusedError, WorkError, raise_all
-from corotui.facts.gather import gather_facts
+from corotui.facts.gather import complete_conf, gather_facts
 from corotui.facts.model import NodeFacts
-from corotui.rollout.history.generations import GenerationNote, GenerationStore
+from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.members import MemberRecord, MemberRegistry, MemberState
 from corotui.rollout.outside_changes import Nodelist, find_outside_changes, prevailing, read_baseline
@@ -25,6 +25,7 @@ from corotui.workflow.earlier_files import Files, read_files
 from corotui.workflow.edit import Edit
 from corotui.workflow.imported_nodes import candidate_nodes, find_entry, is_machine_of
 from corotui.workflow.local_state import LocalState
+from corotui.workflow.new_directory import record_found_conf
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
@@ -243,29 +244,3 @@ def _only_version(files: Mapping[str, bytes], names: Sequence[str]) -> bytes:
     if len(holders) > 1:
         raise DifferentFilesError(list(holders.values()))
     return next(iter(holders))
-
-
-def record_found_conf(directory: Directory, conf: bytes) -> None:
-    """Store the nodes' corosync.conf as a generation, so that later changes on the nodes can be recognized.
-
-    Nothing is stored while a rollout is unfinished, because its recovery relies on the newest generation.
-    """
-    with Journal(directory) as journal:
-        if journal.unfinished_run() is None:
-            GenerationStore(directory, journal).add(conf, GenerationNote.AS_FOUND)
-
-
-def complete_conf(node: str, facts: NodeFacts) -> bytes | None:
-    """Return a node's corosync.conf, or None if it has none. Raises WorkError if the file was truncated."""
-    corosync = facts.corosync
-    if corosync.conf is None or corosync.conf_file is None:
-        return None
-    text = corosync.conf.encode("latin-1")
-    if len(text) != corosync.conf_file.size:
-        # The facts contain only the beginning of an oversized file.
-        raise WorkError(
-            f"{CONF_PATH} is too large: only {len(text):,} of its {corosync.conf_file.size:,} bytes were read.",
-            node=node,
-            next_step="Check the file on the node. Even the largest cluster does not need a file of this size.",
-        )
-    return text

@@ -17,6 +17,7 @@ from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
 from corotui.ring.model import Ring
+from corotui.ring.overview.text import describe_votes
 from corotui.ring.qdevice import QdeviceReport
 from corotui.ring.query import query_ring
 from corotui.rollout.approval import Approved, all_overrides, approve, verify
@@ -26,6 +27,7 @@ from corotui.rollout.execute.device_vote import query_device, raise_if_vote_is_n
 from corotui.rollout.execute.files import delete_abandoned_files
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import UNDO, Journal, RunState, RunSubject
+from corotui.rollout.history.qnetd_login import recorded_login
 from corotui.rollout.model import Outcome, Plan
 from corotui.rollout.overrides import Overrides
 from corotui.rollout.plan.device import device_host
@@ -62,7 +64,6 @@ from corotui.ssh.shell import Shell
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
-from corotui.workflow.ring import describe_votes
 from corotui.workflow.rollout import Rollout
 from corotui.workflow.state import ProgressKind
 
@@ -328,7 +329,7 @@ class Qdevice(Operations):
         snapshot = await self._take_snapshot()
         found = await query_host(qnetd, snapshot.cluster_name)
         raise_if_host_refused(found, self.state.facts, snapshot.cluster_name)
-        has_used_host = execute.recorded_login(self.directory, host.host) is not None
+        has_used_host = recorded_login(self.directory, host.host) is not None
         raise_if_name_taken(
             found, self.state.facts, snapshot.reports, snapshot.cluster_name, has_used_host=has_used_host
         )

@@ -16,10 +16,10 @@ from corotui.errors import CorotuiError, UsageError
 from corotui.pacemaker.query import fetch_cib
 from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.rollout.approval import Approved
+from corotui.rollout.change.admission import refuse_unfinished
 from corotui.rollout.change.engine import run_change
 from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
 from corotui.rollout.change.site import Site
-from corotui.rollout.change.unfinished import refuse_unfinished
 from corotui.rollout.cycle.remote_nodes import describe_unpatched_remotes
 from corotui.rollout.cycle.run import NodeAccess
 from corotui.rollout.model import Outcome

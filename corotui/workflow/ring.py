@@ -1,4 +1,4 @@
-"""Query or monitor the cluster, record its history, and follow the rollouts of other corotui processes."""
+"""Monitor the cluster, record its history, and follow the rollouts of other corotui processes."""
 
 from __future__ import annotations
 
@@ -10,16 +10,13 @@ from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.events import StepChanged
-from corotui.cluster.finding import by_severity
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, WorkError
 from corotui.failover.record import read_failover
 from corotui.pacemaker.cib_history import OperationResult
-from corotui.pacemaker.inspection import inspect_pacemaker
-from corotui.pacemaker.redundancy import with_redundancy
+from corotui.pacemaker.inspection import fetch_errors, inspect_pacemaker
 from corotui.pacemaker.resource_config import AgentAction
 from corotui.pacemaker.scheduler_output import Inspection
-from corotui.ring import query as ring_query
 from corotui.ring.change_record import newest_record
 from corotui.ring.event_kinds import EventSource
 from corotui.ring.events import ChangeTracker
@@ -28,16 +25,16 @@ from corotui.ring.history.fill import fill_last_gap
 from corotui.ring.history.record import longest_pause, recording
 from corotui.ring.history.store import as_inferred, latest_events
 from corotui.ring.log import follow_logs
-from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
-from corotui.ring.resources import with_pacemaker
-from corotui.ring.service_query import query_blocked, query_errors, query_ha, query_replicas
+from corotui.ring.model import LoggedLine, Ring, RingEvent
+from corotui.ring.overview.nodes import overview_nodes
+from corotui.ring.service_query import OpenShell
 from corotui.ring.watch import watch as watch_ring
 from corotui.rollout.change.recorder import close_ended_elsewhere
 from corotui.rollout.change.unfinished import with_unfinished
 from corotui.rollout.history.journal import STEPS, Journal, JournalEntry, RunRecord, is_in_progress
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.log_events import MAX_RING_EVENTS, SHOWN_PERIOD, LiveLogEvents, LogEventReader
-from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
+from corotui.workflow.missed_changes import with_outside_changes
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.reboot_status import read_reboot_status, reboot_status
@@ -50,7 +47,7 @@ _POLL_INTERVAL = 0.5  # seconds between two reads of the journal
 
 @dataclass
 class WatchedRing(Operations):
-    """Queries the cluster state, once or continuously."""
+    """Monitors the cluster state."""
 
     directory: Directory
     shells: NodeShells
@@ -60,26 +57,6 @@ class WatchedRing(Operations):
     def log_events(self) -> LogEventReader:
         """Reads fencings, reboots and promotions from the nodes' logs."""
         return LogEventReader(self.store, self.directory, self.shells)
-
-    async def query(self, *, for_overview: bool = False) -> Ring:
-        """Query the cluster state on all nodes once. An unreachable node is reported with its error.
-
-        `for_overview` also queries blocked actions and the guests of Proxmox HA.
-        """
-        async with self.store.busy("querying the cluster"):
-            ring = await ring_query.query_ring(await self.shells.open(), self.expected_ring)
-            connections = await self.shells.connections()
-            pacemaker, cib = await ring_query.query_pacemaker_and_cib(ring, connections.shell)
-            answers = await query_replicas(replace(ring, pacemaker=pacemaker), cib, connections.shell)
-            if answers and pacemaker is not None and cib is not None:
-                pacemaker = with_redundancy(pacemaker, cib.config, answers)
-            ring = replace(with_pacemaker(ring, pacemaker), cib=None if cib is None else cib.config)
-            if for_overview:
-                scheduler = await query_blocked(pacemaker, cib, connections.shell)
-                ring = replace(ring, scheduler=scheduler, ha=await query_ha(ring, connections.shell))
-            ring = self._with_outside_changes(ring)
-            ring = replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
-            return with_unfinished(ring, self.directory)
 
     async def inspect(self, is_relevant: Callable[[AgentAction], bool]) -> Inspection:
         """Query the scores and operations, and the logged errors of the latest failures that `is_relevant` selects.
@@ -279,18 +256,15 @@ class WatchedRing(Operations):
             self.local.refresh_if_changed()
 
 
-def voting_view(ring: Ring) -> NodeView | None:
-    """Return the cluster state as seen by a member that reports vote counts, or None if no member reports them."""
-    members = ring.members or [view.name for view in ring.nodes if view.reachable]
-    return next((view for view in ring.nodes if view.quorum is not None and view.name in members), None)
-
-
-def describe_votes(ring: Ring) -> list[str]:
-    """Return a list with one line that summarizes the votes, or an empty list if no member reports votes."""
-    view = voting_view(ring)
-    return [] if view is None else [f"{view.total_votes} of {view.expected_votes} votes, {view.quorum} needed"]
-
-
 def _expectation_inputs(state: WorkflowState) -> object:
     """Return the fields of the state that determine the expected membership."""
     return state.cluster.nodes, state.conf, state.without, state.ssh_optional
+
+
+async def query_errors(ring: Ring, failure: AgentAction, shell: OpenShell) -> tuple[str, ...] | None:
+    """Return what was logged during a failed action, or None if its node is lost, remote or does not answer."""
+    for node in overview_nodes(ring):
+        if node.pacemaker_name == failure.node and node.name in ring.members and not node.is_unreachable and ring.cib:
+            with suppress(CorotuiError):
+                return await fetch_errors(await shell(node.name), failure, ring.cib.config(failure.resource))
+    return None

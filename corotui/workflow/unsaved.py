@@ -10,8 +10,8 @@ from corotui.directory.unsaved import UnsavedDirectory
 from corotui.errors import AuthenticationError, CorotuiError
 from corotui.ssh.prompts import Prompter, Secret, SudoAnswer
 from corotui.ssh.reachability import default_target, has_identity, is_own_login
-from corotui.workflow.clusters import new_directory_path, write_directory
 from corotui.workflow.discovery import DiscoveredCluster, discover
+from corotui.workflow.new_directory import new_directory_path, write_directory
 from corotui.workflow.state import Step
 from corotui.workflow.workflow import Workflow
 

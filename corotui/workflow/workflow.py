@@ -7,7 +7,9 @@ console's first screen and simple commands start quickly.
 
 from __future__ import annotations
 
+import asyncio
 from functools import cached_property
+from importlib import import_module
 from typing import TYPE_CHECKING
 
 from corotui.cluster.events import Note
@@ -42,6 +44,7 @@ if TYPE_CHECKING:
     from corotui.workflow.review import Resilience
     from corotui.workflow.ring import WatchedRing
     from corotui.workflow.rollout import Rollout
+    from corotui.workflow.status import StatusQuery
 
 
 class Workflow(StateStore):
@@ -68,8 +71,15 @@ class Workflow(StateStore):
         return NodeShells(self, self.directory, self._shell_prompter)
 
     @cached_property
+    def status(self) -> StatusQuery:
+        """Queries the cluster once."""
+        from corotui.workflow.status import StatusQuery
+
+        return StatusQuery(self, self.directory, self.shells)
+
+    @cached_property
     def ring(self) -> WatchedRing:
-        """Queries and monitors the cluster."""
+        """Monitors the cluster."""
         from corotui.workflow.ring import WatchedRing
 
         return WatchedRing(self, self.directory, self.shells, self.local)
@@ -248,6 +258,12 @@ class Workflow(StateStore):
                 changed="",
                 next_step="Add a [[node]] table with a name and a host, or add nodes in the console.",
             )
+
+    async def connect_while_importing(self, module: str) -> None:
+        """Import a module of this package while the logins are under way. Do not wait for the logins."""
+        self.shells.start_connecting()
+        await asyncio.to_thread(import_module, "corotui.ssh.connect")
+        await asyncio.to_thread(import_module, f"{__package__}.{module}")
 
     async def connect_all(self) -> None:
         """Connect to all nodes, and raise the errors of those that cannot be reached."""

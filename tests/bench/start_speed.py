@@ -65,10 +65,15 @@ def children_cpu_ms() -> float:
 
 
 def time_process(checkout: Path, *arguments: str) -> Sample:
-    """Run Python to its end. Raise SystemExit if it fails."""
+    """Like `time_program`, for Python."""
+    return time_program(checkout, sys.executable, *arguments)
+
+
+def time_program(checkout: Path, *arguments: str) -> Sample:
+    """Run a program to its end. Raise SystemExit if it fails."""
     cpu_before = children_cpu_ms()
     began = time.perf_counter()
-    done = subprocess.run([sys.executable, *arguments], cwd=checkout, capture_output=True, text=True, check=False)
+    done = subprocess.run(arguments, cwd=checkout, capture_output=True, text=True, check=False)
     elapsed = time.perf_counter() - began
     if done.returncode != 0:
         raise SystemExit(f"{arguments} in {checkout} exited with {done.returncode}: {done.stderr}")

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cli.definitions import COMMANDS
-from corotui.cli.session import exit_code
+from corotui.cli.outcome import exit_code
 from corotui.rollout.model import Outcome
 from corotui.rollout.status import RolloutStatus
 

@@ -9,8 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cli import exit_codes
-from corotui.cli.commands import doctor
+from corotui.cli import doctor_fix, exit_codes
 from corotui.cli.diagnosis import diagnosis_exit_code, print_diagnosis
 from corotui.cli.main import main
 from corotui.cli.output import Output
@@ -70,14 +69,14 @@ def test_doctor_prints_a_success_line_if_there_are_no_findings(capsys: pytest.Ca
 def test_fix_option_selects_findings_by_code_and_node(
     code: str, node: str | None, selected: list[tuple[str | None, list[str]]]
 ) -> None:
-    chosen = doctor._select_findings((FIREWALL, STOPPED, OTHER), code, node)
+    chosen = doctor_fix._select_findings((FIREWALL, STOPPED, OTHER), code, node)
     assert [(finding.node, [remedy.node for remedy in finding.chosen_remedies]) for finding in chosen] == selected
 
 
 @pytest.mark.parametrize(("code", "node"), [("nonsense", None), ("daemon-stopped", "node3")])
 def test_fix_option_with_a_code_that_no_finding_has_is_a_usage_error(code: str, node: str | None) -> None:
     with pytest.raises(UsageError, match=f"{code}.*host-firewall.*daemon-stopped"):
-        doctor._select_findings((FIREWALL, STOPPED), code, node)
+        doctor_fix._select_findings((FIREWALL, STOPPED), code, node)
 
 
 def test_node_option_without_fix_is_usage_error(capsys: pytest.CaptureFixture[str]) -> None:

@@ -16,8 +16,9 @@ import pytest
 from corotui.cli import plan_output
 from corotui.cli.commands.qdevice import print_plan, print_status
 from corotui.cli.main import main
+from corotui.cli.outcome import exit_code, print_outcome
 from corotui.cli.output import Output
-from corotui.cli.session import exit_code, print_outcome, stop_on_signals
+from corotui.cli.session import stop_on_signals
 from corotui.cluster.events import Note
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
@@ -27,8 +28,8 @@ from corotui.ring.model import Ring
 from corotui.ring.qdevice import find_qdevice_faults
 from corotui.rollout.history.journal import Journal, interrupted_rollout
 from corotui.rollout.model import NodePlan, Outcome, Plan
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.qdevice.plan import QdevicePlan, QdeviceStep
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.lock import RECORD_FOLDER
 from corotui.workflow import earlier_files

@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from corotui.cli import exit_codes
-from corotui.cli.commands.ring import CheckState, check_line, check_state, print_ring
+from corotui.cli.commands.status import CheckState, check_line, check_state
 from corotui.cli.output import Output
+from corotui.cli.ring_output import print_ring
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
 from corotui.ring.expected import ExpectedRing
@@ -105,7 +106,7 @@ def test_status_check_reports_an_internal_error_as_unknown(
     def fail(_: object) -> CheckState:
         raise ZeroDivisionError("division by zero")
 
-    monkeypatch.setattr("corotui.cli.commands.ring.check_state", fail)
+    monkeypatch.setattr("corotui.cli.commands.status.check_state", fail)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     for _ in range(2):  # monitoring repeats the check, which must not create more files
         run("status", "--check", no_sshd, code=3)

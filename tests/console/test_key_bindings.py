@@ -19,7 +19,7 @@ from corotui.errors import FileError, RefusedError, WorkError
 from corotui.rollout.history.journal import RunState
 from corotui.rollout.impact import Duration, Impact, QuorumEffect, QuorumImpact
 from corotui.rollout.model import KeyAction, Outcome, Plan
-from corotui.rollout.overrides import Override, Refusal
+from corotui.rollout.refusal import Override, Refusal
 from corotui.rollout.requests import KeyChoice, KeyRotationRequest, PlanOptions, Request, ServiceRequest, UpgradeRequest
 from corotui.rollout.status import RolloutStatus
 from corotui.source.releases import known_vulnerabilities, releases_to_build

@@ -14,7 +14,7 @@ from corotui.console.render.impact import render_impact
 from corotui.console.render.layout import RenderContext
 from corotui.rollout.history.journal import COMMIT, STEPS, UNDO
 from corotui.rollout.impact_text import impact_rows
-from corotui.rollout.overrides import Override, Refusal
+from corotui.rollout.refusal import Override, Refusal
 from corotui.workflow.state import Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states
 from tests.support.open_console import console

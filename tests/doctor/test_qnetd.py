@@ -20,7 +20,8 @@ from corotui.doctor.report import Bundle, read_document, write_document
 from corotui.facts.model import Firewall
 from corotui.ring.qnetd import QnetdClient, QnetdReport, parse_qnetd
 from corotui.rollout.history.journal import Journal, RunSubject
-from corotui.rollout.qdevice.execute import DeviceChange, recorded_login
+from corotui.rollout.history.qnetd_login import recorded_login
+from corotui.rollout.qdevice.execute import DeviceChange
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection
 from corotui.workflow.qnetd_host import examine_qnetd

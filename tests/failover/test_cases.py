@@ -19,7 +19,8 @@ from corotui.ring.expected import ExpectedRing
 from corotui.rollout.cycle.access import AccessPath
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
-from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
+from corotui.rollout.overrides import NO_OVERRIDES, Overrides
+from corotui.rollout.refusal import Override, Refusal
 from corotui.rollout.sample import Sample
 from corotui.stack.consequences import Reset, ResetReason
 from tests.support import reviews

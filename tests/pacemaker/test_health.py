@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from corotui.cli.commands.ring import CheckState, check_line, check_state, ring_exit_code
+from corotui.cli.commands.status import CheckState, check_line, check_state
+from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.finding import PacemakerChange, Severity
 from corotui.ring.health import HealthKind, cluster_health, ring_document
 from corotui.ring.model import NodeView, Ring

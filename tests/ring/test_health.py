@@ -10,10 +10,11 @@ from pathlib import Path
 import pytest
 
 import corotui
-from corotui.cli.commands.ring import CheckState, check_state, ring_exit_code
+from corotui.cli.commands.status import CheckState, check_state
 from corotui.cli.exporter.series import ring_metrics
+from corotui.cli.outcome import print_outcome
 from corotui.cli.output import Output
-from corotui.cli.session import print_outcome
+from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.dataclass_json import decode
 from corotui.cluster.finding import SPLIT_BRAIN, Finding, Severity
 from corotui.cluster.model import Cluster, Node

@@ -6,8 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.cli.commands.ring import CheckState, check_state, ring_exit_code
+from corotui.cli.commands.status import CheckState, check_state
 from corotui.cli.exporter.series import ring_metrics
+from corotui.cli.ring_output import ring_exit_code
 from corotui.errors import AuthenticationError, NodeUnreachableError
 from corotui.facts.pmxcfs import parse_pmxcfs
 from corotui.ring.expected import ExpectedRing

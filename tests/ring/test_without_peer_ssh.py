@@ -6,7 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.cli.commands.ring import CheckState, check_state, ring_exit_code
+from corotui.cli.commands.status import CheckState, check_state
+from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.finding import Severity
 from corotui.console.render.ring import render_device
 from corotui.doctor.examine import examine

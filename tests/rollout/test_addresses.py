@@ -9,7 +9,7 @@ from ipaddress import ip_address
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.facts.model import Address, Interface, NodeFacts
 from corotui.rollout.model import Plan
-from corotui.rollout.overrides import Override
+from corotui.rollout.refusal import Override
 from tests.support.rollout.plan_builder import facts, on_node, planned
 
 NAMES = ("node1", "node2")

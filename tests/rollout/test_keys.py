@@ -18,7 +18,7 @@ from corotui.errors import RefusedError, WorkError
 from corotui.rollout.model import KeyAction, Plan
 from corotui.rollout.node.key_file import KeyFile, key_problem, parse_key_file
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot
-from corotui.rollout.overrides import Override
+from corotui.rollout.refusal import Override
 from corotui.rollout.requests import DEFAULT_OPTIONS, KeyChoice, PlanOptions, StartOrder
 from corotui.ssh.file_scripts import sha256_of
 from tests.support.assertions import assert_never_raises

@@ -31,9 +31,9 @@ from corotui.rollout.members import (
 from corotui.rollout.model import Plan
 from corotui.rollout.node.service import PacemakerState, set_boot
 from corotui.rollout.node.snapshot import NodeSnapshot
-from corotui.rollout.overrides import Override
 from corotui.rollout.plan.members import MemberPlanner
 from corotui.rollout.plan.planner import make_plan, plan_rollout
+from corotui.rollout.refusal import Override
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, Shells
 from tests.support.rollout.fixtures import Machines, at

@@ -20,9 +20,9 @@ from corotui.rollout.model import Plan
 from corotui.rollout.new_nodes import NO_ADDITIONS, ManualStepKind
 from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY
 from corotui.rollout.node.inventory import CIB_DIRECTORY, DEVICE_DATABASE, PACEMAKER_KEY, PCS_HOSTS
-from corotui.rollout.overrides import Override
 from corotui.rollout.plan.planner import plan_rollout
 from corotui.rollout.plan.prediction import Prediction, Predictor
+from corotui.rollout.refusal import Override
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.fixtures import Machines, at

@@ -9,8 +9,8 @@ import pytest
 
 from corotui.rollout.model import Plan
 from corotui.rollout.node import service
-from corotui.rollout.overrides import Override
 from corotui.rollout.plan.services import plan_service_change
+from corotui.rollout.refusal import Override
 from corotui.rollout.requests import PlanOptions, ServiceRequest, StartOrder
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells

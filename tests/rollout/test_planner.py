@@ -20,9 +20,9 @@ from corotui.rollout.model import ConfAction, KeyAction, Plan, ServiceAction
 from corotui.rollout.node.key_file import KeyFile
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
-from corotui.rollout.overrides import Override
 from corotui.rollout.plan.device import needs_device_restart
 from corotui.rollout.plan.members import name_warnings
+from corotui.rollout.refusal import Override
 from corotui.rollout.requests import PlanOptions, StartOrder
 from corotui.ssh.file_scripts import sha256_of
 from tests.support.package_conf import PACKAGE_CONF

@@ -12,11 +12,11 @@ from corotui.errors import WorkError
 from corotui.facts.pmxcfs import PmxcfsState
 from corotui.rollout.execute.rollback import ALL_RESTORED
 from corotui.rollout.model import Plan
-from corotui.rollout.overrides import Override
 from corotui.rollout.plan.services import plan_service_change
 from corotui.rollout.proxmox.conf_lock import LOCK
 from corotui.rollout.proxmox.faults import describe_fault
 from corotui.rollout.proxmox.steps import ProxmoxSteps
+from corotui.rollout.refusal import Override
 from corotui.rollout.requests import ServiceRequest, StartOrder
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells

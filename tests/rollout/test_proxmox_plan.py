@@ -16,12 +16,12 @@ from corotui.rollout.actions.requests import StandbyRequest
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.model import KeyAction, Plan
 from corotui.rollout.node.snapshot import NodeSnapshot
-from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.proxmox.plan import PUBLISH_COMMAND, direct_nodes, with_ha_resume
 from corotui.rollout.proxmox.refusals import with_outdated_directory
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod
+from corotui.rollout.refusal import Override, Refusal
 from corotui.rollout.requests import PlanOptions, ServiceRequest
 from corotui.ssh.fanout import Shells
 from corotui.ssh.file_scripts import sha256_of

@@ -9,7 +9,7 @@ import pytest
 
 from corotui.cluster.model import Node, Ssh
 from corotui.rollout.cycle.access import AccessPath, read_access_path, refuse_access_paths
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 from tests.support.facts_builder import facts, interface
 from tests.support.fake_shell import FakeShell, Reply
 

@@ -10,10 +10,10 @@ import pytest
 
 from corotui.conf.version import Version
 from corotui.errors import CommandTimeoutError
-from corotui.rollout.overrides import Override
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.version_query import StackVersions, read_stack_versions
 from corotui.rollout.reboot.versions import VersionedNode, version_risks, with_version_risks
+from corotui.rollout.refusal import Override
 from tests.support.fake_shell import FakeShell, Reply, Request
 from tests.support.scripted_node import scripted_node
 

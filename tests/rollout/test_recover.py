@@ -16,9 +16,9 @@ from corotui.rollout.execute.forget import plan_forget
 from corotui.rollout.execute.recovery import plan_recovery
 from corotui.rollout.execute.rollback import ALL_RESTORED
 from corotui.rollout.history.journal import Journal, RunState, RunSubject
-from corotui.rollout.overrides import Override
 from corotui.rollout.plan.services import plan_service_change
 from corotui.rollout.qdevice.execute import DeviceChange, interrupted_change
+from corotui.rollout.refusal import Override
 from corotui.rollout.requests import PlanOptions, ServiceRequest
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest

@@ -19,10 +19,10 @@ from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
 from corotui.rollout.model import KeyAction, Outcome, Plan
-from corotui.rollout.overrides import Override
 from corotui.rollout.plan.key_rotation import plan_key_rotation
 from corotui.rollout.plan.services import make_service_plan, plan_service_change
 from corotui.rollout.plan.situation import take_situation
+from corotui.rollout.refusal import Override
 from corotui.rollout.requests import ServiceRequest, StartOrder
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells

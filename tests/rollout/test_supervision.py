@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from corotui.cli import exit_codes
-from corotui.cli.session import exit_code
+from corotui.cli.outcome import exit_code
 from corotui.cluster.events import ProgressState
 from corotui.rollout.approval import all_overrides
 from corotui.rollout.deviations import Deviation, DeviationKind

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cli.session import exit_code
+from corotui.cli.outcome import exit_code
 from corotui.cluster.events import Event, ProgressState, StepChanged, to_json
 from corotui.directory.directory import Directory
 from corotui.errors import CommandError, CorotuiError, LockedError, NodeUnreachableError, RefusedError
@@ -22,7 +22,7 @@ from corotui.rollout.execute.rollback import UNCHANGED
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.node.service import reload
-from corotui.rollout.overrides import Override
+from corotui.rollout.refusal import Override
 from corotui.rollout.requests import PlanOptions
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import StopRequest

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.cli.session import exit_code
+from corotui.cli.outcome import exit_code
 from corotui.cluster.events import Event, ProgressState, StepChanged
 from corotui.directory.directory import Directory
 from corotui.errors import WorkError
@@ -14,7 +14,7 @@ from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
 from corotui.rollout.history.journal import describe_interrupted
-from corotui.rollout.overrides import Override
+from corotui.rollout.refusal import Override
 from corotui.rollout.requests import PlanOptions
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells

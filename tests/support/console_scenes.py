@@ -13,7 +13,7 @@ from corotui.console.navigation import ExtraPane
 from corotui.errors import WorkError
 from corotui.ring.history.legacy import legacy_event
 from corotui.ring.model import Ring
-from corotui.rollout.overrides import Override, Refusal
+from corotui.rollout.refusal import Override, Refusal
 from corotui.workflow.state import NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states as states
 from tests.support import failover_states, fencing_states, overviews, reboot_states, reviews

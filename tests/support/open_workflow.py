@@ -8,8 +8,8 @@ from corotui.cluster.finding import Finding
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
 from corotui.rollout.model import Outcome
-from corotui.rollout.overrides import Override
 from corotui.rollout.qdevice.request import DeviceRequest
+from corotui.rollout.refusal import Override
 from corotui.ssh.prompts import NonInteractive
 from corotui.ssh.shell import Shell
 from corotui.workflow.fix_plan import FixPlan

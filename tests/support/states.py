@@ -14,7 +14,7 @@ from corotui.conf.constants import CONF_PATH
 from corotui.facts.model import Address, Corosync, File, Interface, NodeFacts, Os
 from corotui.network.model import Endpoint, LinkProposal
 from corotui.rollout.model import ConfAction, NodePlan, Plan
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 from corotui.workflow.state import NodeStatus, Step, StepState, WorkflowState
 from corotui.workflow.step_status import step_statuses
 

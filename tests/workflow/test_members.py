@@ -13,7 +13,7 @@ from corotui.errors import PlanChangedError, UsageError
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.members import MemberRegistry, MemberState
 from corotui.rollout.new_nodes import ManualStepKind
-from corotui.rollout.overrides import Override
+from corotui.rollout.refusal import Override
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.workflow import earlier_files
@@ -278,7 +278,7 @@ async def test_skipped_node_has_pending_change_until_next_rollout(
     assert "node3" in outcome.what
     pending = MemberRegistry(directory).pending_changes()
     assert [change.node for change in pending] == ["node3"]
-    assert "not-up-to-date" in {finding.code for finding in (await workflow.ring.query()).findings}
+    assert "not-up-to-date" in {finding.code for finding in (await workflow.status.query()).findings}
 
     assert "node3" in (await recover(Shells(dict(machines)), directory)).next_step
     machines["node3"].lost = False

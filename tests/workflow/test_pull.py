@@ -13,8 +13,8 @@ from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes, read_baseline
 from corotui.workflow.earlier_files import read_files
 from corotui.workflow.imported_nodes import candidate_nodes
+from corotui.workflow.new_directory import record_found_conf
 from corotui.workflow.peer_hosts import listed_nodes
-from corotui.workflow.pull import record_found_conf
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.fake_shell import FakeShell, Reply

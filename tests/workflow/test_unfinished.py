@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cli.commands.ring import CheckState, check_state, ring_exit_code
+from corotui.cli.commands.status import CheckState, check_state
+from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.events import ProgressState
 from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder

@@ -29,7 +29,7 @@ async def test_rollout_is_recoverable_if_directory_becomes_unwritable_during_com
         await workflow.close()
         reader = opened(directory, machines)
         await planned_setup(reader)
-        await reader.ring.query()
+        await reader.status.query()
         assert reader.state.interrupted
         await reader.close()
     finally:

@@ -24,10 +24,11 @@ from corotui.logs.sequence import as_outage
 from corotui.logs.summary import LoggedMessage, explain_log_line
 from corotui.messages import ExplainedMessage
 from corotui.messages.glossary import find_other_code, find_word
+from corotui.patterns import regex
 from corotui.ring.json_form import to_json_form
 from corotui.source.releases import read_manifest
 
-_FILE_NAME = re.compile(r"\.{0,2}/\S*|\S+\.(?:log|txt|gz|bz2|xz|zip|tar|tgz|csv|json)")
+_FILE_NAME = regex(r"\.{0,2}/\S*|\S+\.(?:log|txt|gz|bz2|xz|zip|tar|tgz|csv|json)")
 _INCIDENT_HINT = "These messages can be part of an incident. Run `corotui why --from FILE...` on all nodes' logs."
 
 

@@ -21,7 +21,7 @@ from corotui.directory.directory import Directory
 from corotui.errors import NOTHING_CHANGED, CorotuiError, UsageError, leaves
 from corotui.rollout.members import MemberRegistry
 from corotui.rollout.model import Outcome
-from corotui.rollout.overrides import Override
+from corotui.rollout.refusal import Override
 from corotui.rollout.requests import KeyRotationRequest
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.fix_plan import FixPlan

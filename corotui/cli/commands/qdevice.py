@@ -16,6 +16,7 @@ from corotui.cli.session import open_workflow
 from corotui.cluster.finding import Finding
 from corotui.conf.document import cluster_name, parse
 from corotui.ring.model import Ring
+from corotui.ring.overview.text import describe_votes, voting_view
 from corotui.ring.qdevice import QdeviceReport, day, find_qdevice_faults
 from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.qdevice.execute import DeviceChange, interrupted_change
@@ -23,7 +24,6 @@ from corotui.rollout.qdevice.plan import QdevicePlan
 from corotui.rollout.qdevice.request import Algorithm, DeviceRequest, require_outside
 from corotui.workflow.members import with_ssh_defaults
 from corotui.workflow.qdevice import describe_device
-from corotui.workflow.ring import describe_votes, voting_view
 from corotui.workflow.workflow import Workflow
 
 

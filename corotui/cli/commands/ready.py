@@ -7,8 +7,8 @@ from functools import partial
 from pathlib import Path
 
 from corotui.cli import exit_codes
-from corotui.cli.commands.ring import print_overview
 from corotui.cli.commands.rollout import prepare_conf
+from corotui.cli.commands.status_all import print_overview
 from corotui.cli.gate import Change, run_command
 from corotui.cli.output import Output
 from corotui.cli.prompts import TerminalPrompter

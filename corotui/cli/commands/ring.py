@@ -1,4 +1,4 @@
-"""`corotui status`, `watch` and `history`: show the current state, live events and history of a cluster."""
+"""`corotui watch` and `history`: show the live events and the history of a cluster."""
 
 from __future__ import annotations
 
@@ -7,179 +7,31 @@ import asyncio
 import csv
 import io
 import json
-import textwrap
 import time
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from contextlib import aclosing, suppress
-from dataclasses import replace
-from enum import IntEnum
 from functools import partial
-from itertools import groupby, takewhile
+from itertools import groupby
 from operator import attrgetter
-from pathlib import Path
 
 from corotui.cli import exit_codes
-from corotui.cli.host import open_cluster, reject_login_options
+from corotui.cli.host import open_cluster
 from corotui.cli.output import Output, print_note
+from corotui.cli.ring_output import print_ring, ring_exit_code
 from corotui.cli.session import open_workflow
-from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_count, format_datetime
+from corotui.cluster.phrasing import format_age, format_clock, format_datetime
 from corotui.cluster.redaction import redact, redact_json
 from corotui.cluster.text import lines_of
-from corotui.console.render.grid import render_grid
-from corotui.console.render.layout import RenderContext, plain_text, sections
-from corotui.console.render.overview import render_nodes
-from corotui.console.render.ring import render_ring
 from corotui.directory.directory import Directory
-from corotui.directory.hosts import is_destination
-from corotui.directory.known_clusters import known_clusters
 from corotui.errors import UsageError, WorkError
 from corotui.logs.past_times import parse_past
-from corotui.pacemaker.releases import describe_untested
 from corotui.ring.event_kinds import EventFields, EventKind
-from corotui.ring.health import HealthKind, HealthState, cluster_health, ring_document
+from corotui.ring.health import cluster_health, ring_document
 from corotui.ring.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history
 from corotui.ring.hooks import hooked, read_hooks
 from corotui.ring.model import Ring, RingEvent
-from corotui.ring.overview.model import make_overview
-from corotui.ring.overview.text import describe_health
 from corotui.rollout.history.journal import Journal
-from corotui.ssh.prompts import NonInteractive
-from corotui.workflow.clusters import ClusterOverview, survey
-from corotui.workflow.ring import describe_votes, voting_view
 from corotui.workflow.workflow import Workflow
-
-
-async def status(args: argparse.Namespace, out: Output) -> int:
-    """Query the nodes once and print the state of the cluster."""
-    if args.all:
-        return await _list_clusters(args, out)
-    async with open_cluster(args, out, evaluate=False) as workflow:
-        ring = await workflow.ring.query(for_overview=not (args.check or out.json))
-        cluster = workflow.state.cluster.name
-    if args.check:
-        state = check_state(ring)
-        out.document({"state": state.name, **ring_document(ring)})
-        out.data(check_line(cluster, ring))
-        return state
-    out.document(ring_document(ring))
-    print_ring(out, cluster, ring, now=time.time())
-    out.findings(ring.findings, title="")
-    return ring_exit_code(ring)
-
-
-def on_error(arguments: Sequence[str], what: str, out: Output) -> int | None:
-    """Print an error of `status --check` as the monitoring state UNKNOWN, and return the exit code of that state.
-
-    Monitoring systems would interpret the usual exit codes 1 and 2 as WARNING and CRITICAL. Return None if the command
-    line has no --check.
-    """
-    if "--check" not in arguments:
-        return None
-    out.document({"state": "UNKNOWN", "text": what})
-    out.data(state_line(CheckState.UNKNOWN, what))
-    return CheckState.UNKNOWN
-
-
-async def _list_clusters(args: argparse.Namespace, out: Output) -> int:
-    """Print one line per known cluster. Never prompts: a cluster that requires a prompt is listed with an error."""
-    if is_destination(args.directory or ""):
-        raise UsageError("--all lists cluster directories, and does not accept a host.", changed="")
-    reject_login_options(args)
-    directories = known_clusters(Path(args.directory or "."))
-    out.show_status(f"querying {format_count(len(directories), 'cluster')} ...")
-    prompter = NonInteractive(accept_new_host_keys=args.accept_new_host_keys)
-    clusters = [cluster async for cluster in survey(directories, prompter)]
-    codes = print_overview(clusters, out)
-    if not clusters:
-        out.info("No clusters found. Run `corotui new DIR` to create one, or `corotui practice` to try corotui.")
-    codes += [ring_exit_code(cluster.ring) for cluster in clusters if cluster.ring is not None]
-    return max(codes, default=exit_codes.DONE)
-
-
-def ring_exit_code(ring: Ring) -> int:
-    """Return the exit code for a cluster state. An unreachable node takes precedence over all other problems."""
-    if ring.unreachable:
-        return exit_codes.UNREACHABLE
-    return exit_codes.FAILED if cluster_health(ring).has_fault else exit_codes.DONE
-
-
-_MAX_TEXT = 300  # characters before the performance data; some alerts are sent by SMS
-
-
-class CheckState(IntEnum):
-    """Service states of a monitoring plugin. The values are its exit codes."""
-
-    OK = 0
-    WARNING = 1
-    CRITICAL = 2
-    UNKNOWN = 3
-
-
-def check_state(ring: Ring) -> CheckState:
-    """Return the monitoring state of corosync, Pacemaker and pmxcfs.
-
-    A loss of quorum, a second quorate partition and a missing primary are CRITICAL. The state is UNKNOWN while
-    nodes that may have quorum are unreachable.
-    """
-    health = cluster_health(ring)
-    if health.has(HealthKind.NO_RESPONSE, HealthKind.QUORUM_UNKNOWN):
-        return CheckState.UNKNOWN
-    if health.state is HealthState.CRITICAL:
-        return CheckState.CRITICAL
-    return CheckState.OK if health.state is HealthState.HEALTHY else CheckState.WARNING
-
-
-def check_line(cluster: str, ring: Ring) -> str:
-    """Return the output line of `status --check` for a monitoring system.
-
-    It contains the health, the membership, the most severe finding, the number of others, and performance data.
-    """
-    text = f"{cluster}: {_summary(ring)}"
-    if ring.findings:
-        text += f". {ring.findings[0].what}"
-        if len(ring.findings) > 1:
-            text += f" {format_count(len(ring.findings) - 1, 'more finding')}."
-    return f"{state_line(check_state(ring), text)} | {' '.join(_performance_data(ring))}"
-
-
-def state_line(state: CheckState, text: str) -> str:
-    """Return the output line of `status --check` without performance data.
-
-    "|" is replaced, because monitoring systems read it as the start of the performance data.
-    """
-    return f"COROSYNC {state.name} - {excerpt(text.replace('|', '/'), _MAX_TEXT)}"
-
-
-def _performance_data(ring: Ring) -> list[str]:
-    """Return performance data as label=value;warning;critical;minimum;maximum. The range "3:" alerts below 3."""
-    data = [f"nodes={len(ring.members)};{ring.expected_count}:;;0;{ring.expected_count}"]
-    running = [view for view in ring.nodes if view.reachable and view.running]
-    voting = voting_view(ring)
-    if voting is not None and voting.total_votes is not None and voting.expected_votes is not None:
-        data.append(f"votes={voting.total_votes};{voting.expected_votes}:;{voting.quorum}:;0;{voting.expected_votes}")
-    paths = sum(link.paths for link in ring.links)
-    data.append(f"links_down={paths - sum(link.connected for link in ring.links)};0;;0;{paths}")
-    latencies = [link.latency for view in running for link in view.links if link.connected and link.latency is not None]
-    if latencies:
-        data.append(f"latency={max(latencies) / 1000:.3f}ms;;;0")
-    retransmits = [view.retransmits for view in running if view.retransmits is not None]
-    if retransmits:
-        data.append(f"retransmits={sum(retransmits)}c;;;0")
-    return data
-
-
-def print_overview(clusters: Sequence[ClusterOverview], out: Output) -> list[int]:
-    """Print one line per cluster, starting with the cluster that has the most severe problem.
-
-    Return an exit code for each cluster that could not be queried.
-    """
-    out.document({"clusters": clusters})
-    width = max((len(cluster.name) for cluster in clusters), default=0)
-    state_width = max((len(cluster.summary) for cluster in clusters if cluster.error is None), default=0)
-    for cluster in sorted(clusters, key=attrgetter("severity.rank", "name", "directory")):
-        mark = out.mark(cluster.severity)
-        out.data(f"{mark} {cluster.name:{width}}  {cluster.summary:{state_width}}  {cluster.directory}")
-    return [cluster.error.exit_code for cluster in clusters if cluster.error is not None]
 
 
 async def watch(args: argparse.Namespace, out: Output) -> int:
@@ -356,37 +208,6 @@ def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
     return lines_of(table.getvalue())
 
 
-def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
-    """Print a summary line, followed by the overview, the links and the quorum device as the console shows them."""
-    context = out.context(now)
-    page = render_ring(replace(ring, findings=()), (), {}, context)
-    # Only the console shows the events below the horizontal rule.
-    rows = takewhile(lambda row: row.line != context.rule(), page)
-    headline = textwrap.wrap(f"{cluster}: {_summary(ring)}", context.width, break_on_hyphens=False)
-    summary = [*headline, *describe_votes(ring)]
-    if ring.pacemaker and (untested := describe_untested(ring.pacemaker.version)):
-        summary.append(untested)
-    out.lines(summary, _overview_lines(ring, context), lines_of(plain_text(rows).rstrip()))
-
-
-def _overview_lines(ring: Ring, context: RenderContext) -> list[str]:
-    """Return the nodes and the grid with nothing folded, or no lines if the cluster has no services."""
-    overview = make_overview(ring)
-    if not overview.rows:
-        return []
-    nodes = render_nodes(ring, overview.nodes, context, is_open=True)
-    return lines_of(plain_text(sections(nodes, render_grid(overview, context, lambda _: True))))
-
-
 def event_line(event: RingEvent, out: Output) -> str:
     """Format an event as one line that starts with the time of day."""
     return f"{format_clock(event.at)} {out.mark(event.severity)} {event.text:<34} {event.detail}".rstrip()
-
-
-def _summary(ring: Ring) -> str:
-    """Describe the health, the number of members and the quorum state."""
-    if not ring.any_reachable:
-        return ring.silence_text
-    if not ring.is_membership_known:
-        return f"{describe_health(ring)}, membership unknown"
-    return f"{describe_health(ring)}, {ring.member_count} nodes in the cluster, {ring.quorum_text}"

@@ -33,6 +33,7 @@ async def why(args: argparse.Namespace, out: Output) -> int:
         if args.node is not None:
             args.node = workflow.state.cluster.name_of(args.node)
             check_node(args.node, [node.name for node in workflow.state.cluster.nodes])
+        await workflow.connect_while_importing("incidents")
         if args.service is not None:
             args.service_resources = await workflow.incidents.resources_of(args.service)
         report = await workflow.incidents.find(since, lambda found: examined_incidents(found, at, args, out))

@@ -39,11 +39,14 @@ class Command:
 
     def load(self, args: argparse.Namespace | None = None) -> ModuleType:
         """Import the module that implements the command for these arguments."""
+        return import_module(f"corotui.cli.commands.{self._module_for(args)}")
+
+    def _module_for(self, args: argparse.Namespace | None) -> str:
         chosen = self.module
         for module, condition in self.other_modules.items():
             if args is not None and condition(args):
                 chosen = module
-        return import_module(f"corotui.cli.commands.{chosen}")
+        return chosen
 
     def implementation(self, args: argparse.Namespace) -> Implementation:
         """Return the function or coroutine function that runs the command for these arguments."""
@@ -52,6 +55,10 @@ class Command:
 
     def run(self, args: argparse.Namespace, out: Output) -> int:
         """Run the command and return its exit code. Only a coroutine gets an event loop."""
+        if "accept_new_host_keys" in args and self._module_for(args) == self.module:  # the command logs in to nodes
+            from corotui.ssh.preload import preload_asyncssh
+
+            preload_asyncssh()
         implementation = self.implementation(args)
         if not iscoroutinefunction(implementation):
             return int(implementation(args, out))

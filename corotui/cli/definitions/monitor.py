@@ -63,7 +63,8 @@ def _add_watch_options(parser: Parser, *, interval: float) -> None:
 
 
 @GROUP.command(
-    module="ring",
+    module="status",
+    other_modules={"status_all": lambda args: args.all},
     handles_errors=True,
     summary="Show membership, quorum and links",
     description="""Queries every node once and shows the current state of the cluster. Nothing is changed.
@@ -93,7 +94,6 @@ def status(parser: Parser) -> None:
 
 @GROUP.command(
     module="ring",
-    handles_errors=True,
     summary="Print cluster events as they occur",
     description=f"""Prints one line per event until interrupted: nodes that join, leave or are lost, fencings, reboots,
 promotions, splits, link and quorum changes, reloads and pauses. With --json, it prints one document per event and one
@@ -122,7 +122,6 @@ def watch(parser: Parser) -> None:
 
 @GROUP.command(
     module="ring",
-    handles_errors=True,
     summary="Show past events or a past state of the cluster",
     description=f"""Prints the recorded events, the changes that operators made, and the periods in which the cluster
 was not monitored. With --at, it shows the state at that time in the format of `status`. No node is contacted

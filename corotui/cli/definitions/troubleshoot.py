@@ -158,7 +158,7 @@ def review(parser: Parser) -> None:
 
 
 @GROUP.command(
-    module="doctor",
+    module="report",
     summary="Save diagnostic data and findings to a file",
     description="""Writes the data that the doctor collects from all nodes, including configurations, logs, past changes
 and findings. Unreachable nodes are skipped. If FILE ends in .json, the report is JSON. Otherwise it is a self-contained

@@ -7,7 +7,6 @@ required. `also` lists other sections that have the same option.
 from __future__ import annotations
 
 import difflib
-import re
 import tomllib
 from functools import cache, lru_cache
 from pathlib import Path
@@ -15,6 +14,7 @@ from typing import Any, Final, Literal
 
 from corotui.classes import dataclass
 from corotui.conf.version import Version, parse_version
+from corotui.patterns import regex
 
 NumberType = Literal["u6", "u8", "u16", "u32", "i32", "u64"]
 ApplyMethod = Literal["reload", "rolling", "stop", "none"]
@@ -190,11 +190,11 @@ def _field(name: str, value: Any) -> Any:
 ALL: tuple[Option, ...] = _load()
 
 _BY_KEY = {option.key: option for option in ALL}
-_RING = re.compile(r"ring([0-9]+)_addr").fullmatch
-_EXEC = re.compile(r"exec_[A-Za-z0-9_-]+").fullmatch
-_INTERFACE = re.compile(r"totem\.interface\.[0-9]+\.(.+)").fullmatch
-_NODE = re.compile(r"nodelist\.node\.[0-9]+\.(.+)").fullmatch
-_SUBSYS = re.compile(r"logging\.(logger_subsys|logging_daemon)\.[^.]+\.(.+)").fullmatch
+_RING = regex(r"ring([0-9]+)_addr").fullmatch
+_EXEC = regex(r"exec_[A-Za-z0-9_-]+").fullmatch
+_INTERFACE = regex(r"totem\.interface\.[0-9]+\.(.+)").fullmatch
+_NODE = regex(r"nodelist\.node\.[0-9]+\.(.+)").fullmatch
+_SUBSYS = regex(r"logging\.(logger_subsys|logging_daemon)\.[^.]+\.(.+)").fullmatch
 
 SECTIONS: frozenset[str] = frozenset(
     path for option in ALL for path in (option.section, option.section.rpartition(".")[0]) if path

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import re
 from collections import deque
 from collections.abc import Sequence
 from contextlib import aclosing
@@ -44,6 +43,7 @@ from corotui.console.session import Session
 from corotui.directory.directory import Directory
 from corotui.messages import explain_line
 from corotui.pacemaker.status import Pacemaker
+from corotui.patterns import regex
 from corotui.ring.history.store import (
     CELLS,
     METRIC_STEPS,
@@ -81,7 +81,7 @@ _RUNS_SINCE = 12 * 3600.0
 """The history shows at most `_MAX_RUNS` operations, none older than this many seconds."""
 _SETTLE_TIME = 5.0
 """Events that occur up to this many seconds after an operation has ended are attributed to the operation."""
-_LOG_PREFIX = re.compile(r"\s*(?:\[([A-Z]+) *\]|(crit|error|warning|notice|info|debug):) +")
+_LOG_PREFIX = regex(r"\s*(?:\[([A-Z]+) *\]|(crit|error|warning|notice|info|debug):) +")
 """The subsystem that corosync puts before a message, or the level that Pacemaker puts there."""
 _LOUD_LEVELS = frozenset({"crit", "error", "warning"})
 _SEVERITY_ORDER = (None, Severity.OK, Severity.INFO, Severity.WARNING, Severity.ERROR)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
 from corotui.cluster.phrasing import format_count
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, item, mark, spread
 from corotui.facts.model import NodeFacts
+from corotui.patterns import regex
 
 _MAX_COMMANDS = 4  # commands shown for each fix; the confirmation dialog shows all
 
@@ -92,7 +92,7 @@ def summarize_findings(findings: Sequence[Finding]) -> str:
     return ", ".join(f"{count} {label}" for count, label in counts if count)
 
 
-_DETAILS = re.compile(r"\s*\(.*\)|GNU/Linux ")  # removed from names such as "Debian GNU/Linux 12 (bookworm)"
+_DETAILS = regex(r"\s*\(.*\)|GNU/Linux ")  # removed from names such as "Debian GNU/Linux 12 (bookworm)"
 
 
 def system_summary(facts: NodeFacts) -> str:

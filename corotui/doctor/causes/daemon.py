@@ -5,7 +5,6 @@ The log messages and exit codes of start failures are defined in the message dic
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
@@ -34,6 +33,7 @@ from corotui.logs.conditions import without_ended
 from corotui.messages import explain_line, find_message, last_line, matches_entry, start_reasons
 from corotui.messages.start_reasons import Reason, match_reason
 from corotui.network.names import correct_names_remedy
+from corotui.patterns import regex
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.prerequisites.packages import reinstall_corosync, restore_library
 from corotui.ring.membership import sudo_refusal
@@ -64,10 +64,10 @@ _EXIT_MESSAGES = (
     "exiting-normally",
 )
 """Message dictionary keys of the log messages that record how a daemon exited, most informative first."""
-_RESTRICTS = re.compile(r"=|Exec|^\S+[^:]$")
+_RESTRICTS = regex(r"=|Exec|^\S+[^:]$")
 """Matches a systemd drop-in that sets a limit, a condition or a command, or whose settings a report did not store."""
-_PLACE = re.compile(r"(corosync\.conf:\d+)")
-_FILE = re.compile(r"/etc/corosync/[^\s:]+")
+_PLACE = regex(r"(corosync\.conf:\d+)")
+_FILE = regex(r"/etc/corosync/[^\s:]+")
 CONF_REASONS = (start_reasons.CONF, start_reasons.NODELIST, start_reasons.VERSION)
 """Start failures that a corrected corosync.conf can fix."""
 

@@ -5,7 +5,6 @@ Most of these settings can be harmless, so they are reported only if a link that
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 
 from corotui.cluster.commands import command, quote
@@ -16,10 +15,11 @@ from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.traffic import broken_links, link_severity
 from corotui.facts.interface_stack import InterfaceStack, stack_of
 from corotui.facts.model import Address, Interface, IpAddress
+from corotui.patterns import regex
 
 _FULL = 0.99  # the fraction of nf_conntrack_max from which the kernel has to evict or refuse connections
-_HARMFUL_QDISC = re.compile(r"^(?:blackhole|plug)|^netem .*\b(?:loss|corrupt)\b")
-_CPU_QUOTA = re.compile(r"\bCPUQuota=([0-9]{1,4})(?:\.[0-9]+)?%")
+_HARMFUL_QDISC = regex(r"^(?:blackhole|plug)|^netem .*\b(?:loss|corrupt)\b")
+_CPU_QUOTA = regex(r"\bCPUQuota=([0-9]{1,4})(?:\.[0-9]+)?%")
 _MIN_CPU_QUOTA = 50  # percent of one CPU
 _PERSIST = "Also correct the persistent network configuration."
 

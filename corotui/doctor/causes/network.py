@@ -30,12 +30,13 @@ from corotui.doctor.traffic import (
 )
 from corotui.facts.interface_stack import stack_of
 from corotui.facts.model import IpAddress, NodeFacts
+from corotui.patterns import regex
 from corotui.prerequisites.filter_rules import Packet, read_rules
 from corotui.prerequisites.firewalls import FirewallBlock, find_blocks
 from corotui.ring.model import LinkEnds
 
-_PACKETS = re.compile(r"\bcounter packets (\d{1,19})\b")
-_REFUSING_RULE = re.compile(r"\b(?:blackhole|unreachable|prohibit)\b")
+_PACKETS = regex(r"\bcounter packets (\d{1,19})\b")
+_REFUSING_RULE = regex(r"\b(?:blackhole|unreachable|prohibit)\b")
 _REFUSING_ROUTES = {
     "Invalid argument": " A blackhole route discards the packets.",
     "Permission denied": " A prohibit route rejects the packets.",
@@ -356,7 +357,7 @@ def queue_drops(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
             )
 
 
-_TRANSLATION = re.compile(r"^\s*(.* dport .*)\b(?:dnat|redirect|tproxy)\b.*", re.MULTILINE)
+_TRANSLATION = regex(r"^\s*(.* dport .*)\b(?:dnat|redirect|tproxy)\b.*", re.MULTILINE)
 
 
 def nat_redirect(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -21,6 +20,7 @@ from corotui.logs.last_errors import message_of
 from corotui.logs.recognize import diagnostic_event, message_event
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.pacemaker.values import parse_seconds
+from corotui.patterns import regex
 from corotui.ring.resources import STOPPED
 
 NOT_JOINED = "pacemaker-not-joined"
@@ -28,7 +28,7 @@ NOT_JOINED = "pacemaker-not-joined"
 _JOIN_TIME = 45  # seconds; the first election of a DC takes 20 s
 _REJOIN_TIME = 25  # seconds; a node normally joins an elected DC in a few seconds
 _MAX_QUOTE = 200  # characters
-_LEVEL = re.compile(r"^\s*(crit|error|warning|notice|emerg): ")
+_LEVEL = regex(r"^\s*(crit|error|warning|notice|emerg): ")
 _START_FAILED = "Failed to start "  # systemd's last line about a start job that failed
 _RESTORE_NAME = "Restore the previous node name in corosync.conf, or restart Pacemaker on all nodes simultaneously."
 _COROSYNC_LOST = ("it lost its connection to corosync", "Start Pacemaker again.")

@@ -11,9 +11,10 @@ from corotui.doctor.pacemaker.view import PacemakerView
 from corotui.logs.failure_logs import Quote, resource_errors, since_last_replication
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.resource_config import AgentAction, ExitCode, systemd_unit
+from corotui.patterns import regex
 
 _MAX_REASON = 200  # characters
-_UNINFORMATIVE = re.compile(
+_UNINFORMATIVE = regex(
     r"|failed|inactive|dead|done|error|.* did not complete (?:within|in) .*|.*[tT]imed out|Investigate reason for .*"
 )
 _MEANINGS = {

@@ -6,7 +6,6 @@ Logs and the scheduler's scores are read only if something is wrong. The parsers
 from __future__ import annotations
 
 import asyncio
-import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -32,6 +31,7 @@ from corotui.pacemaker.scheduler import parse_scheduler
 from corotui.pacemaker.scheduler_output import SchedulerOutput
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem
 from corotui.pacemaker.values import listed_devices
+from corotui.patterns import regex
 from corotui.replication.query import QUICK_LIMIT, with_replication
 from corotui.ring.query import query_pacemaker_and_cib
 from corotui.ssh.fanout import Shells, on_nodes
@@ -49,7 +49,7 @@ _ATTRIBUTE_DELAY = 6.0  # seconds from the start of an agent until its attribute
 _MAX_RESOURCES = 12  # per node, for logs and for checks
 _LOG_SECONDS = 600
 _MAX_UNITS = 1000
-_UNIT_NAME = re.compile(r"[\w:.@\\-]+")
+_UNIT_NAME = regex(r"[\w:.@\\-]+")
 _MAX_LINE = 400  # characters
 _NOT_RUNNING = 7  # the OCF exit code
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.commands import command
@@ -13,6 +12,7 @@ from corotui.doctor.pacemaker.obstacles import Obstacle, ObstacleKind
 from corotui.doctor.pacemaker.view import PacemakerView
 from corotui.pacemaker.commands import cleanup_remedy, command_remedy
 from corotui.pacemaker.resource import Resource
+from corotui.patterns import regex
 
 _CLAUSES = {
     ObstacleKind.NO_QUORUM: "the cluster has no quorum",
@@ -78,7 +78,7 @@ _ADVICE = {
     "when the action ends or times out.",
     ObstacleKind.UNKNOWN: "Run `crm_simulate --live-check --show-scores` on a node.",
 }
-_LONG_NUMBER = re.compile(r"\d{3,}")
+_LONG_NUMBER = regex(r"\d{3,}")
 _UNMANAGING = {"maintenance": "maintenance=true", "is-managed": "is-managed=false"}
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -23,9 +22,10 @@ from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.resource_config import AgentAction, DependencyKind, ExitCode
 from corotui.pacemaker.services import is_connection, is_container
 from corotui.pacemaker.values import PROBE, UNPROMOTED_ROLES, is_true
+from corotui.patterns import regex
 
-_UNRUNNABLE = re.compile(r"unrunnable (\S+?)(?::\d+)? \w+|colocation with (\S+?)(?::\d+)?")
-_ID = re.compile(r"\w[\w.-]*\w|\w")
+_UNRUNNABLE = regex(r"unrunnable (\S+?)(?::\d+)? \w+|colocation with (\S+?)(?::\d+)?")
+_ID = regex(r"\w[\w.-]*\w|\w")
 _MAX_DEPTH = 100
 _REPEATING = 600.0  # seconds for which earlier failures explain an action that is running
 _SLOW_ACTION = 10.0  # seconds after which an unfinished action is reported

@@ -45,6 +45,7 @@ from corotui.network.probing.observations import (
     RoundTrips,
     SendError,
 )
+from corotui.patterns import regex
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import RemoteScript, read_script, reading_command, with_functions
 from corotui.ssh.shell import LineSession, Shell
@@ -200,7 +201,7 @@ class NodeResult:
 
 
 # corosync 3.1.7 prints "LINK: 0 udp (A->B) enabled connected mtu: 1397".
-_RING_LINK = re.compile(r"\((\S+)->(\S+)\)\s+enabled\s+(connected|disconnected)\b")
+_RING_LINK = regex(r"\((\S+)->(\S+)\)\s+enabled\s+(connected|disconnected)\b")
 
 STEPS = ("listen", "send", "count")
 """The steps that each node performs during a probe, in order."""

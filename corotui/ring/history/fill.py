@@ -18,6 +18,7 @@ from corotui.cluster.redaction import redact
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.logs.recognize import grep_command
+from corotui.patterns import regex
 from corotui.ring.event_kinds import EventSource
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history.replay import REPLAYED_KINDS, replay
@@ -40,7 +41,7 @@ from corotui.ssh.shell import Shell
 LONGEST = 7 * 24 * 3600
 """How far back the nodes' journals are read to reconstruct a monitoring gap, in seconds."""
 _MAX_LINES = 3_000  # the number of most recent lines that are read from each node
-_LINE = re.compile(
+_LINE = regex(
     r"([0-9]{1,12}\.[0-9]{1,9}|[A-Z][a-z]{2} [0-9]{2} [0-9:]{8}\.[0-9]{6}) \S+ ([^:\[]+)[^:]*: +(.*)", re.ASCII
 )
 _FILTER = grep_command(REPLAYED_KINDS, ("corosync", "systemd"))

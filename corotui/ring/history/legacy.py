@@ -13,6 +13,7 @@ from functools import cache
 from string import Formatter
 
 from corotui.cluster.finding import Severity
+from corotui.patterns import regex
 from corotui.ring.event_kinds import HISTORY_ONLY, EventFields, EventKind, EventSource, LinkScope, QuorumChange, Wording
 from corotui.ring.model import ErrorReason, NodeView, RingEvent
 from corotui.ring.released_text import RELEASED_CAUSES, RELEASED_CLUSTER_TEXTS, RELEASED_SOURCES, RELEASED_TEXTS
@@ -26,7 +27,7 @@ _PLACEHOLDERS = {
     "direction": "forwards|back",
     "duration": r"[\d.]+ \w+",
 }
-_MEMBERSHIP = re.compile(r"(\d{1,9}) members?, (no )?quorum", re.ASCII)
+_MEMBERSHIP = regex(r"(\d{1,9}) members?, (no )?quorum", re.ASCII)
 _ERROR_REASONS = {
     "corosync is not installed": ErrorReason.NOT_INSTALLED,
     "corosync's tools are not installed": ErrorReason.NOT_INSTALLED,

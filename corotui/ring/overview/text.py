@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.ring.health import HealthKind, HealthState, cluster_health
-from corotui.ring.model import Ring
+from corotui.ring.model import NodeView, Ring
 from corotui.ring.overview.model import Trouble, make_overview
 from corotui.ring.overview.nodes import NodeCondition
 
@@ -78,3 +78,15 @@ def describe_health(ring: Ring) -> str:
     if all(trouble.kind is HealthKind.NO_SSH for trouble in troubles):
         state = _STATES[HealthState.UNKNOWN]
     return f"{state} ({'; '.join(map(describe_trouble, troubles[:MAX_TROUBLES]))})"
+
+
+def voting_view(ring: Ring) -> NodeView | None:
+    """Return the cluster state as seen by a member that reports vote counts, or None if no member reports them."""
+    members = ring.members or [view.name for view in ring.nodes if view.reachable]
+    return next((view for view in ring.nodes if view.quorum is not None and view.name in members), None)
+
+
+def describe_votes(ring: Ring) -> list[str]:
+    """Return a list with one line that summarizes the votes, or an empty list if no member reports votes."""
+    view = voting_view(ring)
+    return [] if view is None else [f"{view.total_votes} of {view.expected_votes} votes, {view.quorum} needed"]

@@ -17,8 +17,8 @@ from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.expectation import Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import impact_lines
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.probe import probe_sentences
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import ClientProbe
 
 CHANGE = "change"

@@ -28,8 +28,8 @@ from corotui.pacemaker.values import INFINITY, format_score
 from corotui.rollout.actions.model import CHANGE, RELEASE, ActionPlan, ActionStep
 from corotui.rollout.actions.names import named_node, named_service
 from corotui.rollout.actions.requests import MoveRequest
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.takeovers import refuse_scale_out
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.sample import Sample
 from corotui.stack.consequences import StackRisk
 

@@ -29,7 +29,6 @@ from corotui.rollout.actions.settings import plan_cleanup, plan_maintenance, pla
 from corotui.rollout.actions.target import interrupted_setback
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import Impact, Rollback, ServiceEffect
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.data import data_impacts, with_replicas_of
 from corotui.rollout.plan.pacemaker_state import read_sample
@@ -40,6 +39,7 @@ from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.stages import Stage
 from corotui.rollout.plan.takeovers import agent_warnings, former_primary_risks, has_election, locked_out
 from corotui.rollout.probe import configured_probe
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import Shells
 from corotui.stack.consequences import StackRisk

@@ -20,7 +20,8 @@ from corotui.rollout.actions.requests import (
 )
 from corotui.rollout.approval import all_overrides
 from corotui.rollout.history.journal import EVERYDAY_ACTION, IS_PORTABLE
-from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
+from corotui.rollout.overrides import NO_OVERRIDES, Overrides
+from corotui.rollout.refusal import Override
 
 _KINDS: Mapping[str, type[ActionRequest]] = {
     "standby": StandbyRequest,

@@ -15,7 +15,7 @@ from corotui.rollout.actions.model import CHANGE, ActionPlan, ActionStep
 from corotui.rollout.actions.names import named_node, named_resources
 from corotui.rollout.actions.requests import CleanupRequest, MaintenanceRequest, StandbyRequest
 from corotui.rollout.actions.target import interrupted_setback
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.sample import Sample
 
 _NOT_RECOVERED = "Pacemaker does not monitor or recover resources in maintenance mode."

@@ -9,7 +9,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.errors import RefusedError
 from corotui.ring.unfinished import UnfinishedChange
 from corotui.rollout.model import Plan
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,6 @@ from corotui.ring.change_record import (
 )
 from corotui.ring.model import Ring
 from corotui.ring.unfinished import UnfinishedChange, with_unfinished_findings
-from corotui.rollout.change.conflicts import ANY_CHANGE, Intent, refuse_conflict
 from corotui.rollout.history.journal import (
     PROXMOX,
     TAKEOVER,
@@ -29,7 +28,6 @@ from corotui.rollout.history.journal import (
     is_in_maintenance,
     is_in_progress,
 )
-from corotui.rollout.overrides import Refusal
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript, text_of
 from corotui.ssh.shell import Shell
@@ -137,8 +135,3 @@ def with_unfinished(ring: Ring, directory: Directory) -> Ring:
     changes = find_unfinished(directory, nodes)
     findings = with_unfinished_findings((*ring.findings, *damage_findings(nodes)), changes)
     return replace(ring, change=next(iter(changes), ring.change), findings=findings)
-
-
-async def refuse_unfinished(directory: Directory, shells: Shells, intent: Intent = ANY_CHANGE) -> Refusal | None:
-    """Refuse a plan during another change, whichever directory has begun that."""
-    return refuse_conflict(find_unfinished(directory, await read_node_changes(shells)), intent)

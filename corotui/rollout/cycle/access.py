@@ -10,13 +10,14 @@ from corotui.cluster.commands import command
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.facts.model import NodeFacts
-from corotui.rollout.overrides import Refusal
+from corotui.patterns import regex
+from corotui.rollout.refusal import Refusal
 from corotui.ssh.openssh import resolve_target
 from corotui.ssh.shell import Shell
 
 OWN_MACHINE = "own-machine"
 JUMP_HOST = "jump-host"
-_CLIENT = re.compile(r"^client=(\S{1,100})", re.MULTILINE)
+_CLIENT = regex(r"^client=(\S{1,100})", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)

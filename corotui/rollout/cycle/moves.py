@@ -23,10 +23,10 @@ from corotui.pacemaker.simulation import Simulate, Simulation
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.impact import ServiceEffect
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.service_impacts import simulated_impacts
 from corotui.rollout.plan.stages import Stage
 from corotui.rollout.plan.takeovers import refuse_scale_out
+from corotui.rollout.refusal import Refusal
 
 _INTERRUPTING = (ServiceEffect.STAYS_DOWN, ServiceEffect.SWITCHES_OVER, ServiceEffect.RESTARTS)
 _MAX_CANDIDATES = 3

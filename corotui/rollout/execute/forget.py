@@ -17,7 +17,7 @@ from corotui.rollout.change.interrupted import Kinds, next_to_recover, read_fore
 from corotui.rollout.change.kind import Leftovers
 from corotui.rollout.change.recorder import locked
 from corotui.rollout.change.site import Site
-from corotui.rollout.execute.recovery import describe_files
+from corotui.rollout.execute.recovery import describe_files, nothing_interrupted
 from corotui.rollout.history.journal import (
     HA,
     SEE_DIFFERENCES,
@@ -27,14 +27,13 @@ from corotui.rollout.history.journal import (
     RunSubject,
     is_in_maintenance,
     is_in_progress,
-    nothing_interrupted,
 )
 from corotui.rollout.history.plan_json import plan_from_json
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.members import REMOVED_SUFFIX
 from corotui.rollout.model import Outcome
 from corotui.rollout.node.snapshot import take_snapshot
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest, on_each
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 
 from corotui.cluster.commands import command
 from corotui.cluster.events import ProgressState, Purpose
 from corotui.errors import WorkError
+from corotui.patterns import regex
 from corotui.rollout.execute.daemons import nodes_to_restore
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.journal import SET_UP, STAGE
@@ -200,7 +200,7 @@ async def _read(run: RolloutRun, file: CopiedFile, node: str) -> bytes:
     return with_sbd_node_name(result.stdout, node) if file.path in SBD_SETTINGS else result.stdout
 
 
-_SBD_NODE_OPTION = re.compile(rb"""(?m)^([ \t]*(?:export[ \t]+)?SBD_OPTS=(?:.*[ \t])??["']?-n[ \t]*)[^\s"']+""")
+_SBD_NODE_OPTION = regex(rb"""(?m)^([ \t]*(?:export[ \t]+)?SBD_OPTS=(?:.*[ \t])??["']?-n[ \t]*)[^\s"']+""")
 
 
 def with_sbd_node_name(settings: bytes, node: str) -> bytes:

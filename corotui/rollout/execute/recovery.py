@@ -45,14 +45,13 @@ from corotui.rollout.history.journal import (
     Journal,
     RunRecord,
     RunState,
+    describe_lost_journal,
     is_in_maintenance,
-    nothing_interrupted,
 )
 from corotui.rollout.history.plan_json import plan_from_json
 from corotui.rollout.members import MemberRegistry
 from corotui.rollout.model import ABSENT, NodePlan, Outcome, Plan
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snapshots
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import assumptions_of, failed_since, with_placements
 from corotui.rollout.plan.members import describe_pending_changes, with_member_changes
 from corotui.rollout.plan.prediction import Predictor
@@ -70,6 +69,7 @@ from corotui.rollout.plan.recovery import (
 )
 from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.proxmox.completion import with_proxmox
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_nodes
 
@@ -329,3 +329,8 @@ def describe_files(plan: Plan, node: NodePlan, snapshot: NodeSnapshot) -> str:
             what = "was removed" if now == ABSENT else f"was modified outside this rollout (sha256 {now[:12]})"
             states.append(f"{path} {what}")
     return ", ".join(states) or "the rollout changes no files on this node"
+
+
+def nothing_interrupted(directory: Directory) -> Outcome:
+    """Return the outcome of a recovery when the journal has no interrupted rollout."""
+    return Outcome(RolloutStatus.NOTHING, describe_lost_journal(directory) or "No change was interrupted.")

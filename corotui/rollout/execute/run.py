@@ -34,7 +34,7 @@ from corotui.rollout.history.journal import (
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.members import LeavingNode
 from corotui.rollout.model import ABSENT, NodePlan, Plan
-from corotui.rollout.overrides import Override
+from corotui.rollout.refusal import Override
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each
 from corotui.ssh.lock import ClusterLock

@@ -27,9 +27,9 @@ from corotui.rollout.fencing.layout import DeviceFamily, PasswordScripts, node_v
 from corotui.rollout.fencing.model import DEVICES, ENABLE, FencingPlan, FencingStep, ScriptFile
 from corotui.rollout.fencing.requests import AddDevicesRequest
 from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY, is_secret_path, secret_script
-from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.device import device_host
 from corotui.rollout.plan.power import refuse_failed_queries
+from corotui.rollout.refusal import Override, Refusal
 from corotui.ssh.fanout import Shells
 
 

@@ -17,7 +17,7 @@ from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.fence_edit import DeviceDefinition, default_device_name
 from corotui.pacemaker.fencing import CoverageKind, fence_coverage, levels_for
 from corotui.rollout.fencing.model import ManualAdvice
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 
 _EDIT_TOPOLOGY = "crm configure edit fencing_topology"
 _CLOUD_AGENTS = {

@@ -15,7 +15,7 @@ from corotui.prerequisites.fence_agents import install_fence_agent, lacks_ipmito
 from corotui.rollout.fencing.advice import SBD_ADVICE, SBD_AGENTS, proposed_agents, refuse_sbd
 from corotui.rollout.fencing.model import FencingPlan
 from corotui.rollout.fencing.requests import InstallAgentRequest
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.shell import Shell
 

@@ -19,6 +19,7 @@ from corotui.cluster.redaction import password_spans
 from corotui.errors import UsageError
 from corotui.fencing.metadata import AgentMetadata, AgentParameter
 from corotui.pacemaker.values import parse_seconds
+from corotui.patterns import regex
 from corotui.rollout.fencing.requests import AddDevicesRequest, FieldKey
 
 PLUG = "plug"
@@ -26,7 +27,7 @@ PLUG = "plug"
 MAX_VALUE = 1024  # characters
 
 _LOGIN = ("ip", "username", "password")
-_NOT_OFFERED = re.compile(r"action|help|version|nodename|port|port_as_ip|quiet|verbose(_level)?|debug(_file)?")
+_NOT_OFFERED = regex(r"action|help|version|nodename|port|port_as_ip|quiet|verbose(_level)?|debug(_file)?")
 """The parameters that Pacemaker sets, that run no action, or that would log the password."""
 _HOST_OPTIONS = ("pcmk_host_list", "pcmk_host_map", "pcmk_host_check")
 _PACEMAKER_OPTIONS = (
@@ -41,7 +42,7 @@ _PACEMAKER_OPTIONS = (
     AgentParameter("pcmk_status_timeout", "Timeout of a query for the power state", "duration"),
 )
 _BOOLEANS = ("1", "0", "true", "false", "yes", "no", "on", "off")
-_NUMBER = re.compile(r"-?(?:0x[0-9a-f]{1,8}|[0-9]{1,10})", re.IGNORECASE)
+_NUMBER = regex(r"-?(?:0x[0-9a-f]{1,8}|[0-9]{1,10})", re.IGNORECASE)
 _MAX_WORD = 40
 
 

@@ -19,7 +19,6 @@ from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.fencing.model import FencingPlan, FencingStep, fencing_basis
 from corotui.rollout.impact import Rollback
 from corotui.rollout.node.fence_secrets import read_secret_scripts, used_secret_paths
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.pacemaker_state import read_sample
 from corotui.rollout.plan.prediction import Prediction, Predictor, failed_simulation
@@ -28,6 +27,7 @@ from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.stages import Stage
 from corotui.rollout.plan.takeovers import has_election
+from corotui.rollout.refusal import Refusal
 from corotui.ssh.fanout import Shells, on_nodes
 
 _PATIENCE = 45.0

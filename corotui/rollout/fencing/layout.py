@@ -17,13 +17,14 @@ from corotui.fencing.devices import PowerDevice, draft_device, host_options
 from corotui.fencing.metadata import AgentMetadata
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fence_edit import DeviceDefinition, default_device_name, is_id_in_use, read_device
+from corotui.patterns import regex
 from corotui.rollout.fencing.form import PLUG, FenceForm, exposed_secret, is_inline_script
 from corotui.rollout.fencing.requests import AddDevicesRequest, FieldKey
 from corotui.rollout.node.fence_secrets import new_secret_path, password_in, used_secret_paths
 
-_NAME = re.compile(r"[A-Za-z][\w.-]{0,63}", re.ASCII)
+_NAME = regex(r"[A-Za-z][\w.-]{0,63}", re.ASCII)
 _HOST_OPTIONS = ("pcmk_host_list", "pcmk_host_map")
-_UNMAPPABLE = re.compile(r"[\s;:=\\]")
+_UNMAPPABLE = regex(r"[\s;:=\\]")
 """The characters that need an escape in a host map. Only some releases of Pacemaker understand one."""
 
 

@@ -18,7 +18,7 @@ from corotui.rollout.expectation import Expectation
 from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, InstallAgentRequest
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import impact_lines
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 
 INSTALL, SECRETS, POWER, DEVICES, ENABLE, CLEAN_UP = ("install", "secrets", "power", "devices", "enable", "clean-up")
 """The steps of a change to fencing, in order. The names are stored in the journal and appear in events."""

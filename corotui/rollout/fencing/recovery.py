@@ -16,8 +16,8 @@ from corotui.rollout.fencing.model import DEVICES, ENABLE, FencingPlan, FencingS
 from corotui.rollout.fencing.record import FencingRecord
 from corotui.rollout.history.journal import UNDO
 from corotui.rollout.node.fence_secrets import is_secret_path
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.refusal import Refusal
 
 _CLOSE_INSTEAD = "To close the interrupted change without changing anything, run `corotui recover --forget`."
 

@@ -14,7 +14,7 @@ from corotui.rollout.fencing.advice import unfenceable_nodes
 from corotui.rollout.fencing.inputs import FencingInputs, with_simulation
 from corotui.rollout.fencing.model import DEVICES, FencingPlan, FencingStep
 from corotui.rollout.fencing.requests import RemoveDevicesRequest
-from corotui.rollout.overrides import Override, Refusal
+from corotui.rollout.refusal import Override, Refusal
 
 
 async def plan_removal(request: RemoveDevicesRequest, inputs: FencingInputs) -> FencingPlan:

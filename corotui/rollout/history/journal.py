@@ -19,8 +19,6 @@ from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
 from corotui.directory.lock import LockHolder
 from corotui.errors import known_errors
-from corotui.rollout.model import Outcome
-from corotui.rollout.status import RolloutStatus
 
 EVERYDAY_ACTION: Final = "everyday_action"
 ALLOWS_REPAIRS: Final = "allows_repairs"
@@ -440,11 +438,6 @@ def describe_lost_journal(directory: Directory) -> str:
         "corotui cannot tell whether a rollout was interrupted, because the journal was damaged. The damaged file "
         f"was saved as {damaged}. {SEE_DIFFERENCES}"
     )
-
-
-def nothing_interrupted(directory: Directory) -> Outcome:
-    """Return the outcome of a recovery when the journal has no interrupted rollout."""
-    return Outcome(RolloutStatus.NOTHING, describe_lost_journal(directory) or "No change was interrupted.")
 
 
 def is_in_maintenance(entries: Iterable[JournalEntry]) -> bool:

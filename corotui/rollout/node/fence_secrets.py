@@ -16,12 +16,13 @@ from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
 from corotui.errors import WorkError
 from corotui.pacemaker.cib_xml import CibCopy
+from corotui.patterns import regex
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
 SECRET_DIRECTORIES = ("/etc/corotui", "/etc/corotui/fencing")
 SECRET_DIRECTORY = SECRET_DIRECTORIES[-1]
-_PATH = re.compile(rf"{SECRET_DIRECTORY}/[\w-]{{1,100}}\.(\d{{1,9}})\.sh", re.ASCII)
+_PATH = regex(rf"{SECRET_DIRECTORY}/[\w-]{{1,100}}\.(\d{{1,9}})\.sh", re.ASCII)
 _PRINT = "printf '%s\\n' "  # built into the shell, so the password is in no process's arguments
 
 _READ = RemoteScript(

@@ -5,7 +5,6 @@ The same queries run on the members and on the new node, so that the planner can
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import field
 from functools import partial
@@ -13,6 +12,7 @@ from functools import partial
 from corotui.classes import dataclass
 from corotui.cluster.text import lines_of
 from corotui.errors import WorkError
+from corotui.patterns import regex
 from corotui.rollout.node.fence_secrets import SECRET_DIRECTORIES, SECRET_DIRECTORY
 from corotui.ssh import file_scripts
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, describe_limits, text_of
@@ -122,8 +122,8 @@ section agents agents
     seconds=60.0,
 )
 
-_UNIT = re.compile(r"(?m)^(\S+) ([a-z-]*)/([a-z-]*)$")
-_FILE = re.compile(r"(?m)^file (/\S+) ([0-7]{3,4}) (\S+) (\S+)$")
+_UNIT = regex(r"(?m)^(\S+) ([a-z-]*)/([a-z-]*)$")
+_FILE = regex(r"(?m)^file (/\S+) ([0-7]{3,4}) (\S+) (\S+)$")
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import posixpath
-import re
 import stat
 from pathlib import PurePosixPath
 
 from corotui.classes import dataclass
 from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_DIR, MIN_KEY_SIZE
+from corotui.patterns import regex
 from corotui.ssh.file_scripts import MAX_KEY_SIZE
 
-_DIRECTORY = re.compile(r"dir ([0-9a-f]{1,8}) ([0-9]{1,10}) ([0-9]{1,10}) (/.*)")
+_DIRECTORY = regex(r"dir ([0-9a-f]{1,8}) ([0-9]{1,10}) ([0-9]{1,10}) (/.*)")
 _OTHER_PROGRAMS = (
     "/boot",
     "/dev",
@@ -28,7 +28,7 @@ _OTHER_PROGRAMS = (
     "/var/lib/pcsd",
 )
 """Directories in which an authkey is unsafe, as another program might read it as its own key or configuration."""
-_FILE = re.compile(r"file ([0-9]{1,18}) ([0-9a-f]{1,8}) ([0-9]{1,10}) ([0-9]{1,10}) ([0-9]{1,12}) ([0-9]{1,12})")
+_FILE = regex(r"file ([0-9]{1,18}) ([0-9a-f]{1,8}) ([0-9]{1,10}) ([0-9]{1,10}) ([0-9]{1,12}) ([0-9]{1,12})")
 
 
 @dataclass(frozen=True, slots=True)

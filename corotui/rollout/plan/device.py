@@ -14,9 +14,9 @@ from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import conf_nodes, option_value, parse
 from corotui.conf.summary import summarize
 from corotui.rollout.model import Plan, PlanStep
-from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.votes import running_votes
+from corotui.rollout.refusal import Override, Refusal
 
 MODEL = "quorum.device.model"
 _HOST = "quorum.device.net.host"

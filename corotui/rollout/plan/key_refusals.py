@@ -13,8 +13,8 @@ from corotui.rollout.model import (
     KeyAction,
 )
 from corotui.rollout.node.key_file import key_problem
-from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.refusal import Override, Refusal
 
 SHORT_DIGEST = 12
 """The number of hex digits of an authkey's sha256 to display, which is enough to tell authkeys apart."""

@@ -9,7 +9,6 @@ from corotui.cluster.model import Cluster
 from corotui.facts.model import NodeFacts
 from corotui.rollout.impact import Rollback
 from corotui.rollout.model import Plan
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.forecast import (
     quorum_during_rollout,
     with_impact,
@@ -26,6 +25,7 @@ from corotui.rollout.plan.report import (
 )
 from corotui.rollout.plan.resets import plan_context
 from corotui.rollout.plan.situation import refuse_stopped, take_situation
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions
 from corotui.ssh.fanout import Shells
 

@@ -11,8 +11,8 @@ from corotui.rollout.model import (
     Plan,
     ServiceAction,
 )
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.refusal import Refusal
 
 
 def removed_links(inputs: PlanInputs, plan: Plan) -> tuple[int, ...]:

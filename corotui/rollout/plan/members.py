@@ -33,7 +33,6 @@ from corotui.rollout.outside_changes import (
     find_outside_changes,
     prevailing,
 )
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.refusals import belongs_to_cluster
 from corotui.rollout.plan.report import quorum_risk
@@ -41,6 +40,7 @@ from corotui.rollout.plan.resets import ChangeContext, plan_context, with_resets
 from corotui.rollout.plan.resource_impacts import resource_impacts
 from corotui.rollout.plan.votes import Votes, running_votes, votes_in_file
 from corotui.rollout.proxmox.refusals import absent_warnings
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import StartOrder
 from corotui.ssh.fanout import NodeResults
 

@@ -18,10 +18,10 @@ from corotui.rollout.node.inventory import (
     query_equipment,
     query_inventory,
 )
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.manual_steps import find_manual_steps
 from corotui.rollout.plan.newcomer import DEVICE_UNIT, Newcomer, Peers, find_new_nodes, find_peers
+from corotui.rollout.refusal import Refusal
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.stack.sbd import Sbd
 

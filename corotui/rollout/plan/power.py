@@ -5,7 +5,7 @@ from __future__ import annotations
 from corotui.cluster.finding import Severity
 from corotui.fencing.findings import power_findings
 from corotui.fencing.matrix import PowerMatrix
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 
 _LIMIT_OF_EVIDENCE = 2
 

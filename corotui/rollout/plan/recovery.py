@@ -19,11 +19,12 @@ from corotui.rollout.expectation import Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import ABSENT, STARTS, STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node.snapshot import NodeSnapshot
-from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
+from corotui.rollout.overrides import NO_OVERRIDES, Overrides
 from corotui.rollout.plan.device import has_device
 from corotui.rollout.plan.forecast import quorum_during_stops, stop_groups
 from corotui.rollout.plan.resets import ChangeContext, with_resets
 from corotui.rollout.plan.resource_impacts import resource_impacts
+from corotui.rollout.refusal import Override, Refusal
 from corotui.rollout.requests import StartOrder
 from corotui.ssh.file_scripts import PREVIOUS_SUFFIX
 from corotui.stack.consequences import IMPACT_UNKNOWN

@@ -19,10 +19,10 @@ from corotui.rollout.model import (
     Plan,
     ServiceAction,
 )
-from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.device import find_device_refusals
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.proxmox.refusals import find_proxmox_refusals
+from corotui.rollout.refusal import Override, Refusal
 
 
 def find_refusals(inputs: PlanInputs, plan: Plan) -> tuple[Refusal, ...]:

@@ -19,7 +19,6 @@ from corotui.ring.ready import find_need
 from corotui.ring.running_conf import has_complete_cmap, running_links
 from corotui.rollout.impact import QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import STOPS, ConfAction, Plan, ServiceAction, ServiceChange
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.forecast import (
     quorum_during_stops,
     restart_time,
@@ -39,6 +38,7 @@ from corotui.rollout.plan.report import (
 from corotui.rollout.plan.resets import plan_context
 from corotui.rollout.plan.situation import Situation, refuse_stopped, take_situation
 from corotui.rollout.plan.votes import awaited_nodes, is_quorate_with
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions, ServiceRequest, StartOrder
 from corotui.ssh.fanout import Shells
 

@@ -16,10 +16,10 @@ from corotui.ring import query as ring_query
 from corotui.ring.expected import expected_ring
 from corotui.ring.model import Ring
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshots
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.inputs import (
     PlanInputs,
 )
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions, Repair
 from corotui.source.oldest_release import release_for
 from corotui.ssh.fanout import Shells

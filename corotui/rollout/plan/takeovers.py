@@ -11,7 +11,8 @@ from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.graph import ActionKind
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.simulation import Simulation
-from corotui.rollout.overrides import SHUTDOWN_BLOCKED, Refusal
+from corotui.rollout.overrides import SHUTDOWN_BLOCKED
+from corotui.rollout.refusal import Refusal
 from corotui.stack.consequences import StackRisk
 
 NEEDS_REPAIR = "needs-repair"

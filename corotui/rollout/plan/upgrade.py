@@ -12,11 +12,11 @@ from corotui.errors import RefusedError
 from corotui.facts.model import NodeFacts
 from corotui.rollout.impact import Rollback
 from corotui.rollout.model import Plan
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.prediction import with_prediction
 from corotui.rollout.plan.resets import plan_context
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation, refuse_stopped, take_situation
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions, ServiceRequest, StartOrder, UpgradeRequest
 from corotui.source.build_plan import upstream_version
 from corotui.source.package_store import Package, PackageStore, package_store_of

@@ -6,10 +6,10 @@ time in a local file, which stays readable when its pmxcfs fails. Any other node
 
 from __future__ import annotations
 
-import re
 from enum import IntEnum
 
 from corotui.errors import CorotuiError, WorkError
+from corotui.patterns import regex
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.proxmox.health import responding_nodes
 from corotui.rollout.proxmox.refusals import PVE_STAGED
@@ -21,7 +21,7 @@ LOCK = "/etc/pve/priv/lock/file-corosync_conf"
 _RECORD = "/run/corotui/pve-lock"
 """Holds `FROM [TO [unsure]]`: the range of the lock's modification time, in Unix seconds. `unsure` means that pmxcfs
 did not answer the request for the lock, which may have taken effect anyway."""
-_RECORD_LINE = re.compile(r"([0-9]{1,12})(?: ([0-9]{1,12}))?( unsure)?")
+_RECORD_LINE = regex(r"([0-9]{1,12})(?: ([0-9]{1,12}))?( unsure)?")
 _LIMIT = 10.0  # seconds; a blocked mount never responds
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
@@ -16,11 +15,12 @@ from corotui.conf.version import Version
 from corotui.facts.gather import PROXMOX
 from corotui.facts.model import NodeFacts
 from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
+from corotui.patterns import regex
 from corotui.rollout.impact import QuorumEffect
 from corotui.rollout.model import Plan
 from corotui.rollout.outside_changes import CHANGED_ON_NODES
-from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.refusal import Override, Refusal
 from corotui.ssh.file_scripts import sha256_of
 
 PVE_CONF = "/etc/pve/corosync.conf"
@@ -30,7 +30,7 @@ PVE_STAGED = f"{PVE_CONF}.corotui-new"
 
 _STALE_MEMBER_BUG_UNTIL = Version(3, 1, 10)
 """The last corosync release in which a node that joins and exits immediately can stay in process groups."""
-_has_stale_member_fix = re.compile(r"3\.1\.10-pve(?:[3-9]|\d\d)").match
+_has_stale_member_fix = regex(r"3\.1\.10-pve(?:[3-9]|\d\d)").match
 """Matches the Proxmox corosync versions that fix stale process group members (corosync pull request 828)."""
 
 

@@ -185,7 +185,6 @@ INSTALL_LIMIT = 1800.0
 """The timeout for the package manager, in seconds. It allows for a slow connection."""
 CA_PATH = "/etc/corosync/qnetd/nssdb/qnetd-cacert.crt"
 """The public qnetd CA certificate, as exported by corosync-qnetd-certutil."""
-_MAX_RUNS = 20  # the changes of the quorum device that are searched for a login
 
 _QUERY_HOST = FramedScript(
     r"""
@@ -436,15 +435,6 @@ def interrupted_change(directory: Directory) -> DeviceChange | None:
         steps = [entry.step for entry in journal.entries(run.id)]
     last_step = next((step for step in reversed(steps) if step != UNDO), "")
     return replace(decode(DeviceChange, run.plan), last_step=last_step, undo_began=UNDO in steps)
-
-
-def recorded_login(directory: Directory, host: str) -> Ssh | None:
-    """Return the SSH settings with which a quorum device on `host` was last added, or None if there are none."""
-    if not (directory.state_dir / "state.db").exists():
-        return None
-    with Journal(directory, RunSubject.QUORUM_DEVICE) as journal:
-        plans = [run.plan for run in journal.runs(_MAX_RUNS)]
-    return next((decode(Ssh, plan["ssh"]) for plan in plans if plan.get("host") == host and plan.get("ssh")), None)
 
 
 def close_interrupted(directory: Directory) -> None:

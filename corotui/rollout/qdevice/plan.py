@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
@@ -21,15 +20,16 @@ from corotui.errors import RefusedError
 from corotui.facts.gather import PROXMOX
 from corotui.facts.interface_stack import is_host_internal
 from corotui.facts.model import IpAddress, NodeFacts
+from corotui.patterns import regex
 from corotui.ring.model import Ring
 from corotui.ring.qdevice import Certificate, QdeviceReport
 from corotui.ring.qnetd import DATABASE
 from corotui.rollout.approval import Fingerprint, gate_json
 from corotui.rollout.impact import NO_IMPACT, Impact, Rollback
 from corotui.rollout.model import Plan
-from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.unknowns import is_unread
 from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
+from corotui.rollout.refusal import Override, Refusal
 
 PACKAGE = "corosync-qnetd"
 DEVICE_PACKAGE = "corosync-qdevice"
@@ -399,7 +399,7 @@ def _raise_if_impossible(document: Document, algorithm: Algorithm) -> None:
         )
 
 
-_CLUSTER_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
+_CLUSTER_NAME = regex(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 
 
 def count_votes(ring: Ring) -> int:

@@ -24,7 +24,6 @@ from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import RunRecord, RunState
 from corotui.rollout.model import Outcome
-from corotui.rollout.overrides import Override
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.probe import CLIENT_LIMIT, describe_probe, probing
 from corotui.rollout.reboot.checks import pass_check
@@ -35,6 +34,7 @@ from corotui.rollout.reboot.record import RebootRecord, read_reboot
 from corotui.rollout.reboot.report import reboot_report
 from corotui.rollout.reboot.result import RebootEnd, describe_causes, describe_end
 from corotui.rollout.reboot.run import RebootRun
+from corotui.rollout.refusal import Override
 from corotui.rollout.report.file import deliver_report
 from corotui.rollout.status import RolloutStatus
 from corotui.stack.consequences import IMPACT_UNKNOWN

@@ -7,13 +7,13 @@ writes the exit code to a second file, so that `recover` can find out how the co
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import bounded_text, lines_of, parse_int
 from corotui.errors import WorkError
+from corotui.patterns import regex
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
@@ -22,7 +22,7 @@ HOLD_FILE = "/run/corotui/stopped-by-corotui-reboot"
 """While this file exists, systemd skips every start of the held units. `systemctl status` shows its name."""
 _DROP_IN = "corotui-reboot.conf"
 _STACK_UNITS = ("corosync", "corosync-qdevice", "pacemaker", "sbd", "dlm")
-_UNIT_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9:_.@-]{0,200}")
+_UNIT_NAME = regex(r"[A-Za-z0-9][A-Za-z0-9:_.@-]{0,200}")
 _OTHER_UNITS = (".socket", ".mount", ".timer", ".path", ".target")
 _CHUNK = 64 << 10  # bytes of output per query
 _MIN_SPACE = 1 << 20  # bytes

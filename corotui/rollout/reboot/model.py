@@ -15,7 +15,7 @@ from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import impact_lines
-from corotui.rollout.overrides import Refusal
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import ClientProbe
 
 

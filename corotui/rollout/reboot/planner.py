@@ -20,7 +20,6 @@ from corotui.rollout.cycle.system import needs_reboot, read_boot_state
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import Rollback
 from corotui.rollout.model import NodePlan, Plan
-from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.data import data_impacts, with_replicas_of
 from corotui.rollout.plan.pacemaker_state import read_settled
@@ -37,6 +36,7 @@ from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.plan_text import plan_sentences
 from corotui.rollout.reboot.proxmox_plan import plan_guests
 from corotui.rollout.reboot.versions import with_version_checks
+from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import ServiceRequest, StartOrder
 from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import Shells, on_each

@@ -9,8 +9,8 @@ from corotui.classes import dataclass
 from corotui.errors import WorkError
 from corotui.replication.ceph import CephAnswer, query_ceph
 from corotui.rollout.cycle.model import NodeCycle
-from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.reboot.proxmox_state import HaView, containers_of, list_guests, read_ha, read_running_guests
+from corotui.rollout.refusal import Override, Refusal
 from corotui.ssh.fanout import Shells, on_each
 from corotui.stack.proxmox import ArmState
 

@@ -10,6 +10,7 @@ from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.text import lines_of, one_line
 from corotui.errors import WorkError
+from corotui.patterns import regex
 from corotui.ring.proxmox_ha import HaGuest, HaStatus, fetch_ha
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, RemoteScript
 from corotui.ssh.shell import Shell
@@ -19,10 +20,10 @@ _FAILED = ("error", "fence", "recovery")
 _MOVING = ("migrate", "relocate", "request_start_balance")
 _PASSING = (*_MOVING, "request_start", "request_stop", "freeze")
 _KNOWN = ("started", "stopped", *_PASSING, *_FAILED)
-_GUEST_LINE = re.compile(r"\s*\d+\s", re.ASCII)
+_GUEST_LINE = regex(r"\s*\d+\s", re.ASCII)
 # The name of a virtual machine can be "VM 100", so its status is counted from the end of the line.
-_VM = re.compile(r"\s*(\d{1,9}) .* ([a-z-]+) +[\d.]+ +[\d.]+ +\d+ *", re.ASCII)
-_CONTAINER = re.compile(r"(\d{1,9}) +([a-z]+)(?: .*)?", re.ASCII)
+_VM = regex(r"\s*(\d{1,9}) .* ([a-z-]+) +[\d.]+ +[\d.]+ +\d+ *", re.ASCII)
+_CONTAINER = regex(r"(\d{1,9}) +([a-z]+)(?: .*)?", re.ASCII)
 
 _GUESTS = FramedScript(
     "section qm pve_limit 60 qm list\nsection pct pve_limit 60 pct list\n", name="guests", seconds=130.0

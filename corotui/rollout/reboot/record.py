@@ -17,9 +17,10 @@ from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.cycle.system import BootState, PackageChange
 from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, HELD_NODES, IS_PORTABLE, JOB
 from corotui.rollout.outages import Availability
-from corotui.rollout.overrides import Override, Overrides
+from corotui.rollout.overrides import Overrides
 from corotui.rollout.probe import ProbeResult
 from corotui.rollout.reboot.model import RebootRequest
+from corotui.rollout.refusal import Override
 from corotui.rollout.report.model import ReportedDevice
 
 _KEY = "rolling_reboot"

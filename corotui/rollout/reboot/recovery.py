@@ -15,6 +15,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.cluster.redaction import password_spans
 from corotui.errors import CorotuiError
 from corotui.pacemaker.scenario import Scenario
+from corotui.patterns import regex
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.health import HealthKind, HealthProblem, pacemaker_problems, ring_problems
 from corotui.rollout.change.kind import CheckedRecord, Interrupted
@@ -30,7 +31,7 @@ from corotui.rollout.impact import (
     ServiceImpact,
     worst_impacts,
 )
-from corotui.rollout.overrides import Override, Overrides, Refusal
+from corotui.rollout.overrides import Overrides
 from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.data import readiness_impact
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
@@ -44,10 +45,11 @@ from corotui.rollout.reboot.planner import plan_reboot
 from corotui.rollout.reboot.proxmox_state import read_ha
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord
 from corotui.rollout.reboot.refusals import NO_SUCCESSOR, refuse_impact, refuse_problems
+from corotui.rollout.refusal import Override, Refusal
 from corotui.ssh.fanout import Shells
 from corotui.stack.consequences import ResetReason
 
-_FILE_NAME = re.compile(r"\w[\w:.@-]*", re.ASCII)
+_FILE_NAME = regex(r"\w[\w:.@-]*", re.ASCII)
 _END_INSTEAD = "To end the reboot instead, run `corotui recover --undo`."
 _AVOID_FENCING = (
     "To start all nodes together instead, run `corotui recover --forget`. Follow its steps, but run `corotui start` "

@@ -12,8 +12,8 @@ from corotui.ring.health import DEGRADED, HealthKind, HealthProblem, describe_pr
 from corotui.ring.model import Ring
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.impact import Impact
-from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.reboot.model import RebootRequest
+from corotui.rollout.refusal import Override, Refusal
 from corotui.stack.consequences import ResetReason
 from corotui.stack.reset_text import describe_resets, group_resets
 

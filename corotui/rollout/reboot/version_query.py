@@ -11,6 +11,7 @@ from corotui.cluster.text import lines_of
 from corotui.conf.version import FEATURES, Version, version_or_none
 from corotui.errors import WorkError
 from corotui.pacemaker.values import version_numbers
+from corotui.patterns import regex
 from corotui.source.build_plan import upstream_version
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_of
 from corotui.ssh.shell import Shell
@@ -61,10 +62,10 @@ section corosync running corosync -v
 )
 """Usage: `stack-versions [PACKAGE_TOOL]`."""
 
-_RELEASE = re.compile(r"^Pacemaker (\d{1,4}\.\d{1,4}\.\d{1,4})", re.MULTILINE)
-_FEATURE_SET = re.compile(r'(?:Supporting v|value=")(\d{1,4}\.\d{1,4}\.\d{1,4})')
-_COROSYNC = re.compile(r"version '([^']{1,60})'")
-_OFFER = re.compile(r"(pacemaker|corosync) (\d\S{0,200})")
+_RELEASE = regex(r"^Pacemaker (\d{1,4}\.\d{1,4}\.\d{1,4})", re.MULTILINE)
+_FEATURE_SET = regex(r'(?:Supporting v|value=")(\d{1,4}\.\d{1,4}\.\d{1,4})')
+_COROSYNC = regex(r"version '([^']{1,60})'")
+_OFFER = regex(r"(pacemaker|corosync) (\d\S{0,200})")
 
 
 @dataclass(frozen=True, slots=True)

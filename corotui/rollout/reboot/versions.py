@@ -25,10 +25,10 @@ from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.conf.version import Version, version_or_none
 from corotui.pacemaker.values import version_numbers
 from corotui.ring.ready import Need, find_need
-from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot.model import RebootPlan
 from corotui.rollout.reboot.version_query import Numbers, StackVersions, read_stack_versions
+from corotui.rollout.refusal import Override, Refusal
 from corotui.ssh.fanout import Shells, on_each
 
 CANNOT_REJOIN = "cannot-rejoin"

@@ -21,7 +21,7 @@ from corotui.errors import CorotuiError, LockedError, leaves
 from corotui.facts.gather import gather_all
 from corotui.facts.model import NodeFacts
 from corotui.rollout.model import Outcome
-from corotui.rollout.overrides import Override
+from corotui.rollout.refusal import Override
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import NodeResults, Shells
 from corotui.ssh.prompts import Prompter

@@ -11,7 +11,8 @@ from corotui.rollout.approval import Approved, P, approve
 from corotui.rollout.execute import forget as closing
 from corotui.rollout.execute import recovery, transaction
 from corotui.rollout.model import Outcome, Plan
-from corotui.rollout.overrides import Override, Overrides
+from corotui.rollout.overrides import Overrides
+from corotui.rollout.refusal import Override
 from corotui.ssh.fanout import Shells
 
 

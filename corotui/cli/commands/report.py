@@ -1,0 +1,51 @@
+"""`corotui report`: write the diagnosis with all its evidence to a file."""
+
+from __future__ import annotations
+
+import argparse
+import time
+from pathlib import Path
+
+from corotui.cli import exit_codes
+from corotui.cli.host import open_cluster
+from corotui.cli.output import Output
+from corotui.cluster.phrasing import format_count
+from corotui.directory.files import write_private
+from corotui.doctor.report import render_page, write_document
+from corotui.errors import CorotuiError, is_known_error, known_errors
+from corotui.incidents.selection import DEFAULT_PERIOD
+from corotui.workflow.bundle import make_bundle
+from corotui.workflow.workflow import Workflow
+
+
+async def report(args: argparse.Namespace, out: Output) -> int:
+    """Query the nodes and write a report file."""
+    path = Path(args.output)
+    async with open_cluster(args, out) as workflow:
+        await workflow.nodes.connect()
+        await workflow.doctor.diagnose_with_incidents(DEFAULT_PERIOD)
+        await _review_for_report(workflow, out)
+        state = workflow.state
+        findings = state.doctor or ()
+
+    bundle = make_bundle(state, workflow.directory, time.time(), workflow.doctor.incidents, workflow.doctor.changes)
+    text = write_document(bundle, findings) + "\n" if path.suffix == ".json" else render_page(bundle, findings)
+    data = text.encode("utf-8", "replace")
+    write_private(path, data)
+    missing = [node.name for node in state.evidence if not node.reachable]
+    out.document({"file": str(path), "bytes": len(data), "findings": len(findings), "missing": missing})
+    included = format_count(len(state.evidence) - len(missing), "node")
+    out.info(f"Wrote {path} ({included}, {format_count(len(findings), 'finding')}, {len(data) / 1024:,.0f} KiB).")
+    if missing:
+        out.info(f"The report omits these unreachable nodes: {', '.join(missing)}.")
+    return exit_codes.UNREACHABLE if missing else exit_codes.DONE
+
+
+async def _review_for_report(workflow: Workflow, out: Output) -> None:
+    """Run the resilience review. A report is most needed for a broken cluster, so a failure is only printed."""
+    try:
+        await workflow.resilience.review()
+    except (CorotuiError, ExceptionGroup) as failure:
+        if not is_known_error(failure):
+            raise
+        out.info(f"The report omits the resilience review. {known_errors(failure)[0].what}")

@@ -1,0 +1,111 @@
+"""`corotui status`: the current state of a cluster, also as a monitoring plugin."""
+
+from __future__ import annotations
+
+import argparse
+import time
+from collections.abc import Sequence
+from enum import IntEnum
+
+from corotui.cli.host import open_cluster
+from corotui.cli.output import Output
+from corotui.cli.ring_output import print_ring, ring_exit_code, ring_summary
+from corotui.cluster.phrasing import excerpt, format_count
+from corotui.ring.health import HealthKind, HealthState, cluster_health, ring_document
+from corotui.ring.model import Ring
+from corotui.ring.overview.text import voting_view
+
+
+async def status(args: argparse.Namespace, out: Output) -> int:
+    """Query the nodes once and print the state of the cluster."""
+    async with open_cluster(args, out, evaluate=False) as workflow:
+        await workflow.connect_while_importing("status")
+        ring = await workflow.status.query(for_overview=not (args.check or out.json))
+        cluster = workflow.state.cluster.name
+    if args.check:
+        state = check_state(ring)
+        out.document({"state": state.name, **ring_document(ring)})
+        out.data(check_line(cluster, ring))
+        return state
+    out.document(ring_document(ring))
+    print_ring(out, cluster, ring, now=time.time())
+    out.findings(ring.findings, title="")
+    return ring_exit_code(ring)
+
+
+def on_error(arguments: Sequence[str], what: str, out: Output) -> int | None:
+    """Print an error of `status --check` as the monitoring state UNKNOWN, and return the exit code of that state.
+
+    Monitoring systems would interpret the usual exit codes 1 and 2 as WARNING and CRITICAL. Return None if the command
+    line has no --check.
+    """
+    if "--check" not in arguments:
+        return None
+    out.document({"state": "UNKNOWN", "text": what})
+    out.data(state_line(CheckState.UNKNOWN, what))
+    return CheckState.UNKNOWN
+
+
+_MAX_TEXT = 300  # characters before the performance data; some alerts are sent by SMS
+
+
+class CheckState(IntEnum):
+    """Service states of a monitoring plugin. The values are its exit codes."""
+
+    OK = 0
+    WARNING = 1
+    CRITICAL = 2
+    UNKNOWN = 3
+
+
+def check_state(ring: Ring) -> CheckState:
+    """Return the monitoring state of corosync, Pacemaker and pmxcfs.
+
+    A loss of quorum, a second quorate partition and a missing primary are CRITICAL. The state is UNKNOWN while
+    nodes that may have quorum are unreachable.
+    """
+    health = cluster_health(ring)
+    if health.has(HealthKind.NO_RESPONSE, HealthKind.QUORUM_UNKNOWN):
+        return CheckState.UNKNOWN
+    if health.state is HealthState.CRITICAL:
+        return CheckState.CRITICAL
+    return CheckState.OK if health.state is HealthState.HEALTHY else CheckState.WARNING
+
+
+def check_line(cluster: str, ring: Ring) -> str:
+    """Return the output line of `status --check` for a monitoring system.
+
+    It contains the health, the membership, the most severe finding, the number of others, and performance data.
+    """
+    text = f"{cluster}: {ring_summary(ring)}"
+    if ring.findings:
+        text += f". {ring.findings[0].what}"
+        if len(ring.findings) > 1:
+            text += f" {format_count(len(ring.findings) - 1, 'more finding')}."
+    return f"{state_line(check_state(ring), text)} | {' '.join(_performance_data(ring))}"
+
+
+def state_line(state: CheckState, text: str) -> str:
+    """Return the output line of `status --check` without performance data.
+
+    "|" is replaced, because monitoring systems read it as the start of the performance data.
+    """
+    return f"COROSYNC {state.name} - {excerpt(text.replace('|', '/'), _MAX_TEXT)}"
+
+
+def _performance_data(ring: Ring) -> list[str]:
+    """Return performance data as label=value;warning;critical;minimum;maximum. The range "3:" alerts below 3."""
+    data = [f"nodes={len(ring.members)};{ring.expected_count}:;;0;{ring.expected_count}"]
+    running = [view for view in ring.nodes if view.reachable and view.running]
+    voting = voting_view(ring)
+    if voting is not None and voting.total_votes is not None and voting.expected_votes is not None:
+        data.append(f"votes={voting.total_votes};{voting.expected_votes}:;{voting.quorum}:;0;{voting.expected_votes}")
+    paths = sum(link.paths for link in ring.links)
+    data.append(f"links_down={paths - sum(link.connected for link in ring.links)};0;;0;{paths}")
+    latencies = [link.latency for view in running for link in view.links if link.connected and link.latency is not None]
+    if latencies:
+        data.append(f"latency={max(latencies) / 1000:.3f}ms;;;0")
+    retransmits = [view.retransmits for view in running if view.retransmits is not None]
+    if retransmits:
+        data.append(f"retransmits={sum(retransmits)}c;;;0")
+    return data

@@ -1,0 +1,95 @@
+"""Plans and runs the fix that `corotui doctor --fix` selects."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+from contextlib import closing
+from dataclasses import replace
+
+from corotui.cli import exit_codes
+from corotui.cli.gate import Change, Gate, options_from, overrides_from
+from corotui.cli.host import offer_to_save
+from corotui.cli.outcome import exit_code
+from corotui.cli.output import Output
+from corotui.cli.plan_output import outage_lines, print_plan
+from corotui.cli.session import attempt_work
+from corotui.cluster.finding import Finding, RollOut, in_brief
+from corotui.doctor.remedies import with_related_fixes
+from corotui.errors import RefusedError, UsageError
+from corotui.rollout.model import Outcome
+from corotui.workflow.fix_plan import FixPlan, runnable_remedies
+from corotui.workflow.workflow import Workflow
+
+
+def _select_findings(findings: Sequence[Finding], code: str, node: str | None) -> tuple[Finding, ...]:
+    """Return the findings with the given finding code.
+
+    With `node`, keep only the findings and remedies that apply to that node.
+
+    Raises UsageError if no finding matches.
+    """
+    chosen = []
+    for finding in findings:
+        remedies = tuple(remedy for remedy in finding.remedies if node is None or remedy.node in (node, None))
+        concerns_all = finding.node is None  # a cluster-wide finding may still have a remedy for this node
+        is_selected = node in (None, finding.node) or (concerns_all and remedies)
+        if finding.code == code and is_selected:
+            chosen.append(replace(finding, remedies=remedies))
+    if chosen:
+        return tuple(chosen)
+    codes = ", ".join(dict.fromkeys(finding.code for finding in findings))
+    where = f" on {node}" if node else ""
+    current = f"The current findings are: {codes}." if codes else "No problems were found."
+    raise UsageError(f"There is no finding {code}{where}. {current}")
+
+
+async def run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> tuple[Sequence[Finding], bool, bool]:
+    """Plan the fix selected by --fix, have it approved, and run it.
+
+    Return the findings that the fix addresses, whether it failed, and whether a signal interrupted it.
+    """
+    workflow.edit.set_plan_options(options_from(args))
+    if not workflow.directory.is_saved:
+        _fixable_findings(workflow.state.doctor or (), args)  # without a fix, there is no reason to save
+        await offer_to_save(workflow, args, out)
+    plans: list[FixPlan] = []
+    outcomes: list[Outcome] = []
+
+    async def prepare() -> Change[FixPlan]:
+        if plans:  # the previous plan is out of date, and so may be the diagnosis
+            await workflow.doctor.diagnose()
+        chosen = _fixable_findings(workflow.state.doctor or (), args)
+        plans.append(await workflow.fixes.plan(chosen))
+        out.lines(outage_lines(out, plans[-1].impact))
+        shown = [replace(finding, remedies=finding.chosen_remedies) for finding in chosen]
+        out.findings([in_brief([finding])[0] for finding in shown], certainty=True)
+        # The findings above list the commands.
+        print_plan(out, replace(plans[-1], commands=()), allowed=overrides_from(args), shows_outages=False)
+        return Change(plans[-1], workflow.fixes.execute)
+
+    async def run(gate: Gate) -> None:
+        outcomes.append(await gate.run(prepare))
+
+    with closing(Gate(workflow, args, out)) as gate:
+        succeeded = await attempt_work(run(gate), out)
+    if succeeded and exit_code(outcomes[0]) == exit_codes.FAILED:
+        out.important(workflow.state.error or outcomes[0].what)
+        succeeded = False
+    return plans[-1].findings if plans else (), not succeeded, gate.interrupted
+
+
+def _fixable_findings(findings: Sequence[Finding], args: argparse.Namespace) -> tuple[Finding, ...]:
+    """Return the findings that --fix selects.
+
+    Raises RefusedError if there is no automatic fix, or if --node is given and the fix would change all nodes.
+    """
+    chosen = with_related_fixes(_select_findings(findings, args.fix, args.node), findings)
+    remedies = runnable_remedies(chosen)
+    if not remedies:
+        manual = " ".join(remedy.manual for finding in chosen for remedy in finding.remedies if remedy.manual)
+        raise RefusedError(f"corotui has no automatic fix for {args.fix}.", next_step=manual)
+    if args.node and any(remedy.action == RollOut() for remedy in remedies):
+        what = f"The fix for {args.fix} is a rollout, which changes all nodes and not only {args.node}."
+        raise RefusedError(what, next_step="Run the command again without --node.")
+    return chosen

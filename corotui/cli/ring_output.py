@@ -1,0 +1,58 @@
+"""Prints the state of a cluster, and derives the exit code from it."""
+
+from __future__ import annotations
+
+import textwrap
+from dataclasses import replace
+from itertools import takewhile
+
+from corotui.cli import exit_codes
+from corotui.cli.output import Output
+from corotui.cluster.text import lines_of
+from corotui.console.render.grid import render_grid
+from corotui.console.render.layout import RenderContext, plain_text, sections
+from corotui.console.render.overview import render_nodes
+from corotui.console.render.ring import render_ring
+from corotui.pacemaker.releases import describe_untested
+from corotui.ring.health import cluster_health
+from corotui.ring.model import Ring
+from corotui.ring.overview.model import make_overview
+from corotui.ring.overview.text import describe_health, describe_votes
+
+
+def ring_exit_code(ring: Ring) -> int:
+    """Return the exit code for a cluster state. An unreachable node takes precedence over all other problems."""
+    if ring.unreachable:
+        return exit_codes.UNREACHABLE
+    return exit_codes.FAILED if cluster_health(ring).has_fault else exit_codes.DONE
+
+
+def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
+    """Print a summary line, followed by the overview, the links and the quorum device as the console shows them."""
+    context = out.context(now)
+    page = render_ring(replace(ring, findings=()), (), {}, context)
+    # Only the console shows the events below the horizontal rule.
+    rows = takewhile(lambda row: row.line != context.rule(), page)
+    headline = textwrap.wrap(f"{cluster}: {ring_summary(ring)}", context.width, break_on_hyphens=False)
+    summary = [*headline, *describe_votes(ring)]
+    if ring.pacemaker and (untested := describe_untested(ring.pacemaker.version)):
+        summary.append(untested)
+    out.lines(summary, _overview_lines(ring, context), lines_of(plain_text(rows).rstrip()))
+
+
+def _overview_lines(ring: Ring, context: RenderContext) -> list[str]:
+    """Return the nodes and the grid with nothing folded, or no lines if the cluster has no services."""
+    overview = make_overview(ring)
+    if not overview.rows:
+        return []
+    nodes = render_nodes(ring, overview.nodes, context, is_open=True)
+    return lines_of(plain_text(sections(nodes, render_grid(overview, context, lambda _: True))))
+
+
+def ring_summary(ring: Ring) -> str:
+    """Describe the health, the number of members and the quorum state."""
+    if not ring.any_reachable:
+        return ring.silence_text
+    if not ring.is_membership_known:
+        return f"{describe_health(ring)}, membership unknown"
+    return f"{describe_health(ring)}, {ring.member_count} nodes in the cluster, {ring.quorum_text}"

@@ -1,0 +1,48 @@
+"""Queries the state of the cluster once."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from corotui.classes import dataclass
+from corotui.cluster.finding import by_severity
+from corotui.directory.directory import Directory
+from corotui.pacemaker.redundancy import with_redundancy
+from corotui.ring import query as ring_query
+from corotui.ring.model import Ring
+from corotui.ring.resources import with_pacemaker
+from corotui.ring.service_query import query_blocked, query_ha, query_replicas
+from corotui.rollout.change.unfinished import with_unfinished
+from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
+from corotui.workflow.node_shells import NodeShells
+from corotui.workflow.operations import Operations
+
+
+@dataclass
+class StatusQuery(Operations):
+    """Reads corosync, Pacemaker and the databases."""
+
+    directory: Directory
+    shells: NodeShells
+
+    async def query(self, *, for_overview: bool = False) -> Ring:
+        """Query the cluster state on all nodes once. An unreachable node is reported with its error.
+
+        `for_overview` also queries blocked actions and the guests of Proxmox HA.
+        """
+        async with self.store.busy("querying the cluster"):
+            shells = await self.shells.open()
+            connections = await self.shells.connections()
+            async with ring_query.early_pacemaker_query(shells) as started:
+                ring = await ring_query.query_ring(shells, self.expected_ring)
+                pacemaker, cib = await ring_query.query_pacemaker_and_cib(ring, connections.shell, started=started)
+            answers = await query_replicas(replace(ring, pacemaker=pacemaker), cib, connections.shell)
+            if answers and pacemaker is not None and cib is not None:
+                pacemaker = with_redundancy(pacemaker, cib.config, answers)
+            ring = replace(with_pacemaker(ring, pacemaker), cib=None if cib is None else cib.config)
+            if for_overview:
+                scheduler = await query_blocked(pacemaker, cib, connections.shell)
+                ring = replace(ring, scheduler=scheduler, ha=await query_ha(ring, connections.shell))
+            ring = with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
+            ring = replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
+            return with_unfinished(ring, self.directory)
