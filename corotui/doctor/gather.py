@@ -257,7 +257,8 @@ async def _routes(shell: Shell, links: Iterable[Sequence[str]]) -> tuple[str, tu
     A failure does not affect the remaining evidence.
     """
     try:
-        done = await shell.run(command("sh", "-s", "routes", *map(" ".join, links)), stdin=_ROUTES, timeout=5.0)
+        line = command("sh", "-s", "routes", *map(" ".join, links))
+        done = await shell.run(line, stdin=_ROUTES, privileged=True, timeout=5.0, reuse_shell=True)
     except CorotuiError:
         return "", ("`ip route get` did not respond",)
     return done.text, ()
@@ -408,7 +409,7 @@ own=$(ip -o addr)
 
 A successful lookup prints the address, and a failed lookup prints its line number in the batch. The lookup uses the
 node's own address on the link as the source, as corosync does, because `ip rule` may select another table for that
-source. The script runs without sudo, which would take longer than the lookups.
+source.
 """
 
 

@@ -169,6 +169,11 @@ async def gather_identity(shell: Shell, names: Sequence[str]) -> NodeFacts:
     return await _gather(replace(facts_script(), name="identity"), shell, names)
 
 
+async def gather_basics(shell: Shell) -> NodeFacts:
+    """Like `gather_facts`, but gather only the user, the version of corosync, and whether this is Proxmox VE."""
+    return await _gather(replace(facts_script(), name="basics"), shell, ())
+
+
 async def _gather(script: FramedScript, shell: Shell, names: Sequence[str]) -> NodeFacts:
     # getent would treat a leading dash as an option, and no valid host name starts with one.
     to_resolve = tuple(dict.fromkeys(name for name in names if name and not name.startswith("-") and "\0" not in name))

@@ -289,7 +289,8 @@ cloud() {
 
 has_pmxcfs() { is_proxmox || grep -qs " $ETC/pve fuse" "$PROC/mounts"; }
 
-# The first argument is the script's name, for process lists. "identity" selects only the facts that locate the nodes.
+# The first argument is the script's name, for process lists. "identity" selects only the facts that locate the nodes,
+# and "basics" only those that an everyday action needs.
 if [ "$1" = identity ]; then
     shift
     section who who
@@ -298,6 +299,12 @@ if [ "$1" = identity ]; then
     section addresses addresses
     section names names "$@"
     ! has_pmxcfs || section pmxcfs pmxcfs
+    exit
+fi
+if [ "$1" = basics ]; then
+    section who who
+    section version version
+    ! has_pmxcfs || section managers echo proxmox
     exit
 fi
 shift

@@ -78,15 +78,16 @@ def _packages(index: EventIndex) -> Iterator[LoggedChange]:
 
 def _files(index: EventIndex) -> Iterator[LoggedChange]:
     for event in index.find((LogKind.FILE_CHANGED,)):
-        packages = index.find((LogKind.PACKAGE_CHANGED,), event.at - _INSTALLATION, event.at + 1, event.node)
+        if ".wants/" in event.detail or index.has(LogKind.BOOT, event.at - 5, event.at + 5, event.node):
+            continue
+        if index.has(LogKind.PACKAGE_CHANGED, event.at - _INSTALLATION, event.at + 1, event.node):
+            continue
         # A directory changes with its entries. On its own, the change is a deleted file, a new owner or a new mode.
-        near = index.find((LogKind.FILE_CHANGED,), event.at - 1, event.at + 1, event.node)
-        has_entry = event.detail.endswith("/") and any(
-            other is not event and other.detail.startswith(event.detail) for other in near
-        )
-        is_boot = bool(index.find((LogKind.BOOT,), event.at - 5, event.at + 5, event.node))
-        if not (packages or has_entry or is_boot or ".wants/" in event.detail):
-            yield _change(LoggedChangeKind.FILE, event, "", subject=event.detail)
+        if event.detail.endswith("/"):
+            near = index.find((LogKind.FILE_CHANGED,), event.at - 1, event.at + 1, event.node)
+            if any(other is not event and other.detail.startswith(event.detail) for other in near):
+                continue
+        yield _change(LoggedChangeKind.FILE, event, "", subject=event.detail)
 
 
 def _units(index: EventIndex) -> Iterator[LoggedChange]:

@@ -104,6 +104,10 @@ class EventIndex:
         found = [event for kind in kinds for event in _slice(self._by_kind[kind, node], start, end)]
         return sorted(found, key=self.order)
 
+    def has(self, kind: LogKind, start: float, end: float, node: str) -> bool:
+        """True if `find` would return an event. This does not sort the events."""
+        return bool(_slice(self._by_kind[kind, node], start, end))
+
     def order(self, event: LogEvent) -> tuple[float, int]:
         """Return a sort key that keeps the order of the lines with the same time."""
         return event.at, self._positions.get(id(event), -1)

@@ -188,7 +188,13 @@ async def _collect(shell: Shell, age: int, seconds: float, purpose: Purpose) -> 
     async def run(*, privileged: bool) -> bytes:
         try:
             result = await shell.run(
-                line, stdin=script.encode(), privileged=privileged, timeout=seconds, limit=_MAX_BYTES, purpose=purpose
+                line,
+                stdin=script.encode(),
+                privileged=privileged,
+                timeout=seconds,
+                limit=_MAX_BYTES,
+                purpose=purpose,
+                reuse_shell=True,
             )
         except CommandStoppedError as error:
             if sentinel.encode() not in error.stdout:

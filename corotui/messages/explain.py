@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import cache
+from functools import cache, lru_cache
 
 from corotui.messages.dictionary import ExplainedMessage, Message, Template, load_messages
 
@@ -13,6 +13,12 @@ _MAX_LINE_LENGTH = 2000
 """The maximum number of characters of a log line that are matched against the message dictionary."""
 
 
+@lru_cache(4096)
+def _candidates(line: str) -> list[tuple[Template, Message]]:
+    """Return the templates that may match a line. Many of the doctor's checks read the same lines."""
+    return [(template, message) for fixed, template, message in _templates() if fixed in line]
+
+
 def explain_line(line: str, wanted: Callable[[Message], bool] = lambda message: True) -> ExplainedMessage | None:
     """Return the message dictionary entry for a log line, or None if the line is unknown.
 
@@ -20,8 +26,8 @@ def explain_line(line: str, wanted: Callable[[Message], bool] = lambda message: 
     accepted by `wanted` are considered.
     """
     line = line[:_MAX_LINE_LENGTH]
-    for fixed, template, message in _templates():
-        if fixed in line and wanted(message) and (match := template.match(line)) is not None:
+    for template, message in _candidates(line):
+        if wanted(message) and (match := template.match(line)) is not None:
             return ExplainedMessage(message, match.sentence, match.values)
     return None
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import field, replace
 from functools import partial
 
 from corotui.classes import dataclass
 from corotui.directory.directory import Directory
+from corotui.facts.gather import gather_basics
+from corotui.facts.model import NodeFacts
 from corotui.rollout.actions.execute import action_intent, execute_action, resume_action
 from corotui.rollout.actions.model import ActionPlan
 from corotui.rollout.actions.planner import plan_action
@@ -29,7 +31,7 @@ from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import NO_OVERRIDES
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation, take_situation
-from corotui.ssh.fanout import Shells
+from corotui.ssh.fanout import Shells, on_nodes
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.rollout import Rollout
@@ -52,6 +54,8 @@ class Actions(Operations):
     directory: Directory
     shells: NodeShells
     rollout: Rollout
+    _basics: dict[str, NodeFacts] = field(default_factory=dict, init=False)
+    """Incomplete facts, which must not enter the state."""
 
     async def plan(self, request: ActionRequest) -> ActionPlan:
         """Return the plan for a request. Changes nothing.
@@ -95,6 +99,10 @@ class Actions(Operations):
 
     async def _take_situation(self) -> tuple[Situation, Shells]:
         """Query the reachable nodes. A node that is down does not prevent an action, but an unreachable member does."""
-        shells = await self.rollout.open_with_facts()
+        shells = await self.shells.open()
         state = self.state
-        return await take_situation(shells, state.cluster, state.conf, state.facts, list(shells.ok)), shells
+        known = self._basics | {node.name: node.facts for node in state.nodes if node.live and node.facts}
+        gathered = await on_nodes(shells.for_nodes(name for name in shells.ok if name not in known), gather_basics)
+        gathered.raise_all()
+        self._basics |= gathered.ok
+        return await take_situation(shells, state.cluster, state.conf, known | gathered.ok, list(shells.ok)), shells

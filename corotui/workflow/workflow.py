@@ -262,6 +262,10 @@ class Workflow(StateStore):
     async def connect_while_importing(self, module: str) -> None:
         """Import a module of this package while the logins are under way. Do not wait for the logins."""
         self.shells.start_connecting()
+        await self.import_part(module)
+
+    async def import_part(self, module: str) -> None:
+        """Import a module of this package in a thread, after the modules that a login waits for."""
         await asyncio.to_thread(import_module, "corotui.ssh.connect")
         await asyncio.to_thread(import_module, f"{__package__}.{module}")
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import asyncio
 from dataclasses import replace
 from functools import partial
 
@@ -71,7 +72,7 @@ async def _run(args: argparse.Namespace, out: Output, request: ActionRequest) ->
 async def _prepare(workflow: Workflow, out: Output, request: ActionRequest) -> Change[ActionPlan]:
     """Plan an action, and print the plan."""
     workflow.require_nodes()
-    await workflow.nodes.connect()
+    await asyncio.gather(workflow.nodes.connect(), workflow.import_part("actions"))
     plan = await workflow.actions.plan(_with_node_names(request, workflow.state.cluster))
     out.document({"event": "plan", **plan.to_json()})
     summary = ("Nothing to do.",) if plan.is_empty else plan.summary

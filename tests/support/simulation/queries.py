@@ -82,6 +82,9 @@ class Queries:
             "end": f"{self._now:.9f}",
         }
 
+    def basics(self) -> Sections:
+        return {name: text for name, text in self.facts().items() if name in ("who", "version")}
+
     def replication(self, resource: str) -> Reply:
         role = self._node.roles.get(resource)
         if role is None:
