@@ -13,6 +13,7 @@ from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.redaction import redact
+from corotui.cluster.short_names import full_name
 from corotui.errors import UsageError
 from corotui.incidents import text
 from corotui.incidents.coverage_text import coverage_text, has_unread_lines
@@ -77,7 +78,9 @@ def _selection(
 ) -> tuple[IncidentReport, Incident | None]:
     """Return the report with only the requested incidents, and the incident to explain."""
     if args.node is not None:
-        check_node(args.node, known_nodes(report))
+        if args.files:  # a live cluster knows its nodes, also those without a log line
+            args.node = full_name(args.node, known_nodes(report))
+            check_node(args.node, known_nodes(report))
         report = replace(report, incidents=tuple(affecting(report.incidents, args.node)))
     if args.service is not None:
         names = {args.service, *getattr(args, "service_resources", ())}
@@ -165,7 +168,7 @@ def _listing(report: IncidentReport, selected: Incident | None, args: argparse.N
         with_outage = f", {outages} with an outage" if outages else ""
         yield f"  ({format_count(len(folded), 'planned incident')} not listed{with_outage}; use --planned)"
     headlines = text.list_headlines(listed)
-    width = max(map(len, headlines), default=0)
+    width = min(max(map(len, headlines), default=0), _width() // 3)  # one long headline must not hide all causes
     for incident, headline in zip(listed, headlines, strict=True):
         marker = ">" if incident is selected else " "
         cause = text.short_cause(incident)

@@ -205,6 +205,7 @@ def _suspect(matrix: PowerMatrix, draft: FenceDraft) -> FieldKey | None:
     """Return the input that most likely causes the first problem, or None."""
     for problem in matrix.problems[:1]:
         for parameter in _SUSPECTS.get(problem.reason, ()):
-            if key := draft.find_key(FieldKey(parameter, next(iter(problem.targets), ""))):
+            edited = [node for node in problem.targets if draft.is_edited(FieldKey(parameter, node))]
+            if key := draft.find_key(FieldKey(parameter, next(iter(edited or problem.targets), ""))):
                 return key
     return None

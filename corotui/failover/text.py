@@ -121,7 +121,7 @@ def plan_sentences(
     if len(cases) > 1 and any(case.moves for case in cases):
         yield "Services stay where they have moved to, so corotui predicts each case again before it runs."
         if not request.nodes and any(case.moves and case.case is not FailoverCase.FENCE for case in cases):
-            yield "The cases switchover, isolate and kill-corosync hit the node that has the services at that time."
+            yield "Except for fence, a later case can therefore hit another node than the one listed."
     if any(case.case.resets_node and case.moves for case in cases):
         yield "If a node keeps running after its fencing, corotui reboots it, so that no service runs twice."
     yield from probe_sentences(request.probe)

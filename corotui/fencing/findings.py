@@ -103,7 +103,7 @@ _WORDINGS = {
     PowerReason.NO_DEVICE: _Wording(
         "node-unfenceable",
         "No fence device covers {targets}",
-        "Add a fence device, or correct the host lists, constraints and fencing levels of the existing devices.",
+        "Run `corotui fencing add`, or correct the host list, constraints and fencing levels of the node's device.",
         "If such a node fails, Pacemaker cannot fence it.",
     ),
     PowerReason.NO_STATUS: _Wording(

@@ -238,6 +238,7 @@ class _Sweep:
         keys += [(kind, node) for kind in kinds for node in self._departed(signal, event)]
         if signal is Signal.RESOURCE:
             keys.append((_Pending.RESOURCE_START, event.resource))
+            keys += [(kind, event.resource) for kind in kinds]  # a remote node's connection has the node's name
         for episode in reversed(self._active):
             if self._is_independent_of_stop(episode, signal, event):
                 continue

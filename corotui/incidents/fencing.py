@@ -206,6 +206,10 @@ def _fencing(target: str, events: Sequence[LogEvent]) -> Fencing:
 def _requester(events: Sequence[LogEvent]) -> str:
     """Return the program that requested the fencing, or "" if the scheduler did."""
     kinds = {event.kind for event in events}
+    first = events[0]
+    # The scheduler reacts to the loss of the target, which can precede the result of the request.
+    if first.kind is LogKind.FENCE_REQUESTED and first.client == "stonith_admin":
+        return first.client
     if LogKind.FENCE_DECIDED in kinds:
         return ""
     client = _first(event.client for event in events if event.client not in (*CONTROLLERS, *_FENCERS))

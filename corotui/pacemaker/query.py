@@ -17,6 +17,7 @@ from corotui.pacemaker.status import Origin, Pacemaker, PacemakerStatus, QueryPr
 from corotui.pacemaker.status_xml import parse_status
 from corotui.pacemaker.values import is_true
 from corotui.patterns import regex
+from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, RemoteScript, text_of
 from corotui.ssh.shell import Shell
 
@@ -93,6 +94,12 @@ async def fetch_cib(shell: Shell, *, live_only: bool = False) -> CibCopy:
             next_step="Run `cibadmin --query` on the node to see the reason.",
         )
     return cib
+
+
+async def query_remote_machines(shells: Shells) -> list[str]:
+    """Return the remote nodes that any reachable node knows."""
+    copies = await on_nodes(shells, fetch_cib)
+    return sorted({name for copy in copies.ok.values() for name in copy.config.remote_machines})
 
 
 async def fetch_pacemaker(shell: Shell, purpose: Purpose = Purpose.WORK) -> Pacemaker | None:

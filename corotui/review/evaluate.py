@@ -112,8 +112,8 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
 
 
 _FENCE_ADVICE = (
-    "Add the node to the pcmk_host_list or pcmk_host_map of a working device. `stonith_admin --list {}` on a peer "
-    "must then show the device."
+    "Run `corotui fencing add` with the node's address or plug, or repair its device. `stonith_admin --list {}` on a "
+    "peer must then show the device."
 )
 
 

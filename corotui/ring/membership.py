@@ -257,7 +257,7 @@ def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked:
         if view.sudo_advice:
             findings.append(sudo_refusal(view))
         elif view.is_connecting:
-            what = f"Waiting for the login to {view.name}, or for your answer to its prompt."
+            what = f"Waiting for the login or your answer for {view.name}."
             findings.append(Finding(Severity.WARNING, NODE_UNREACHABLE, what, node=view.name))
         elif not view.reachable:
             findings.append(_error(NODE_UNREACHABLE, view.name, f"{view.name} is unreachable: {view.error}"))

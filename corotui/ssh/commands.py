@@ -258,6 +258,7 @@ class CommandShell(ABC):
         self._prompts = prompts
         self._report = report
         self._channels = asyncio.Semaphore(CHANNELS)
+        self._sudo_turn = asyncio.Lock()
         self._kills: set[asyncio.Task[None]] = set()
 
     @abstractmethod
@@ -531,11 +532,16 @@ class CommandShell(ABC):
         """Read stderr until the command's start marker appears, answering any sudo prompts."""
         answers: list[Secret] = []  # cleared at the end, so that a retained traceback cannot hold a password
         begun = re.compile(re.escape(command.sentinel) + rb" (\d{1,10}) (\d{1,10})\n")
+        has_turn = False
         total = 0
         try:
             while not (match := begun.search(command.startup_output)):
                 while command.prompt in command.startup_output:
                     del command.startup_output[: command.startup_output.index(command.prompt) + len(command.prompt)]
+                    if command.may_prompt and not has_turn:
+                        # If parallel commands all tried a mistyped password, pam_faillock would lock the account.
+                        with paused(command.clock):
+                            has_turn = await self._sudo_turn.acquire()
                     await self._answer_sudo(command, process, answers)
                 chunk = await process.read(process.stderr)
                 total += len(chunk)
@@ -549,6 +555,8 @@ class CommandShell(ABC):
                 self._prompts.sudo_accepted(self.node, self._user, answers[-1])
         finally:
             answers.clear()
+            if has_turn:
+                self._sudo_turn.release()
 
     async def _answer_sudo(self, command: CommandRun, process: Process, answers: list[Secret]) -> None:
         """Send a password to sudo. Raises AuthenticationError if no password is available."""
@@ -561,7 +569,8 @@ class CommandShell(ABC):
                 f"sudo requires the password of {self._user}, but no password was given",
                 node=self.node,
                 stage="sudo",
-                next_step=f"Try again with the correct password, or allow passwordless sudo for {self._user}.",
+                next_step=f"Try again with the correct password, or allow passwordless sudo for {self._user}. sudo "
+                "also wants a password from a user who is missing from sudoers.",
             )
         answers.append(answer)
         with answer.line() as line:

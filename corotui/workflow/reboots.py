@@ -13,7 +13,7 @@ from corotui.cluster.model import Cluster
 from corotui.cluster.short_names import full_name
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, UsageError
-from corotui.pacemaker.query import fetch_cib
+from corotui.pacemaker.query import query_remote_machines
 from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.rollout.approval import Approved
 from corotui.rollout.change.admission import refuse_unfinished
@@ -35,7 +35,7 @@ from corotui.rollout.reboot.recovery import check_reboot_takeover, plan_reboot_r
 from corotui.rollout.reboot.result import describe_leftovers
 from corotui.rollout.report.file import replacement_warnings
 from corotui.rollout.requests import PlanOptions
-from corotui.ssh.fanout import Shells, on_nodes
+from corotui.ssh.fanout import Shells
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
@@ -62,8 +62,7 @@ async def refuse_remote_nodes(
     unknown = [word for word in words if cluster.name_of(word) not in members]
     if not unknown:
         return
-    copies = await on_nodes(await nodes.open(), fetch_cib)
-    remote = {name for copy in copies.ok.values() for name in copy.config.remote_machines}
+    remote = set(await query_remote_machines(await nodes.open()))
     if named := remote.intersection(full_name(word, remote) for word in unknown):
         raise UsageError(describe(sorted(named)))
 

@@ -17,7 +17,7 @@ SETUPS = {
 }
 UPGRADE = (
     "sed -i s/bookworm/trixie/ /etc/apt/sources.list && apt-get -q update && "
-    f"{INSTALL} -o Dpkg::Options::=--force-confold pacemaker pacemaker-cli-utils corosync resource-agents"
+    f"{INSTALL} -o Dpkg::Options::=--force-confold python3 pacemaker pacemaker-cli-utils corosync resource-agents"
 )
 
 
@@ -41,3 +41,5 @@ def test_day_agrees_with_crm_mon_and_a_client(name, tmp_path):
         day.expect_health()
         day.fail_over_and_ask_why()
         day.expect_health()
+        if day.setup.has_remote_node:
+            day.fence_remote_node()

@@ -481,3 +481,13 @@ def test_two_logs_of_the_same_side_do_not_show_which_side_failed() -> None:
 def test_local_cause_in_the_log_of_one_side_is_reported(line: str, kind: TriggerKind) -> None:
     trigger = only_incident(EARLIER, line, B_IS_ALONE, nodes="b").trigger
     assert (trigger.kind, trigger.node) == (kind, "b")
+
+
+def test_request_stays_the_cause_if_the_scheduler_then_loses_the_remote_node() -> None:
+    incident = only_incident("""
+        0 a fenced Client stonith_admin.13 wants to fence (reboot) edge using any device
+        3 a controld Result of monitor operation for edge on a: Error (Lost connection to remote executor)
+        3.1 a schedulerd Remote node edge will be fenced: remote connection is unrecoverable
+        6 a fenced Operation 'reboot' targeting edge by a for stonith_admin.13@a: OK (complete)
+    """)
+    assert (incident.trigger.kind, incident.fencings[0].requested_by) == ("fence-request", "stonith_admin")

@@ -14,9 +14,11 @@ from corotui.cli.incident_output import (
     requested_times,
 )
 from corotui.cli.output import Output
+from corotui.cluster.short_names import full_name
 from corotui.errors import UsageError
 from corotui.incidents.report_file import check_report_path
 from corotui.incidents.selection import DEFAULT_PERIOD, NEAR
+from corotui.pacemaker.query import query_remote_machines
 
 
 async def why(args: argparse.Namespace, out: Output) -> int:
@@ -30,10 +32,14 @@ async def why(args: argparse.Namespace, out: Output) -> int:
     if since is None:
         since = min(now - DEFAULT_PERIOD, (at.start if at else now) - NEAR)
     async with open_cluster(args, out, evaluate=False) as workflow:
-        if args.node is not None:
-            args.node = workflow.state.cluster.name_of(args.node)
-            check_node(args.node, [node.name for node in workflow.state.cluster.nodes])
         await workflow.connect_while_importing("incidents")
+        if args.node is not None:
+            names = list(workflow.state.node_names)
+            args.node = workflow.state.cluster.name_of(args.node)
+            if args.node not in names:
+                names += await query_remote_machines(await workflow.shells.opening())
+                args.node = full_name(args.node, names)
+            check_node(args.node, names)
         if args.service is not None:
             args.service_resources = await workflow.incidents.resources_of(args.service)
         report = await workflow.incidents.find(since, lambda found: examined_incidents(found, at, args, out))

@@ -83,6 +83,10 @@ class FenceDraft:
         keys = [key for item in self.fields if item.name == wanted.parameter for key in self.keys_of(item)]
         return wanted if wanted in keys else next(iter(keys), None)
 
+    def is_edited(self, key: FieldKey) -> bool:
+        """True if a node's input differs from its existing device."""
+        return self.values.get(key, "") != self.form.current.get(key.node, {}).get(key.parameter, "")
+
     def request(self) -> AddDevicesRequest:
         """Return the request. An empty field removes its parameter, except a secret."""
         return AddDevicesRequest(
@@ -136,7 +140,7 @@ class FenceDeviceForm(Form):
         if parameter.is_secret and parameter.script in current:
             return "unchanged; type to replace it"
         if item.is_per_node and key.node in self._draft.form.remote_nodes and not current:
-            return "remote node; leave empty to omit it"
+            return "optional (remote)"
         return parameter.description
 
     def body(self, context: RenderContext) -> Sequence[Row]:

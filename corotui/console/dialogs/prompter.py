@@ -13,6 +13,7 @@ from textual.widget import Widget
 from textual.widgets import Input
 
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.short_names import table_labels
 from corotui.cluster.text import lines_of
 from corotui.console.dialogs.base import Dialog, Sheet
 from corotui.console.render.layout import (
@@ -72,7 +73,7 @@ class SecretDialog(Dialog[SudoAnswer | None]):
         if len(sudo_nodes) > 1:
             buttons = {
                 "esc": "skip",
-                _ONLY_KEY: f"only {sudo_nodes[0]}",
+                _ONLY_KEY: f"only {table_labels(sudo_nodes)[sudo_nodes[0]]}",
                 "enter": f"use on all {len(sudo_nodes)}",
             }
         super().__init__(heading, buttons)

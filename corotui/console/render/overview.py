@@ -106,6 +106,8 @@ def _render_remarks(node: OverviewNode, *, is_proxmox: bool) -> StyledLine:
     if not node.is_unreachable:
         return faint(role)
     missing = "no sudo" if node.is_sudo_refused else "no SSH"
+    if node.is_connecting:
+        missing = "logging in"
     return StyledLine(faint(f"{role}, " if role else ""), (missing, "needs" if node.has_ssh_fault else "context"))
 
 

@@ -143,10 +143,18 @@ def _node_troubles(ring: Ring, nodes: Sequence[OverviewNode]) -> Iterator[Troubl
     members = [node for node in nodes if node.name in ring.members]
     if down := {link.link for node in members for link in node.links if link.connected < link.peers}:
         yield Trouble(HealthKind.LINK, tuple(map(str, sorted(down))))
-    if unreachable := tuple(node.name for node in members if node.has_ssh_fault and not node.is_sudo_refused):
-        yield Trouble(HealthKind.NO_SSH, unreachable)
-    if refusing := tuple(node.name for node in members if node.has_ssh_fault and node.is_sudo_refused):
-        yield Trouble(HealthKind.NO_SSH, refusing, text="sudo refuses on {names}")
+    by_template: dict[str, list[str]] = {}
+    for node in members:
+        if node.has_ssh_fault:
+            by_template.setdefault(_access_template(node), []).append(node.name)
+    for template, affected in by_template.items():
+        yield Trouble(HealthKind.NO_SSH, tuple(affected), text=template)
+
+
+def _access_template(node: OverviewNode) -> str:
+    if node.is_connecting:
+        return "logging in to {names}"
+    return "sudo refuses on {names}" if node.is_sudo_refused else ""
 
 
 def _service_troubles(problems: Sequence[HealthProblem], rows: Sequence[GridRow]) -> list[Trouble]:

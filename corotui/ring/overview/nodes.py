@@ -67,6 +67,7 @@ class OverviewNode:
     """True if SSH fails."""
     is_unchecked: bool = False
     """True if SSH fails, but that is not a fault."""
+    is_connecting: bool = False
     is_sudo_refused: bool = False
     """True if the node is unreachable only because of sudo."""
 
@@ -111,7 +112,15 @@ def overview_nodes(ring: Ring) -> tuple[OverviewNode, ...]:
         links = _links(ring, view)
         nodes.append(
             OverviewNode(
-                view.name, condition, peer, links, is_dc, not view.reachable, is_unchecked, bool(view.sudo_advice)
+                view.name,
+                condition,
+                peer,
+                links,
+                is_dc,
+                not view.reachable,
+                is_unchecked,
+                view.is_connecting,
+                bool(view.sudo_advice),
             )
         )
     if state is not None:

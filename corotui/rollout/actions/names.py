@@ -44,6 +44,8 @@ def named_resources(sample: Sample, word: str) -> tuple[str, ...]:
     `crm_resource` cleans up the whole group, clone or bundle. With --force, it misses instances of a clone.
     """
     resources = sample.state.resources
+    if not any(word in (item.service, item.name, *item.parents) for item in resources):
+        word = full_name(word, sample.cib.config.remote_machines)  # a connection has its remote node's name
     named = {top_level(item) for item in resources if word in (item.service, item.name, *item.parents)}
     if not named:
         raise _unknown("service", word, [service.name for service in sample.state.services])

@@ -133,7 +133,8 @@ def _with_race_delay(
     """Return the devices, and the sentence about a new delay."""
     names = list(inputs.nodes.values())
     if request.survivor and (len(names) != 2 or request.survivor not in inputs.nodes):
-        raise UsageError("--survivor takes one of the nodes of a two-node cluster.")
+        members = format_list(list(inputs.nodes), most=MAX_NAMES)
+        raise UsageError(f"--survivor takes a member of a two-node cluster. The members are {members}.")
     has_quorum_device = bool(device_host(inputs.situation.inputs.conf))
     default = default_survivor(devices, names, inputs.state, has_quorum_device=has_quorum_device)
     survivor = inputs.nodes.get(request.survivor) or default

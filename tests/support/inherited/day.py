@@ -158,5 +158,14 @@ class Day:
         fencings = [fencing for incident in incidents for fencing in incident["fencings"]]
         assert [item["target"] for item in fencings if item["outcome"] == "succeeded"] == [fenced]
 
+    def fence_remote_node(self) -> None:
+        machine = self.practice.nodes[-1].name
+        before = boot_ids(self.practice)[machine]
+        inside(self.practice, "node1", f"stonith_admin --reboot {REMOTE}")
+        script = "cat /proc/sys/kernel/random/boot_id"
+        wait_until(lambda: output_of(self.practice, machine, script) not in ("", before), "the remote node")
+        incidents = document(corotui("why", self.directory, "--node", REMOTE, "--json"))["incidents"]
+        assert [item["trigger"]["kind"] for item in incidents if item["fencings"]] == ["fence-request"]
+
     def _expect_remote_warning(self, result: RebootResult) -> None:
         assert any(REMOTE in warning for warning in plan_in(result)["warnings"]) == self.setup.has_remote_node
