@@ -19,7 +19,7 @@ import time
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Iterator
-from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, contextmanager, suppress
 from dataclasses import field
 from functools import partial
 from math import inf
@@ -42,7 +42,7 @@ from corotui.errors import (
     WorkError,
 )
 from corotui.patterns import regex
-from corotui.ssh.fanout import all_or_first_error
+from corotui.ssh.fanout import SharedAttempts, all_or_first_error
 from corotui.ssh.prompts import CachedPrompts, Secret
 from corotui.ssh.remote_script import new_sentinel, without_sentinels
 from corotui.ssh.shell import CommandResult
@@ -258,7 +258,7 @@ class CommandShell(ABC):
         self._prompts = prompts
         self._report = report
         self._channels = asyncio.Semaphore(CHANNELS)
-        self._sudo_turn = asyncio.Lock()
+        self._sudo_turns = SharedAttempts[str]()
         self._kills: set[asyncio.Task[None]] = set()
 
     @abstractmethod
@@ -532,16 +532,16 @@ class CommandShell(ABC):
         """Read stderr until the command's start marker appears, answering any sudo prompts."""
         answers: list[Secret] = []  # cleared at the end, so that a retained traceback cannot hold a password
         begun = re.compile(re.escape(command.sentinel) + rb" (\d{1,10}) (\d{1,10})\n")
-        has_turn = False
         total = 0
-        try:
+        async with AsyncExitStack() as stack:
+            stack.callback(answers.clear)
             while not (match := begun.search(command.startup_output)):
                 while command.prompt in command.startup_output:
                     del command.startup_output[: command.startup_output.index(command.prompt) + len(command.prompt)]
-                    if command.may_prompt and not has_turn:
+                    if command.may_prompt and not answers:
                         # If parallel commands all tried a mistyped password, pam_faillock would lock the account.
                         with paused(command.clock):
-                            has_turn = await self._sudo_turn.acquire()
+                            await stack.enter_async_context(self._sudo_turns.turn(self._user))
                     await self._answer_sudo(command, process, answers)
                 chunk = await process.read(process.stderr)
                 total += len(chunk)
@@ -553,10 +553,6 @@ class CommandShell(ABC):
             command.keep(command.err, bytes(command.startup_output[match.end() :]))
             if answers:
                 self._prompts.sudo_accepted(self.node, self._user, answers[-1])
-        finally:
-            answers.clear()
-            if has_turn:
-                self._sudo_turn.release()
 
     async def _answer_sudo(self, command: CommandRun, process: Process, answers: list[Secret]) -> None:
         """Send a password to sudo. Raises AuthenticationError if no password is available."""

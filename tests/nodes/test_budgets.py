@@ -18,10 +18,10 @@ from tests.support.nodes.ring_setup import inside
 pytestmark = pytest.mark.nodes
 
 BUDGETS = {
-    "status": {"modules": 0, "round_trips": 1, "sessions": 2, "processes": 0},
-    "doctor": {"modules": 0, "round_trips": 4, "sessions": 3, "processes": 0},
-    "why": {"modules": 0, "round_trips": 1, "sessions": 1, "processes": 0},
-    "standby node1 --dry-run --allow-pacemaker": {"modules": 0, "round_trips": 6, "sessions": 1, "processes": 0},
+    "status": {"modules": 235, "round_trips": 1, "sessions": 2, "processes": 60},
+    "doctor": {"modules": 415, "round_trips": 4, "sessions": 3, "processes": 330},
+    "why": {"modules": 295, "round_trips": 1, "sessions": 1, "processes": 120},
+    "standby node1 --dry-run --allow-pacemaker": {"modules": 435, "round_trips": 6, "sessions": 1, "processes": 165},
 }
 """corotui's own modules; the longest chain of queries; SSH sessions, which take two more round trips to open; and the
 processes and threads on the node."""

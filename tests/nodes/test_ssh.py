@@ -138,6 +138,15 @@ async def test_concurrent_sudo_commands_prompt_once(guarded: PracticeCluster, co
     assert len(operator.asked) == 1
 
 
+async def test_concurrent_sudo_commands_share_their_three_attempts(connect: Connect) -> None:
+    operator = Operator(sudo_passwords=["one", "two", "three", "four"])
+    shell = await connect(operator).shell("node1")
+    errors = await asyncio.gather(*(shell.run("true", privileged=True) for _ in range(2)), return_exceptions=True)
+    assert isinstance(errors[0], AuthenticationError)
+    assert errors[1] is errors[0]
+    assert len(operator.asked) == 3
+
+
 async def test_sudo_refusal_includes_the_message_from_sudo(guarded: PracticeCluster, connect: Connect) -> None:
     # The last matching rule wins, and zz sorts last.
     with file_in(guarded, "node1", "/etc/sudoers.d/zz-test", "ec2-user ALL = (ALL) !ALL\nec2-user ALL = /bin/ls\n"):
