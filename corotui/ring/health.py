@@ -425,12 +425,17 @@ def _service_problems(state: Pacemaker) -> Iterator[HealthProblem]:
         yield HealthProblem(HealthKind.UNMONITORED, name, text=f"{name} is not monitored")
 
 
+def device_problems(state: Pacemaker | None) -> list[HealthProblem]:
+    """Return the fence devices that have failed. Only a new failure halts a reboot."""
+    devices = state.failed_devices if state else []
+    return [HealthProblem(HealthKind.DEVICE_FAILED, item.name, text=f"{item.name} cannot fence") for item in devices]
+
+
 def _fencing_problems(state: Pacemaker) -> Iterator[HealthProblem]:
     for node in state.nodes:
         if node.unclean:
             yield HealthProblem(HealthKind.NODE_UNCLEAN, node=node.name, text=f"{node.name} has not been fenced")
-    for device in state.failed_devices:
-        yield HealthProblem(HealthKind.DEVICE_FAILED, device.name, text=f"{device.name} cannot fence")
+    yield from device_problems(state)
     if state.unfenced_data:
         yield HealthProblem(HealthKind.FENCING_OFF, text="fencing is disabled")
 

@@ -17,7 +17,8 @@ SETUPS = {
 }
 UPGRADE = (
     "sed -i s/bookworm/trixie/ /etc/apt/sources.list && apt-get -q update && "
-    f"{INSTALL} -o Dpkg::Options::=--force-confold python3 pacemaker pacemaker-cli-utils corosync resource-agents"
+    f"{INSTALL} -o Dpkg::Options::=--force-confold python3 pacemaker pacemaker-cli-utils corosync "
+    "resource-agents fence-agents-ipmilan"
 )
 
 

@@ -1,4 +1,4 @@
-"""corotui with the real fence_redfish and the real zypper."""
+"""corotui with real patch commands and fence agents. The tests share a cluster, which the last one leaves broken."""
 
 from __future__ import annotations
 
@@ -121,3 +121,13 @@ def test_fence_redfish_is_added_and_its_faults_are_named(day, tmp_path):
         assert states() == {"on"}
         day.review()
     assert states() == {"failed"}
+    devices = [f"fence-redfish-{name}" for name in day.members]
+    assert corotui("fencing", "remove", day.directory, *devices, "--disable-fencing", "--yes").returncode == 0
+
+
+def test_patch_that_breaks_the_fence_agent_reaches_only_one_node(day):
+    day.add_fencing()
+    before = boot_ids(day.practice)
+    options = ("--run", "chmod -x /usr/bin/ipmitool", "--check-timeout", "90s", "--yes", "--allow-pacemaker")
+    assert run_until("reboot", day.directory, *options).exit_code == 1
+    assert sum(boot != before[name] for name, boot in boot_ids(day.practice).items()) == 1

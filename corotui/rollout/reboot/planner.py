@@ -11,7 +11,7 @@ from corotui.directory.lock import boot_id
 from corotui.errors import WorkError
 from corotui.pacemaker.simulation import simulate
 from corotui.ring.expected import ExpectedRing
-from corotui.ring.health import UNKNOWN_STATE, HealthProblem, pacemaker_problems, ring_problems
+from corotui.ring.health import UNKNOWN_STATE, HealthProblem, device_problems, pacemaker_problems, ring_problems
 from corotui.rollout.cycle.access import AccessPath, read_access_path, refuse_access_paths
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.moves import SimulatedCycles, move_warnings, refuse_unmanaged, simulate_cycles
@@ -93,17 +93,19 @@ async def plan_reboot(
         checks = []
     if final := _final(checks):
         return RebootPlan(request, failed_checks=final)
+    devices = device_problems(sample.state if sample else None)
     plan = RebootPlan(
         request,
         guests.cycles,
         warnings=(
             *restart.warnings,
             *guests.warnings,
+            *(f"{problem.text}, because it has failed." for problem in devices),
             *refusals.boot_warnings(names, situation.current, _disabled(situation)),
         ),
         failed_checks=tuple(checks),
         skipped=skipped,
-        tolerated=tuple(dict.fromkeys((*accepted, *problems))),
+        tolerated=tuple(dict.fromkeys((*accepted, *problems, *devices))),
         boot_ids=tuple(survey.boot_id for survey in surveys.values()),
         reachable=situation.inputs.names,
         expected_ring=expected,

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from corotui.directory.files import LocalWriteError
+from corotui.ring.health import HealthProblem, device_problems
 from corotui.rollout.cycle.run import CycleContext, CycleRun
 from corotui.rollout.execute.supervision import Supervised
 from corotui.rollout.outages import Circumstances, ServiceObserver
@@ -32,6 +33,12 @@ class RebootRun(CycleRun):
         self.uses_pacemaker = any(cycle.pacemaker_name for cycle in record.cycles)
         self.tolerated = record.tolerated
         self.prober: Prober | None = None
+
+    async def find_problems(self) -> list[HealthProblem]:
+        """Include the fence devices, because a patch that has broken their agent must not reach further nodes."""
+        problems = await super().find_problems()
+        failed = device_problems(self.seen.state if self.seen else None)
+        return problems + [problem for problem in failed if problem not in self.tolerated]
 
     @property
     def request(self) -> RebootRequest:
