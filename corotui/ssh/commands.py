@@ -596,7 +596,7 @@ class CommandShell(ABC):
         output = one_line(printed if is_sudo else last_part(printed, 300), limit=300).strip() or "no output"
         if is_sudo:
             terminal = f"add `Defaults:{self._user} !requiretty` with visudo on {self.node}"
-            if re.search(r"\btty\b|terminal", output, re.IGNORECASE):  # most translations keep one of these words
+            if "must have a tty" in output:  # sudo runs with LC_ALL=C
                 next_step = f"sudo demands a terminal, which corotui does not use. In sudoers, {terminal}."
             else:
                 next_step = (

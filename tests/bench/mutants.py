@@ -15,7 +15,7 @@ MODULES = {
     "cli": "gate",
     "failover": "case_run execute recovery refusals restoration",
     "pacemaker": "cib_update",
-    "rollout": "approval deviations overrides",
+    "rollout": "approval deviations overrides refusal",
     "rollout/actions": "execute move recovery run",
     "rollout/execute": "forget halting maintenance phases recovery* rollback* settling supervis* verification waits",
     "rollout/fencing": "recovery removal run",
@@ -23,7 +23,7 @@ MODULES = {
     "rollout/proxmox": "refusals supervision",
     "rollout/reboot": "checks cycle departure drain patching recovery refusals",
     "rollout/cycle": "gates returning",
-    "rollout/change": "conflicts engine interrupted recorder unfinished",
+    "rollout/change": "admission conflicts engine interrupted recorder unfinished",
     "ring": "health",
     "workflow": "recovery",
 }
