@@ -175,10 +175,10 @@ def test_lasting_outage_leads_the_plan_and_needs_the_typed_word(
         monkeypatch.setattr(module, "has_terminal", lambda: True)
     monkeypatch.chdir(cluster.directory.path)
     cluster.directory.write_conf(ROLLED if command == "apply" else CONF)
-    monkeypatch.setattr("corotui.cli.prompts.prompt_text", AsyncMock(return_value="yes"))
+    monkeypatch.setattr("corotui.cli.gate.prompt_text", AsyncMock(return_value="yes"))
     assert "shopdb" in run(*command.split(), PACEMAKER, code=4).out.splitlines()[0]
     assert [commands(machine) for machine in cluster.values()] == [[], [], []]
-    monkeypatch.setattr("corotui.cli.prompts.prompt_text", AsyncMock(return_value=OUTAGE_WORD))
+    monkeypatch.setattr("corotui.cli.gate.prompt_text", AsyncMock(return_value=OUTAGE_WORD))
     execute = skip_execution(monkeypatch)
     run(*command.split(), PACEMAKER, code=1 if "--fix" in command else 0)  # the finding remains
     execute.assert_awaited_once()
