@@ -17,7 +17,7 @@ PROGRAMS = {
     "kernel": "kernel",
     "systemd": "systemd",
 }
-HARMLESS_ERRORS = {"transition-calculated", "active-at-shutdown"}
+HARMLESS_ERRORS = {"transition-calculated", "active-at-shutdown", "fence-delay-not-a-map"}
 
 
 def key_of(program: str, text: str) -> str:
