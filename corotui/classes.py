@@ -3,6 +3,8 @@
 The standard one compiles up to six methods for each class, which took more than half of corotui's import time. Here the
 standard library only collects the fields, so `replace`, `fields` and `asdict` work as usual. `__init__` is compiled on
 its first use, and the other methods are closures. Type checkers see the standard decorator.
+
+A subclass of a frozen class needs this decorator too, because the standard one does not see that its base is frozen.
 """
 
 from __future__ import annotations

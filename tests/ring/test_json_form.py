@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, fields, is_dataclass, replace
+from dataclasses import fields, is_dataclass, replace
 from enum import Enum
 from itertools import count
 from pathlib import Path
@@ -12,6 +12,7 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 import pytest
 
+from corotui.classes import dataclass
 from corotui.cli.commands.schema import command_schema
 from corotui.directory.directory import Directory
 from corotui.ring.expected import ExpectedRing
