@@ -122,13 +122,18 @@ def _with_known_options(cib: CibCopy, version: str) -> tuple[CibCopy, list[str]]
     """Return the CIB with the option names that these tools know, and a sentence if its own DC ignores any."""
     path = "configuration/crm_config/cluster_property_set"
     used = {pair.get("name", "") for pair in cib.root.iterfind(f"{path}/nvpair")}.intersection(_OLD_NAMES)
-    if not used or version_numbers(version) >= RENAMING_RELEASE:
+    if not used:
         return cib, []
     release = ".".join(map(str, RENAMING_RELEASE))
     cib = with_version(_without_stale_version(cib), release)
-    if cib.config.option_prefix != "fencing":
-        return cib, [f"The CIB's dc-version is older than {release}, so {format_list(sorted(used))} had no effect."]
     root = cib.new_tree()
+    if cib.config.option_prefix != "fencing":
+        for options in root.iterfind(path):
+            options[:] = [pair for pair in options if pair.get("name") not in used]
+        ignored = f"The CIB's dc-version is older than {release}, so {format_list(sorted(used))} had no effect."
+        return CibCopy(ET.tostring(root)), [ignored]
+    if version_numbers(version) >= RENAMING_RELEASE:
+        return cib, []
     overridden = {_OLD_NAMES[name] for name in used}
     for options in root.iterfind(path):
         options[:] = [pair for pair in options if pair.get("name") not in overridden]
