@@ -118,7 +118,7 @@ def _values_of(kind: str, directory: str) -> list[Candidate]:
         case "KEY":
             from corotui.conf import options
 
-            return [(option.key, option.doc) for option in options.ALL]
+            return [(option.key, option.doc) for option in options.all_options()]
         case "FAULT":
             from corotui.practice.faults import FAULTS
 

@@ -29,6 +29,6 @@ def explain_name(name: str, release: Version, out: Output) -> bool:
 
 def explain_all(release: Version, out: Output) -> None:
     """Explain every option and every diagnostic code."""
-    out.document({"options": options.ALL, "codes": CODES})
-    out.lines(*(options.explain(option, release) for option in options.ALL))
+    out.document({"options": options.all_options(), "codes": CODES})
+    out.lines(*(options.explain(option, release) for option in options.all_options()))
     out.lines(["", "Diagnostic codes:", *(f"  {code:24} {doc}" for code, doc in CODES.items())])

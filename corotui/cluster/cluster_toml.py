@@ -9,9 +9,6 @@ from dataclasses import replace
 from pathlib import Path, PurePath
 from typing import Any
 
-import tomlkit
-from tomlkit.items import Table
-
 from corotui.cluster.commands import operator_command_fault
 from corotui.cluster.model import (
     HOST_AND_PORT_FORM,
@@ -267,6 +264,9 @@ def _line_of(where: KeyPath, text: str) -> int:
     tomllib does not report line numbers. This function replaces the value with a marker (or appends the marker to the
     table header), serializes the document with tomlkit, and searches for the marker.
     """
+    import tomlkit  # a valid file does not need it
+    from tomlkit.items import Table
+
     marker = "#here-it-is"
     items: list[tuple[Any, str | int, Any]] = []  # parent table, key and value for each part of `where`
     with suppress(ValueError, KeyError, IndexError, TypeError):

@@ -11,7 +11,8 @@ A password is recognized by the text around it, so redact a text before you trun
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
 
 from corotui.cluster.known_secrets import KNOWN_SECRETS
 from corotui.cluster.password_syntax import Span, find_passwords
@@ -68,6 +69,9 @@ _URL_LOGIN = regex(
 )
 
 
+_SCRIPT_LENGTHS = range(2000, 1 << 16)
+
+
 def redact(text: str) -> str:
     """Remove keys, tokens, passwords and the values of the CIB's secret parameters from a text."""
     lower = text.lower()
@@ -75,11 +79,18 @@ def redact(text: str) -> str:
         text = _PEM.sub(r"(\1 left out)", text)
         for secret in _PREFIXED_SECRETS:
             text = secret.sub(rf"\1 {REDACTED}", text)
-    text = _without(text, [*password_spans(text), *KNOWN_SECRETS.find(text)])
+    find_spans = _script_password_spans if len(text) in _SCRIPT_LENGTHS else password_spans
+    text = _without(text, [*find_spans(text), *KNOWN_SECRETS.find(text)])
     if _can_hold_encoded_key(text):
         for secret in (_BASE64_LINE, _HEX_KEY, _LONG_WORD):
             text = secret.sub(REDACTED, text)
     return text
+
+
+@lru_cache(maxsize=4)
+def _script_password_spans(text: str) -> Sequence[Span]:
+    """With --json, the same script is printed for each node."""
+    return password_spans(text)
 
 
 def password_spans(text: str) -> list[Span]:

@@ -351,7 +351,7 @@ def _fix(document: Document, line: ConfLine, code: str, release: Version) -> Fix
 def _complete_statement(document: Document, line: ConfLine) -> Fix | None:
     """Return the fix for an option without a colon, or None if the line is not an option."""
     name, _, value = document.text[line.start : line.end].expandtabs(1).strip().partition(" ")
-    if not value[:1].isalnum() or not (options.find_by_name(name) or RING_ADDRESS(name)):
+    if not value[:1].isalnum() or not (options.find_by_name(name) or RING_ADDRESS.fullmatch(name)):
         return None
     start = document.text.index(name, line.start) + len(name)
     return Fix("add a colon", (TextEdit(start, start, ":"),))
@@ -371,7 +371,7 @@ def _close_section(document: Document, last: ConfLine) -> Fix:
 
 
 _SAME_MEANING = (("1", "yes", "on", "true"), ("0", "no", "off", "false"))
-_QUANTITY = regex(r"([1-9][0-9]{0,5})[ \t\xa0\xc2]*(ms|s|%|)", re.IGNORECASE).fullmatch
+_QUANTITY = regex(r"([1-9][0-9]{0,5})[ \t\xa0\xc2]*(ms|s|%|)", re.IGNORECASE)
 
 
 def _value_fix(line: ConfLine, release: Version, *, is_number: bool) -> Fix | None:
@@ -381,7 +381,7 @@ def _value_fix(line: ConfLine, release: Version, *, is_number: bool) -> Fix | No
     values = ["1", "0"] if is_number else [value for option in known for value in option.values_in(release)]
     candidates = values if len(values) == 1 else difflib.get_close_matches(word, values, 1, 0.75)
     candidates += [value for group in _SAME_MEANING if word in group for value in group if value in values]
-    if is_number and (quantity := _QUANTITY(line.value)):
+    if is_number and (quantity := _QUANTITY.fullmatch(line.value)):
         # Accept a number in the option's unit, or in seconds if the option is in milliseconds.
         units = {option.unit for option in known}
         given = quantity[2].lower()

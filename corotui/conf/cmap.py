@@ -17,9 +17,9 @@ from corotui.conf.syntax import PROBLEM_CODES, ConfLine, child_path, to_display
 from corotui.conf.version import Version
 from corotui.patterns import regex
 
-_KEY = regex(r"[A-Za-z0-9._/:-]{3,255}").fullmatch
-_NUMBER = regex(r"[ \t\n\v\f\r]*([+-]?[0-9]{1,400})").fullmatch
-_LEADING = regex(r"[ \t\n\v\f\r]*([+-]?[0-9]{1,18})").match
+_KEY = regex(r"[A-Za-z0-9._/:-]{3,255}")
+_NUMBER = regex(r"[ \t\n\v\f\r]*([+-]?[0-9]{1,400})")
+_LEADING = regex(r"[ \t\n\v\f\r]*([+-]?[0-9]{1,18})")
 
 # Exit codes that a shell reports for a process killed by a signal: 128 plus the signal number.
 SIGABRT_EXIT: Final = 134
@@ -91,7 +91,7 @@ class Cmap:
 
 def parse_integer(text: str, type_: NumberType = "u32") -> int | None:
     """Parse a number like strtoll with a range check, or return None. u64 follows strtoull, so -1 is 2^64-1."""
-    match = _NUMBER(text)
+    match = _NUMBER.fullmatch(text)
     if match is None:
         return None
     value = int(match[1])
@@ -103,7 +103,7 @@ def parse_integer(text: str, type_: NumberType = "u32") -> int | None:
 
 def leading_integer(text: str) -> int:
     """Parse the leading digits like C's atoi, or return 0 if there are none. Never raises."""
-    match = _LEADING(text)
+    match = _LEADING.match(text)
     return int(match[1]) if match else 0
 
 
@@ -383,7 +383,7 @@ class _Loader:
     def _put(self, key: str, value: str | int, line: int) -> None:
         """Store a value in the cmap. An invalid cmap key is an error in corosync 3.x and is ignored in 2.x."""
         entries = self.cmap.entries
-        if self.release.grammar > 1 and not _KEY(key):
+        if self.release.grammar > 1 and not _KEY.fullmatch(key):
             if self.release.grammar >= 3:
                 message = f'Can\'t store key "{to_display(key)}" into icmap, returned error is CS_ERR_NAME_TOO_LONG'
                 self.refuse("name-refused", message, line)

@@ -267,7 +267,7 @@ def _complete_nodes(document: Document, out: Conversion, names: Mapping[str, str
     free = iter(sorted(set(range(1, 65536)) - {node.nodeid for node in nodes}))
     several = len({link for node in nodes for link in node.addresses}) > 1
     for section, node in zip(document.sections("nodelist.node"), nodes, strict=True):
-        first = next((line for line in section.options if RING_ADDRESS(line.key)), None)
+        first = next((line for line in section.options if RING_ADDRESS.fullmatch(line.key)), None)
         if first is None:
             continue
         indent = indent_of(document, first)

@@ -128,7 +128,7 @@ def _statements(text: str) -> tuple[list[str], int]:
     words = _FOLDED_WORD.findall(text)
     for word, after in zip(words, [*words, ""][1:], strict=True):
         name = word.removesuffix(":")
-        is_option = name != word and bool(options.find_by_name(name) or RING_ADDRESS(name))
+        is_option = name != word and bool(options.find_by_name(name) or RING_ADDRESS.fullmatch(name))
         option_count += is_option
         depth -= word == "}"
         if is_option or after == "{" or word == "}" or not lines:

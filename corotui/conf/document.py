@@ -124,8 +124,8 @@ def parse(data: bytes) -> Document:
     return Document(data)
 
 
-RING_ADDRESS = regex(r"ring([0-9]{1,9})_addr").fullmatch
-_NODE_KEY = regex(r"nodelist\.node\.(\d{1,9})\.([^.]+)").fullmatch
+RING_ADDRESS = regex(r"ring([0-9]{1,9})_addr")
+_NODE_KEY = regex(r"nodelist\.node\.(\d{1,9})\.([^.]+)")
 _MIN_DERIVED_NODEID = 1 << 24  # corosync derives a missing nodeid from the IPv4 address; this is 1.0.0.0
 
 
@@ -177,7 +177,7 @@ def _node(options: Mapping[str, str], position: int, line: int = 0) -> ConfNode:
     return ConfNode(
         name=options.get("name", ""),
         nodeid=parse_integer(options.get("nodeid", "")),
-        addresses={int(match[1]): value for key, value in options.items() if (match := RING_ADDRESS(key))},
+        addresses={int(match[1]): value for key, value in options.items() if (match := RING_ADDRESS.fullmatch(key))},
         position=position,
         votes=1 if votes is None else votes,
         line=line,
@@ -207,7 +207,7 @@ def nodes_in_map(values: Mapping[str, str]) -> list[ConfNode]:
     """Return the nodes of the nodelist in a daemon's cmap, in order."""
     by_position: dict[int, dict[str, str]] = {}
     for key, value in values.items():
-        if match := _NODE_KEY(key):
+        if match := _NODE_KEY.fullmatch(key):
             by_position.setdefault(int(match[1]), {})[match[2]] = value
     return [_node(options, position) for position, options in sorted(by_position.items())]
 

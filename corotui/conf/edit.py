@@ -198,7 +198,7 @@ def remove_sections(document: Document, path: str) -> EditResult:
 
 # Edits by cmap key. Such a key includes the number of the link or node, or the name of the subsystem.
 
-_MAP_KEY = regex(r"(totem\.interface|nodelist\.node|logging\.logger_subsys)\.([^.]+)\.([^.]+)").fullmatch
+_MAP_KEY = regex(r"(totem\.interface|nodelist\.node|logging\.logger_subsys)\.([^.]+)\.([^.]+)")
 
 
 def set_key(document: Document, key: str, value: str, release: Version = DEFAULT_RELEASE) -> EditResult:
@@ -208,7 +208,7 @@ def set_key(document: Document, key: str, value: str, release: Version = DEFAULT
     In a file of Proxmox VE, a change of a link also adds the `interface` sections that Proxmox VE requires.
     """
     result = _set_key(document, key, value, release)
-    is_about_link = key.startswith("totem.interface.") or RING_ADDRESS(key.rpartition(".")[2])
+    is_about_link = key.startswith("totem.interface.") or RING_ADDRESS.fullmatch(key.rpartition(".")[2])
     if is_about_link and looks_like_proxmox(result.document):
         return _with_interfaces(result.document, links_without_interface(result.document))
     return result
@@ -216,7 +216,7 @@ def set_key(document: Document, key: str, value: str, release: Version = DEFAULT
 
 def _set_key(document: Document, key: str, value: str, release: Version) -> EditResult:
     entry = document.cmap(release).entries.get(key)
-    match = _MAP_KEY(key)
+    match = _MAP_KEY.fullmatch(key)
     if entry is not None:
         line = document.lines[entry.line - 1]
         if line.key != key.rpartition(".")[2]:
@@ -260,7 +260,7 @@ def set_links(document: Document, addresses: Sequence[Mapping[int, str]]) -> Edi
     edits: list[TextEdit] = []
     previous: set[int] = set()
     for section, wanted in zip(document.sections("nodelist.node"), addresses, strict=True):
-        present = {int(ring[1]): line for line in section.options if (ring := RING_ADDRESS(line.key))}
+        present = {int(ring[1]): line for line in section.options if (ring := RING_ADDRESS.fullmatch(line.key))}
         previous |= present.keys()
         edits += [
             present[link].with_value(_checked(address, "An address"))
@@ -290,7 +290,7 @@ def remove_links(document: Document, links: Collection[int]) -> EditResult:
 def _without_links(document: Document, links: Collection[int]) -> Iterator[TextEdit]:
     for section in document.sections("nodelist.node"):
         for line in section.options:
-            if (match := RING_ADDRESS(line.key)) and int(match[1]) in links:
+            if (match := RING_ADDRESS.fullmatch(line.key)) and int(match[1]) in links:
                 yield line.without()
     for section in document.sections("totem.interface"):
         number = section.option("linknumber") or section.option("ringnumber")

@@ -25,8 +25,8 @@ CRYPTO_RELOADS_SINCE: Final = Version(3, 1)
 DEFAULT_EXPECTED_VOTES_V1: Final = 1024
 """The default of expected_votes in corosync 1.x."""
 _SECAUTH_READ_SINCE = Version(3, 0, 2)
-_ADDRESS = regex(r"nodelist\.node\.\d+\.ring(\d+)_addr").fullmatch
-_MEMBER = regex(r"totem\.interface\.(\d+)\.member\.\d+").fullmatch
+_ADDRESS = regex(r"nodelist\.node\.\d+\.ring(\d+)_addr")
+_MEMBER = regex(r"totem\.interface\.(\d+)\.member\.\d+")
 
 
 def effective_transport(cmap: Cmap, release: Version) -> str:
@@ -176,7 +176,7 @@ def default_pings(token: int, pong_count: int) -> tuple[int, int]:
 
 def conf_links(cmap: Cmap, release: Version) -> tuple[ConfLink, ...]:
     """Return the links, sorted by number."""
-    pattern = _ADDRESS if cmap.node_count else _MEMBER
+    pattern = _ADDRESS.fullmatch if cmap.node_count else _MEMBER.fullmatch
     members: Mapping[int, int] = Counter(int(match[1]) for key in cmap.entries if (match := pattern(key)))
     if not members and release.grammar < 3:
         members = dict.fromkeys(

@@ -139,23 +139,21 @@ def parse_address(text: str) -> Address | None:
     return IPv4Address(value)
 
 
-_OCTET = regex(r"0[xX][0-9a-fA-F]{1,16}|0[0-7]{0,16}|[1-9][0-9]{0,16}").fullmatch
+_OCTET = regex(r"0[xX][0-9a-fA-F]{1,16}|0[0-7]{0,16}|[1-9][0-9]{0,16}")
 
 
 def _octet(text: str) -> int | None:
     """Parse one part of an IPv4 address like strtoul."""
-    if not _OCTET(text):
+    if not _OCTET.fullmatch(text):
         return None
     if text[1:2] in ("x", "X"):
         return int(text, 16)
     return int(text, 8 if text[0] == "0" else 10)
 
 
-_HOST_NAME = regex(r"(?:[\w-]+\.)*[\w-]*[A-Za-z_-][\w-]*\.?", re.ASCII).fullmatch
+_HOST_NAME = regex(r"(?:[\w-]+\.)*[\w-]*[A-Za-z_-][\w-]*\.?", re.ASCII)
 """Matches a host name. The last label must not be a number."""
-_TYPED_IPV4 = regex(
-    r"(?:https?:)?[^\w-]*" + r"[^\w-]+".join([r"([\dOoQlI]{1,5})"] * 4) + r"(?:[:/]\d+)?[^\w-]*"
-).fullmatch
+_TYPED_IPV4 = regex(r"(?:https?:)?[^\w-]*" + r"[^\w-]+".join([r"([\dOoQlI]{1,5})"] * 4) + r"(?:[:/]\d+)?[^\w-]*")
 _DIGITS = str.maketrans("OoQlI", "00011")
 
 
@@ -165,7 +163,7 @@ def intended_address(text: str) -> str:
     This corrects quotes, brackets, a port, a prefix length, commas instead of dots, letters that look like digits, and
     leading zeros.
     """
-    if match := _TYPED_IPV4(text):
+    if match := _TYPED_IPV4.fullmatch(text):
         numbers = [int(part.translate(_DIGITS)) for part in match.groups()]
         return ".".join(map(str, numbers)) if max(numbers) < 256 else ""
     address = parse_address(re.sub(r"^\W*?(?=:*\w)|/\d+$|[^\w:]+$", "", text))
@@ -187,7 +185,7 @@ def address_problem(text: str) -> str:
 
 def is_host_name(text: str) -> bool:
     """True if the text is a valid host name and does not look like a mistyped IP address."""
-    return len(text) <= 253 and _HOST_NAME(text) is not None and not intended_address(text)
+    return len(text) <= 253 and _HOST_NAME.fullmatch(text) is not None and not intended_address(text)
 
 
 class UnresolvedError(ValueError):

@@ -18,7 +18,7 @@ from corotui.conf.version import Version
 from corotui.patterns import regex
 
 _RANK: dict[ApplyMethod, int] = {"none": 0, "reload": 1, "rolling": 2, "stop": 3}
-_INTERFACE = regex(r"totem\.interface\.(\d+)\.(.+)").fullmatch
+_INTERFACE = regex(r"totem\.interface\.(\d+)\.(.+)")
 _OPTIONS = ("totem.", "quorum.", "logging.", "system.")
 # With a nodelist, the daemon sets these options itself (exec/totemconfig.c, 2.4 and 3.1). With knet it sets only the
 # first.
@@ -201,7 +201,7 @@ def _running_options(running: Mapping[str, str], after: Cmap, release: Version) 
         written = after.entries.get(key)
         if written is None:
             option = options.find_by_map_key(key) if key.startswith(_OPTIONS) else None
-            match = _INTERFACE(key)
+            match = _INTERFACE.fullmatch(key)
             if option is None or not option.is_known(release) or (match is not None and match[2] in added):
                 continue
         number = parse_integer(value, "u64") if written is not None and isinstance(written.value, int) else None
@@ -324,13 +324,13 @@ def _options(old: _Settings, new: _Settings, release: Version) -> Iterator[Setti
             shown_old = shown_old and "(a key)"
             shown_new = shown_new and "(a key)"
         needs, why = _apply_method(key, option, release, effective_transport(after, release))
-        match = _INTERFACE(key)
+        match = _INTERFACE.fullmatch(key)
         moves = match is not None and knet and needs == "stop" and _can_move(option, release)
         yield SettingChange(_shown(key), shown_old, shown_new, needs, why, int(match[1]) if match and moves else None)
 
 
 def _shown(key: str) -> str:
-    match = _INTERFACE(key)
+    match = _INTERFACE.fullmatch(key)
     return to_display(f"{match[2]} of link {match[1]}" if match else key)
 
 

@@ -14,7 +14,7 @@ from corotui.conf.effects import effective_transport, is_encrypted, ring_port
 from corotui.conf.version import Version
 from corotui.patterns import regex
 
-_LOGFILE = regex(r"logging\.(logger_subsys\..+\.)?logfile").fullmatch
+_LOGFILE = regex(r"logging\.(logger_subsys\..+\.)?logfile")
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +62,7 @@ def summarize(conf: bytes, release: Version) -> ConfSummary:
     cmap = document.cmap(release)
     values = {key: str(entry.value) for key, entry in cmap.entries.items()}
     nodes = numbered_nodes(document)
-    logfiles = tuple(path for key, path in values.items() if _LOGFILE(key) and path.startswith("/"))
+    logfiles = tuple(path for key, path in values.items() if _LOGFILE.fullmatch(key) and path.startswith("/"))
     directories = [CONF_DIR, STATE_DIR, *log_directories(logfiles)]
     # In 3.x only knet supports encryption. corosync rejects an encrypted configuration with another transport.
     may_encrypt = release.grammar < 3 or effective_transport(cmap, release) == "knet"

@@ -43,8 +43,8 @@ _MESSAGE_BUFFER = 512  # bytes for an error message of the parser
 _SHORTER_HOLD_SINCE = Version(3, 0, 2)
 _EVERY_NODEID_CHECKED_SINCE = Version(3, 1, 5)
 _ZERO_PORT_IS_DEFAULT_SINCE = Version(3, 1)
-_SUBSYS = regex(r"(logging\.logger_subsys\.[^.]+)\.subsys").fullmatch
-_INTERFACE = regex(r"totem\.interface\.([^.]+)\.(.+)").fullmatch
+_SUBSYS = regex(r"(logging\.logger_subsys\.[^.]+)\.subsys")
+_INTERFACE = regex(r"totem\.interface\.([^.]+)\.(.+)")
 
 # Choices that are validated after parsing, with the diagnostic code and the name in the daemon's message.
 _LATE_CHOICES = {
@@ -270,7 +270,7 @@ class _DaemonModel:
     def _logging(self) -> None:
         """Validate the logging options as exec/logconfig.c does."""
         exit_code = 8 if self.release.grammar == 1 else 7
-        subsystems = [match[1] for key in self.cmap.entries if (match := _SUBSYS(key))]
+        subsystems = [match[1] for key in self.cmap.entries if (match := _SUBSYS.fullmatch(key))]
         for number, section in enumerate(subsystems, 1):
             if number > _MAX_SUBSYSTEMS[self.release.grammar] or len(section.rpartition(".")[2]) >= 64:
                 message = "unable to create new logging subsystem"
@@ -424,7 +424,7 @@ class _DaemonModel:
         is_v3 = self.release.grammar >= 3
         lines: dict[int, int] = {}
         for key, entry in cmap.entries.items():
-            match = _INTERFACE(key)
+            match = _INTERFACE.fullmatch(key)
             if match and (match[2] == "bindnetaddr" or (is_v3 and self.transport != "udp")):
                 lines.setdefault(leading_integer(match[1]), entry.line)
         given = set(lines)

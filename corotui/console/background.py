@@ -80,16 +80,21 @@ class BackgroundTasks:
         self._tasks.add(task)
         task.add_done_callback(self._ended)
 
-    def start_watch(self, name: str, operation: Operation) -> None:
+    @property
+    def is_loaded(self) -> bool:
+        """True once all modules are imported."""
+        return _all_imported.is_set()
+
+    def start_watch(self, name: str, operation: Operation, *, loads_all: bool = True) -> None:
         """Start a monitoring task (a watch), unless a watch called `name` is running.
 
-        A watch can be canceled at any time.
+        A watch can be canceled at any time. Without `loads_all`, it must import its own modules in a thread.
 
         If a canceled watch with that name is still closing its connections, the new watch waits for it.
         """
         watch = self._watches.get(name)
         if watch is None or watch.done() or watch.cancelling():
-            self._watches[name] = asyncio.get_running_loop().create_task(_watch(operation, after=watch))
+            self._watches[name] = asyncio.get_running_loop().create_task(_watch(operation, watch, loads_all))
             self._watches[name].add_done_callback(self._ended)
 
     def cancel_watch(self, name: str) -> None:
@@ -139,8 +144,9 @@ class BackgroundTasks:
         return f"{what} Details are in {self._log}."
 
 
-async def _watch(operation: Operation, *, after: asyncio.Task[object] | None) -> object:
+async def _watch(operation: Operation, after: asyncio.Task[object] | None, loads_all: bool) -> object:
     if after is not None:
         await asyncio.wait([after])
-    await import_remaining_modules()
+    if loads_all:
+        await import_remaining_modules()
     return await operation()

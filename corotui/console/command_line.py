@@ -67,7 +67,7 @@ def all_entries(screen: CommandScreen) -> list[Entry]:
         ]
     entries += [
         Entry(option.key, "option", partial(console.show_message, f"{option.key}: {describe_option(option)}."))
-        for option in options.ALL
+        for option in options.all_options()
     ]
     words = load_glossary().items()
     return entries + [Entry(word, "term", partial(console.show_message, f"{word}: {means}")) for word, means in words]

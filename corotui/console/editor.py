@@ -260,8 +260,8 @@ class EditedConf:
             self._editor.move_cursor(cursor)
 
 
-_KEY = regex(r"\s*([A-Za-z0-9_]+)").fullmatch
-_VALUE = regex(r"\s*([A-Za-z0-9_.]+):\s*(\S*)").fullmatch
+_KEY = regex(r"\s*([A-Za-z0-9_]+)")
+_VALUE = regex(r"\s*([A-Za-z0-9_.]+):\s*(\S*)")
 
 
 def section_at(document: Document, line: int) -> Section:
@@ -293,11 +293,11 @@ def suggestion(document: Document, line: int, before_cursor: str, target_release
     """
     section = section_at(document, line)
     prefix = f"{section.path}." if section.path else ""
-    if match := _VALUE(before_cursor):
+    if match := _VALUE.fullmatch(before_cursor):
         option = options.find(f"{prefix}{match[1]}")
         choices = option.values if option and option.kind == "choice" else ()
         return _completion(match[2], choices) if match[2] else ""
-    match = _KEY(before_cursor)
+    match = _KEY.fullmatch(before_cursor)
     if match is None:
         return ""
     present = {option.key for option in section.options if option.number != line}
@@ -309,7 +309,7 @@ def suggestion(document: Document, line: int, before_cursor: str, target_release
     ]
     sections = [
         path.removeprefix(prefix) + " {"
-        for path in options.SECTIONS
+        for path in options.all_sections()
         if path.startswith(prefix)
         and "." not in path.removeprefix(prefix)
         and options.is_section_known(path, target_release)

@@ -374,7 +374,7 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def _press(self, pane_key: str, global_key: str) -> bool:
         """Run the pane's action for a key, or else its global action. Return False if the key is not bound."""
-        self.console.ignored_key = False
+        self.console.held_key = None
         pane = self.pane
         in_log = self.log_pane.has_focus
         if pane.is_typing:
@@ -470,6 +470,9 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def on_row_list_moved(self) -> None:
         self.update_key_hints()
+
+    def on_mouse_down(self) -> None:
+        self.console.held_key = None
 
     def on_click(self, event: events.Click) -> None:
         if event.widget is self._step_list:

@@ -27,13 +27,15 @@ from corotui.ring.model import LoggedLine, Ring
 from corotui.ring.overview.model import Overview, OverviewBuilder, are_services_unread
 from corotui.rollout.impact import Impact
 from corotui.rollout.status import RolloutStatus
+from corotui.ssh.fanout import wait_for_event
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 
 READONLY_REASON = "This console is read-only. Use :allow changes to enable changes."
 UNSAVED_REASON = "A change needs a cluster directory. corotui will offer to save the cluster."
 """The refusal of a change before the cluster is saved. Such keys stay in the footer; see `Session.refuse`."""
-_KEY_IGNORED = "The last key was ignored, because corotui was still busy. Press it again."
+_KEY_HELD = "Your last key will run afterwards, unless you press another."
+_OVERVIEW_HEAD_START = 3.0  # seconds
 _FRAME_INTERVAL = 0.08  # minimum seconds between two frames
 _SLOW_FRAME_INTERVAL = 1.0  # the same with --slow
 _POLL_OTHERS_INTERVAL = 1.0  # seconds between checks for other processes that work on the cluster
@@ -93,8 +95,9 @@ class Session:
         """How often the overview has changed, not counting the first reports. A result is outdated after a change."""
         self.changed_at = 0.0
         """The Unix time of the last such change."""
-        self.ignored_key = False
-        """True if the last key was refused because corotui was querying the nodes."""
+        self.held_key: Callable[[], object] | None = None
+        """The action of the last key, if it waits for a query of the nodes."""
+        self._has_services = asyncio.Event()
         self._app = app
         self.style_context = app.style_context
         """The colors, characters and keys of this terminal."""
@@ -166,8 +169,14 @@ class Session:
 
     def _continue(self) -> None:
         if self._unsubscribe is not None:
-            self.background.start_watch("others", self._follow_others)
-            self.background.start_watch("opening", self._reconnect)
+            self.background.start_watch("loading", self._load, loads_all=False)
+
+    async def _load(self) -> None:
+        """Load the other screens and gather the facts, but let the overview show its services first."""
+        if self.state.step is Step.RING and not self.background.is_loaded:
+            await wait_for_event(self._has_services, _OVERVIEW_HEAD_START)
+        self.background.start_watch("others", self._follow_others)
+        self.background.start_watch("opening", self._reconnect)
 
     async def _follow_others(self) -> None:
         """Show operations of other processes, such as `corotui restart` in another terminal."""
@@ -240,12 +249,14 @@ class Session:
         if state.ring is not None and state.ring is not last.ring:
             add_latencies(self.latencies, state.ring)
             self._count_change(last.ring)
+            if not are_services_unread(state.ring):
+                self._has_services.set()
         outcome = state.outcome if state.outcome is not last.outcome else None
         if outcome is not None and outcome.status is RolloutStatus.DONE:
             self._changes.clear()  # changes that have reached the nodes can be undone only by another rollout
         if (last.busy and not state.busy) or (last.interrupted and not state.interrupted):
             # The message may refer to the operation that just ended.
-            self._view.show_message(_KEY_IGNORED if self.ignored_key and not state.error else "")
+            self._view.show_message("")
         if state.step is not last.step:
             self._app.call_later(self._view.show_current_pane)
         self.request_frame()
@@ -276,8 +287,18 @@ class Session:
 
     def _render_frame(self) -> None:
         self._frame_requested = False
+        self._run_held_key()
         self._view.render_all()
         self._last_frame = asyncio.get_running_loop().time()
+
+    def _run_held_key(self) -> None:
+        """Run the key that has waited, unless there is an error to read first."""
+        action = self.held_key
+        if action is None or self.state.busy or self.background.running:
+            return
+        self.held_key = None
+        if not self.state.error:
+            self.attempt(action)
 
     def render_now(self) -> None:
         """Update the screen immediately, in response to a key."""
@@ -291,6 +312,7 @@ class Session:
 
     def open_dialog(self, dialog: Screen[Any], answered: Callable[[Any], object] | None = None) -> None:
         """Open a dialog. `answered` is called with its result."""
+        self.held_key = None
         self._app.open_dialog(dialog, answered)
 
     def set_readonly(self, readonly: bool) -> None:
@@ -374,11 +396,13 @@ class Session:
         return UNSAVED_REASON if changes and not self.is_saved else ""
 
     def refuse(self, reason: str, retry: Callable[[], object]) -> None:
-        """Show why an action cannot start. If it only needs a directory, offer to save the cluster and then `retry`."""
+        """Show why an action cannot start. `retry` runs once the cluster is saved or a query has ended."""
         if reason == UNSAVED_REASON:
             self.offer_to_save(retry, "A change needs a cluster directory, which holds the journal for a rollback.")
+        elif reason == self.refusal(changes=False) and not self.stoppable:
+            self.held_key = retry
+            self._view.show_message(f"Still running: {self.state.busy}. {_KEY_HELD}")
         else:
-            self.ignored_key = reason == self.refusal(changes=False) and not self.stoppable
             self.show_message(reason)
 
     def attempt(self, operation: Callable[[], object]) -> bool:
@@ -394,7 +418,7 @@ class Session:
     def discover(self) -> None:
         """Connect to all nodes and gather their facts again."""
         if reason := self.refusal(changes=False):
-            self.show_message(reason)
+            self.refuse(reason, self.discover)
         else:
             self.background.start(self._discover)
 
@@ -414,8 +438,13 @@ class Session:
 
     def watch_ring(self) -> None:
         """Start monitoring the cluster, unless it is already monitored."""
-        # The first use of `workflow.ring` imports its modules, which the task does in a thread.
-        self.background.start_watch("ring", lambda: self.workflow.ring.watch())
+        self.background.start_watch("ring", self._watch_ring, loads_all=False)
+
+    async def _watch_ring(self) -> None:
+        if not self.background.is_loaded:
+            await self.workflow.import_part("node_shells")
+            await self.workflow.connect_while_importing("ring")
+        await self.workflow.ring.watch()
 
     def stop(self) -> None:
         """Request that the running operation stop at its next safe point."""
@@ -435,7 +464,7 @@ class Session:
         If the undo fails, the change stays on the undo stack.
         """
         if self.is_saved and (reason := self.refusal()):
-            self.show_message(reason)
+            self.refuse(reason, self.undo)
         elif not self._changes:
             self.show_message("There is nothing to undo. To revert a rollout, press b in the Rollout step.")
         elif self.attempt(self._changes[-1][1]):

@@ -16,7 +16,6 @@ from corotui.cluster.model import Cluster, Node, Ssh, name_fault
 from corotui.cluster.toml_input import MAX_TOML_SIZE
 from corotui.conf.size import MAX_CONF_SIZE, check_conf_size
 from corotui.conf.summary import file_mode, has_inline_key
-from corotui.directory import toml_edit
 from corotui.directory.database import STATE_TABLES, StateDatabase, connect
 from corotui.directory.files import STATE_DIR, check_folder, make_folder, read_file, read_optional, write_atomic
 from corotui.directory.known_clusters import missing_directory
@@ -65,6 +64,8 @@ class Directory:
         Raises RefusedError if cluster.toml already exists, and UsageError for an invalid name or node. In both cases,
         nothing is created.
         """
+        from corotui.directory import toml_edit  # reading a directory does not need tomlkit
+
         if fault := name_fault(name):
             raise UsageError(f"{name!r} {fault}.")
         directory = cls(Path(path))
@@ -126,6 +127,8 @@ class Directory:
         If `data` is given, it is used instead of the file's current content. Comments and layout are preserved. Raises
         UsageError if the result would be invalid.
         """
+        from corotui.directory import toml_edit
+
         path = str(self.cluster_toml)
         data = self.read_cluster_toml() if data is None else data
         text = toml_edit.describe(data, parse_cluster(data, path), cluster)

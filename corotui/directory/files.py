@@ -226,10 +226,10 @@ def write_error(path: Path, error: OSError) -> LocalWriteError:
 def check_folder(path: Path) -> None:
     """Raise UntrustedFileError if another user could replace files in a directory, or OSError if it is missing."""
     absolute_path = path.absolute()
-    for variant in (absolute_path, Path(os.path.realpath(absolute_path))):  # before and after resolving links
+    resolved_path = Path(os.path.realpath(absolute_path))
+    for variant in dict.fromkeys((absolute_path, resolved_path)):
         cluster_depth = variant.parts.index(STATE_DIR) if STATE_DIR in variant.parts else len(variant.parts)
-        for depth in range(1, len(variant.parts) + 1):
-            folder = Path(*variant.parts[:depth])
+        for depth, folder in enumerate((*reversed(variant.parents), variant), 1):
             status = folder.lstat()
             _check_owner(status, folder)
             is_link = stat.S_ISLNK(status.st_mode)

@@ -33,6 +33,7 @@ from corotui.doctor.traffic import suspects_packet_loss
 from corotui.ring.expected import names_from_conf
 from corotui.ring.qdevice import QdeviceReport
 from corotui.ring.qnetd import QnetdReport
+from corotui.ring.query import PacemakerQueries, early_pacemaker_query
 from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes, prevailing
 from corotui.ssh.fanout import Shells
 
@@ -74,6 +75,7 @@ async def examine(
     runs_agents: bool = False,
     query_qnetd: QnetdQuery | None = None,
     early: Callable[[Examination], None] = _ignore,
+    on_gathered: Callable[[], None] = lambda: None,
     sleep: Sleep = asyncio.sleep,
 ) -> Examination:
     """Query all nodes and diagnose the cluster.
@@ -84,7 +86,7 @@ async def examine(
 
     An unreachable node produces a finding and does not raise an exception. `conf` is the cluster directory's
     corosync.conf. `sleep` waits between samples. `early` receives preliminary results: before the second sample, and
-    while a slow node has not responded.
+    while a slow node has not responded. `on_gathered` is called once all nodes have answered the first queries.
 
     `is_conf_from_node` means that `conf` is only one node's file, which may be the faulty one. The nodes are then
     compared with the file that prevails among them. The nodes in `ssh_optional` need not be reachable while they are
@@ -109,7 +111,7 @@ async def examine(
     async def resample(context: DiagnosisContext, after: float) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
         return await evaluate(await sample_again(shells, context.nodes, names, after=after, sleep=sleep))
 
-    async def conclude(nodes: tuple[NodeEvidence, ...]) -> Examination:
+    async def conclude(nodes: tuple[NodeEvidence, ...], started: PacemakerQueries | None = None) -> Examination:
         """Diagnose the evidence, and sample the nodes again if that can improve the diagnosis."""
         context, findings = await evaluate(nodes)
         is_inconclusive = needs_second_sample(context, findings)
@@ -130,7 +132,9 @@ async def examine(
         nodes = context.nodes
         if trials := size_trials(context):
             nodes = await try_large_packets(shells, nodes, trials)
-        nodes = await with_pacemaker_evidence(shells, context, nodes, sleep, runs_agents=runs_agents)
+        if is_inconclusive or device or trials:
+            started = None  # its answer is seconds old by now
+        nodes = await with_pacemaker_evidence(shells, context, nodes, sleep, runs_agents=runs_agents, started=started)
         if nodes is not context.nodes:
             context, findings = await evaluate(nodes)
         open_cases = [subject for subject in subjects(context, findings) if subject and subject.can_be_compared]
@@ -143,7 +147,11 @@ async def examine(
         found = await conclude(nodes)
         early(replace(found, findings=_summarize_pending(found.findings, nodes)))
 
-    return await conclude(await gather(shells, cluster=cluster, conf=conf, on_partial=report_partial))
+    gathered = await gather(shells, cluster=cluster, conf=conf, on_partial=report_partial)
+    candidates = [node.name for node in gathered if node.view.has_pacemaker and node.view.is_responding]
+    async with early_pacemaker_query(shells.for_nodes(candidates)) as started:
+        on_gathered()
+        return await conclude(gathered, started)
 
 
 async def _with_qnetd(context: DiagnosisContext, device: QdeviceReport, query: QnetdQuery) -> list[NodeEvidence]:

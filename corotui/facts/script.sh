@@ -107,6 +107,7 @@ names() {
 ports() {
     found=$(limit 4 ss -ulnpe)
     printf '%s\n' "$found"
+    case $found in *')) uid:'*) ;; *) return 0 ;; esac
     users=$(printf '%s\n' "$found" | sed -n 's/.*)) uid:\([0-9]*\) ino:.*/\1/p' | sort -u | head -n 20)
     # shellcheck disable=SC2086
     [ -z "$users" ] || limit 2 getent passwd $users | sed 's/^/user /'
@@ -124,7 +125,7 @@ nftables() { ! have nft || rules nft list ruleset; }
 # filter_table NAMES TOOL: print the filter table, the only one that is evaluated. Skip it if it is not loaded, because
 # querying it would load it.
 filter_table() {
-    grep -qx filter "$PROC/net/$1" || return
+    [ -e "$PROC/net/$1" ] && grep -qx filter "$PROC/net/$1" || return
     echo "# $2"
     rules "$2-save" -t filter
 }

@@ -359,8 +359,9 @@ def _cluster_problems(ring: Ring) -> Iterator[HealthProblem]:
         yield HealthProblem(HealthKind.SPLIT, text="the cluster is split")
     if ring.pmxcfs_severity is Severity.ERROR:
         yield HealthProblem(HealthKind.PMXCFS_FAILED, text="/etc/pve is not working")
+    unreachable = ring.unreachable
     for view in ring.nodes:
-        if view.name in ring.unreachable:
+        if view.name in unreachable:
             text = f"sudo refuses on {view.name}" if view.sudo_advice else f"no SSH to {view.name}"
             yield HealthProblem(HealthKind.NO_SSH, node=view.name, text=text)
     if ring.change is not None:

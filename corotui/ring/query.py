@@ -132,9 +132,11 @@ PacemakerQueries = Mapping[str, asyncio.Task[tuple[Pacemaker | None, CibCopy | N
 
 
 @asynccontextmanager
-async def early_pacemaker_query(shells: Shells) -> AsyncIterator[PacemakerQueries]:
+async def early_pacemaker_query(shells: Shells, purpose: Purpose = Purpose.WORK) -> AsyncIterator[PacemakerQueries]:
     """Query Pacemaker on the first reachable node while the membership is read. Usually, that node is a member."""
-    started = {name: asyncio.create_task(fetch_state_and_cib(shells.shell(name))) for name in list(shells.ok)[:1]}
+    started = {
+        name: asyncio.create_task(fetch_state_and_cib(shells.shell(name), purpose)) for name in list(shells.ok)[:1]
+    }
     try:
         yield started
     finally:

@@ -9,6 +9,7 @@ import asyncio
 import time
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from corotui.cluster.events import Purpose
 from corotui.pacemaker.cib_xml import CibCopy
@@ -17,10 +18,11 @@ from corotui.pacemaker.scheduler_output import SchedulerOutput
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.model import Ring
 from corotui.ring.proxmox_ha import HaStatus
-from corotui.ring.query import query_pacemaker_and_cib
+from corotui.ring.query import PacemakerQueries, early_pacemaker_query, query_pacemaker_and_cib
 from corotui.ring.resources import with_pacemaker
 from corotui.ring.service_query import OpenShell, query_blocked, query_ha, query_replicas
-from corotui.ssh.fanout import wait_for_event
+from corotui.ssh.connections import OpeningShell
+from corotui.ssh.fanout import Shells, wait_for_event
 
 INTERVAL = 10.0  # seconds between two queries of a quiet cluster
 REPLICATION_INTERVAL = 6.0  # seconds between two queries of a database
@@ -62,13 +64,15 @@ class ServiceWatch:
         cib = None if self._cib is None else self._cib.config
         return replace(with_pacemaker(ring, self._pacemaker), cib=cib, scheduler=self._scheduler, ha=self._ha)
 
-    async def run(self) -> None:
-        """Query the services until cancelled."""
-        await self._signaled.wait()
+    async def run(self, first_node: str) -> None:
+        """Query the services until cancelled. `first_node` is queried while the membership is still unknown."""
+        shell = OpeningShell(first_node, partial(self._shell, first_node))
+        async with early_pacemaker_query(Shells({first_node: shell}), Purpose.POLL) as started:
+            await self._signaled.wait()
+            await self._refresh(None if self._witness else started)
         settled_at = time.monotonic()
         is_quiet = True
         while True:
-            await self._refresh()
             if is_quiet or time.monotonic() - settled_at > INTERVAL:
                 self.settled = self._pacemaker
                 settled_at = time.monotonic()
@@ -79,6 +83,7 @@ class ServiceWatch:
             is_quiet = not was_signaled
             if was_signaled:
                 await asyncio.sleep(max(DEBOUNCE, self._duration / 2))
+            await self._refresh()
 
     async def watch_replication(self) -> None:
         """Query the databases until cancelled. This runs beside `run`, so that a hung database delays nothing else."""
@@ -110,13 +115,13 @@ class ServiceWatch:
             self._scheduler = await query_blocked(self._pacemaker, self._cib, self._shell)
             self._on_update()
 
-    async def _refresh(self) -> None:
+    async def _refresh(self, started: PacemakerQueries | None = None) -> None:
         """Query one node. A node that has just lost power does not answer, so a slow query moves to a better node."""
         patience = max(PATIENCE, 2 * self._duration)
         while True:
             self._signaled.clear()
             ring = self._by_preference()
-            query = asyncio.create_task(self._query(ring))
+            query = asyncio.create_task(self._query(ring, started))
             try:
                 await asyncio.wait([query], timeout=patience)
                 while not query.done() and self._by_preference().nodes[0].name == ring.nodes[0].name:
@@ -126,6 +131,7 @@ class ServiceWatch:
             finally:
                 await _end(query)
             patience *= 2
+            started = None
 
     def _by_preference(self) -> Ring:
         """Return the cluster state with the node that is most likely to answer first."""
@@ -137,9 +143,9 @@ class ServiceWatch:
         )
         return replace(ring, nodes=tuple(nodes))
 
-    async def _query(self, ring: Ring) -> None:
+    async def _query(self, ring: Ring, started: PacemakerQueries | None) -> None:
         began = time.monotonic()
-        pacemaker, cib = await query_pacemaker_and_cib(ring, self._shell, Purpose.POLL)
+        pacemaker, cib = await query_pacemaker_and_cib(ring, self._shell, Purpose.POLL, started=started)
         self._ha = await query_ha(ring, self._shell, Purpose.POLL)
         if cib is None or self._cib is None or cib.config.version != self._cib.config.version:
             self._scheduler = None

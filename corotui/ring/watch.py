@@ -52,7 +52,7 @@ async def watch(
     pollers = [asyncio.create_task(_follow(connections, name, state, interval)) for name in expected.nodes]
     for poller in pollers:
         poller.add_done_callback(state.poller_ended)
-    pollers.append(asyncio.create_task(state.services.run()))
+    pollers.append(asyncio.create_task(state.services.run(expected.nodes[0])))
     pollers.append(asyncio.create_task(state.services.watch_replication()))
     changes = changes or ChangeTracker(patient=True)
     try:

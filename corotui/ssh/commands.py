@@ -253,7 +253,7 @@ class CommandShell(ABC):
         If `sudo` is true and the user is not root, privileged commands use sudo.
         """
         self.node = node
-        self._user = user
+        self.user = user
         self._sudo = sudo and user != "root"
         self._prompts = prompts
         self._report = report
@@ -288,13 +288,13 @@ class CommandShell(ABC):
         text = f"write {one_line(path)} ({len(data)} bytes, {mode & 0o7777:04o} {owner}:{group})"
         command = CommandRun(put_command(path, len(data), mode, owner, group), True, seconds, limit=CHUNK, text=text)
         result = await self._run(command, data)
-        if result.exit_code != 0 and self._user != "root" and not self._sudo:
+        if result.exit_code != 0 and self.user != "root" and not self._sudo:
             raise CommandError(
                 node=self.node,
                 command=text,
                 returncode=result.exit_code,
                 output=result.error_text,
-                next_step=f"The user {self._user} is not root. Set sudo = true with `corotui set-login --sudo`.",
+                next_step=f"The user {self.user} is not root. Set sudo = true with `corotui set-login --sudo`.",
             )
         result.expect()
 
@@ -449,7 +449,8 @@ class CommandShell(ABC):
             while True:
                 either: tuple[asyncio.Future[Any], ...] = (reading, command.exited)
                 await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
-                await asyncio.wait({reading}, timeout=_LINGER)
+                if not reading.done():
+                    await asyncio.wait({reading}, timeout=_LINGER)
                 if not reading.done() or not reading.result():
                     return
                 chunk = reading.result()
@@ -541,7 +542,7 @@ class CommandShell(ABC):
                     if command.may_prompt and not answers:
                         # If parallel commands all tried a mistyped password, pam_faillock would lock the account.
                         with paused(command.clock):
-                            await stack.enter_async_context(self._sudo_turns.turn(self._user))
+                            await stack.enter_async_context(self._sudo_turns.turn(self.user))
                     await self._answer_sudo(command, process, answers)
                 chunk = await process.read(process.stderr)
                 total += len(chunk)
@@ -552,20 +553,20 @@ class CommandShell(ABC):
             command.groups = {int(match[1]), int(match[2])}
             command.keep(command.err, bytes(command.startup_output[match.end() :]))
             if answers:
-                self._prompts.sudo_accepted(self.node, self._user, answers[-1])
+                self._prompts.sudo_accepted(self.node, self.user, answers[-1])
 
     async def _answer_sudo(self, command: CommandRun, process: Process, answers: list[Secret]) -> None:
         """Send a password to sudo. Raises AuthenticationError if no password is available."""
         with paused(command.clock):
             answer = await self._prompts.sudo_password(
-                self.node, self._user, wrong=answers[-1] if answers else None, may_prompt=command.may_prompt
+                self.node, self.user, wrong=answers[-1] if answers else None, may_prompt=command.may_prompt
             )
         if answer is None:
             raise AuthenticationError(
-                f"sudo requires the password of {self._user}, but no password was given",
+                f"sudo requires the password of {self.user}, but no password was given",
                 node=self.node,
                 stage="sudo",
-                next_step=f"Try again with the correct password, or allow passwordless sudo for {self._user}. sudo "
+                next_step=f"Try again with the correct password, or allow passwordless sudo for {self.user}. sudo "
                 "also wants a password from a user who is missing from sudoers.",
             )
         answers.append(answer)
@@ -585,7 +586,7 @@ class CommandShell(ABC):
         except ConnectionError as error:
             return connection_lost(self.node, error)
         if answers:
-            self._prompts.sudo_refused(self.node, self._user, answers[-1])
+            self._prompts.sudo_refused(self.node, self.user, answers[-1])
         return self._start_error(command)
 
     def _start_error(self, command: CommandRun) -> CorotuiError:
@@ -595,18 +596,18 @@ class CommandShell(ABC):
         printed = bounded_text(bytes(command.startup_output))
         output = one_line(printed if is_sudo else last_part(printed, 300), limit=300).strip() or "no output"
         if is_sudo:
-            terminal = f"add `Defaults:{self._user} !requiretty` with visudo on {self.node}"
+            terminal = f"add `Defaults:{self.user} !requiretty` with visudo on {self.node}"
             if "must have a tty" in output:  # sudo runs with LC_ALL=C
                 next_step = f"sudo demands a terminal, which corotui does not use. In sudoers, {terminal}."
             else:
                 next_step = (
-                    f"Check the password. sudoers must allow `sh`, as with `{self._user} ALL=(root) /bin/sh`. If sudo "
+                    f"Check the password. sudoers must allow `sh`, as with `{self.user} ALL=(root) /bin/sh`. If sudo "
                     f"demands a terminal, {terminal}. Alternatively, log in as root."
                 )
-            what = f"sudo refused to run `sh` for {self._user}: {output}"
+            what = f"sudo refused to run `sh` for {self.user}: {output}"
             return AuthenticationError(what, node=self.node, stage="sudo", next_step=next_step)
         if command.process:
-            what = f"the login shell of {self._user} did not run the command"
+            what = f"the login shell of {self.user} did not run the command"
         else:
             what = "the node did not open an ssh session"
         return NodeUnreachableError(
@@ -689,8 +690,8 @@ def connection_lost(node: str, error: ConnectionError) -> NodeUnreachableError:
 
 # Appended to PATH, because on Debian the PATH of a non-root user has no sbin directories.
 _PATHS = "/usr/local/sbin:/usr/sbin:/sbin"
-_QUOTED = regex(r"""'[^']*'|"[^"$`\\]*"|\\.""").sub
-_SHELL_SYNTAX = regex(r"[;&|<>()$`\n]|^\s*(?:!|\w+=)").search
+_QUOTED = regex(r"""'[^']*'|"[^"$`\\]*"|\\.""")
+_SHELL_SYNTAX = regex(r"[;&|<>()$`\n]|^\s*(?:!|\w+=)")
 """Matches shell syntax that makes a line more than one simple command.
 
 Remove quoted text from the line before matching.
@@ -707,13 +708,16 @@ def wrapper_script(command: CommandRun) -> str:
     """Return the sh script that prints the start markers and then runs the command with its timeout."""
     begun = command.sentinel.decode()
     limit = "if command -v timeout >/dev/null; then exec timeout -s KILL"
+    # Debian's sh forks for a last command too. Most commands are scripts, which need no further shell.
+    is_script = command.line.startswith("sh ") and not _SHELL_SYNTAX.search(_QUOTED.sub("", command.line))
+    words = command.line if is_script else command_line("sh", "-c", command.line)
     parts = [
         f"LC_ALL=C PATH=${{PATH:-/usr/bin:/bin}}:{_PATHS}; export LC_ALL PATH",
         # Field 5 of stat is the process group. It is $3 after removing the PID and the name, which may contain spaces.
         "s=; read -r s </proc/$$/stat; s=${s##*) }; set -- $s",
         f'echo {begun}; echo "{begun} $$ ${{3:-0}}" >&2',
         *(["exec 2>&1"] if command.merge_stderr else []),
-        f"set -- {command_line('sh', '-c', command.line)}",
+        f"set -- {words}",
         *([] if command.seconds is None else [f'{limit} {int(command.seconds) + SPARE} "$@"; fi']),
         'exec "$@"',
     ]
@@ -734,7 +738,7 @@ def display_text(command: str, *, privileged: bool) -> str:
     script, end, words = command.rpartition("\n' sh ")
     if end and script.startswith("sh -c "):
         command = f"sh -s {words}"
-    elif privileged and _SHELL_SYNTAX(_QUOTED("", command)):
+    elif privileged and _SHELL_SYNTAX.search(_QUOTED.sub("", command)):
         command = command_line("sh", "-c", command)
     return ("sudo " if privileged else "") + one_line(command, limit=500)
 

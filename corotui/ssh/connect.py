@@ -109,6 +109,14 @@ class ShellConnector:
         shell.connection = connection
         return shell
 
+    def hand_over(self, old: RemoteShell, node: Node, report: EventSink) -> RemoteShell:
+        """Return a shell for `node` on the connection of `old`, which leads to the same machine and user."""
+        if node.ssh.sudo and old.user != "root":
+            self._prompts.register_sudo(node.name, old.user)
+        shell = RemoteShell(node.name, old.user, sudo=node.ssh.sudo, prompts=self._prompts, report=report)
+        shell.connection = old.connection
+        return shell
+
     async def close(self, shells: Sequence[RemoteShell]) -> None:
         """Close the connections of these shells, and then the connections to jump hosts."""
         await self.close_shells(shells)

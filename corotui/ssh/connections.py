@@ -7,6 +7,7 @@ import importlib
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
@@ -58,6 +59,7 @@ class Connections:
         # Keyed by Node instead of name, because a name can be reassigned to another machine.
         self._local_shells: dict[Node, LocalShell] = {}
         self._remote_shells: dict[Node, RemoteShell] = {}
+        self._identified: dict[Node, Node] = {}
         self._attempts = SharedAttempts[Node]()
         self._shell_connector: ShellConnector | None = None
         self._closing = False
@@ -111,6 +113,17 @@ class Connections:
         if self._shell_connector is not None:
             await self._shell_connector.close_shells(closed)
 
+    def identify(self, node: Node, *, name: str, sudo: bool) -> Node:
+        """Give a node another name and sudo setting without a second login, and return the changed node."""
+        changed = replace(node, name=name, ssh=replace(node.ssh, sudo=sudo))
+        del self._nodes[node.name]
+        self._nodes[name] = changed
+        self._identified[node] = changed
+        if self._shell_connector is not None and node in self._remote_shells:
+            shell = self._remote_shells.pop(node)
+            self._remote_shells[changed] = self._shell_connector.hand_over(shell, changed, self._report)
+        return changed
+
     async def disconnect(self, name: str) -> None:
         """Close a node's connection without reporting it as lost. The next `shell` connects again."""
         shell = self._remote_shells.get(self._nodes[name])
@@ -145,8 +158,9 @@ class Connections:
         """
 
         def lost(reason: str) -> None:
-            if not self._closing and node.name not in self._disconnected and self._is_current(node):
-                self._report(NodeState(node=node.name, state=Connection.LOST, detail=reason))
+            owner = self._identified.get(node, node)
+            if not self._closing and owner.name not in self._disconnected and self._is_current(owner):
+                self._report(NodeState(node=owner.name, state=Connection.LOST, detail=reason))
 
         self._closing = False
         self._report(NodeState(node=node.name, state=Connection.CONNECTING))

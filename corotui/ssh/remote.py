@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import AsyncExitStack
 from functools import cached_property
 from typing import Any
 
@@ -11,8 +12,9 @@ import asyncssh
 from corotui.cluster.phrasing import last_part
 from corotui.cluster.text import bounded_text, one_line
 from corotui.errors import UNRESPONSIVE_ADVICE, CorotuiError, NodeUnreachableError
-from corotui.ssh.commands import CommandRun, CommandShell, Process, restart_clock
-from corotui.ssh.fanout import attempts
+from corotui.ssh.batch import is_batched
+from corotui.ssh.commands import CommandRun, CommandShell, Process, paused, restart_clock
+from corotui.ssh.fanout import SharedAttempts, attempts
 from corotui.ssh.reused_shell import SHELL_COMMAND, IdleShell, ReusedShellProcess, fits_on_line
 
 IDLE_SECONDS = 5.0
@@ -26,6 +28,7 @@ class RemoteShell(CommandShell):
 
     connection: asyncssh.SSHClientConnection | None = None
     """The current ssh connection, or None before the first connection is opened and after `ShellConnector.close`."""
+    _last_in_batch: ReusedShellProcess | None = None
 
     @property
     def connected(self) -> bool:
@@ -39,17 +42,36 @@ class RemoteShell(CommandShell):
     def _idle(self) -> IdleShell:
         return IdleShell(IDLE_SECONDS)
 
+    @cached_property
+    def _batch_turns(self) -> SharedAttempts[str]:
+        return SharedAttempts()
+
     async def _send(self, command: CommandRun) -> Process:
         stdin = command.reused_shell_input
         if stdin is None or not fits_on_line(command, stdin):
             return await super()._send(command)
+        if is_batched.get() and (queued := await self._send_in_batch(command, stdin)):
+            return queued
+        return await self._send_to_idle_shell(command, stdin)
+
+    async def _send_in_batch(self, command: CommandRun, stdin: bytes) -> Process | None:
+        """Send a command behind the running commands of a batch, and wait for them. None if it must be sent again."""
+        async with AsyncExitStack() as turn:
+            with paused(command.clock):
+                await turn.enter_async_context(self._batch_turns.turn(self.node))
+            if self._last_in_batch is None or self._last_in_batch.is_closed:
+                self._last_in_batch = await self._send_to_idle_shell(command, stdin)
+                return self._last_in_batch
+            process = self._last_in_batch.queue_next()
+            self._last_in_batch = process
+            await process.send(command, stdin)
+        with paused(command.clock):
+            return process if await process.wait_for_turn() else None
+
+    async def _send_to_idle_shell(self, command: CommandRun, stdin: bytes) -> ReusedShellProcess:
         shell = self._idle.take() or await self._start_root_shell(command)
         process = ReusedShellProcess(shell, self._idle.keep)
-        try:
-            await process.send(command, stdin)
-        except BaseException:
-            process.close()
-            raise
+        await process.send(command, stdin)
         return process
 
     async def _start_root_shell(self, command: CommandRun) -> CommandRun:

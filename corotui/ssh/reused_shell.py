@@ -13,7 +13,8 @@ because bash writes it to disk. The shell is reused only after both end markers 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from corotui.cluster.commands import command as command_line
@@ -37,6 +38,8 @@ class MarkedOutput:
     def __init__(self, marker: bytes) -> None:
         self._marker = marker
         self._pending = b""
+        self.unread = b""
+        """What was received with the previous command's output, or after this command's end marker."""
         self.exit_code: int | None = None
         """The command's exit code, which follows the end marker. None until it has been received."""
 
@@ -56,6 +59,7 @@ class MarkedOutput:
         if len(digits) == _CODE_DIGITS:
             # Only root on the node knows the marker. If it garbles the number, the command counts as failed.
             self.exit_code = int(digits) if digits.isdigit() else 255
+            self.unread = rest[_CODE_DIGITS:]
         return output
 
 
@@ -76,6 +80,22 @@ class ReusedShellProcess(Process):
         self._out = MarkedOutput(self._marker.encode())
         self._err = MarkedOutput(self._marker.encode())
         self._ended = asyncio.Event()
+        self._next: ReusedShellProcess | None = None
+        self._turn = asyncio.Event()
+        self._turn.set()
+        self.is_closed = False
+
+    def queue_next(self) -> ReusedShellProcess:
+        """Return the process of a command that the shell will run after this one."""
+        self._next = ReusedShellProcess(self._shell, self._keep_shell)
+        self._next._turn.clear()
+        return self._next
+
+    async def wait_for_turn(self) -> bool:
+        """Wait for the earlier commands. Return False if one was abandoned, so that this one's output is lost."""
+        with self._closing_on_error():
+            await self._turn.wait()
+        return not self.is_closed
 
     @property
     def _is_complete(self) -> bool:
@@ -87,7 +107,16 @@ class ReusedShellProcess(Process):
         run = command_line("sh", "-c", wrapper_script(command))
         mark_end = f"printf '{self._marker}%0{_CODE_DIGITS}d' $1"
         line = f"{{ {feed} 2>/dev/null | {run}; set -- $?; {mark_end}; {mark_end} >&2; }}\n"
-        await self._shell_process.write(line.encode("ascii"))
+        with self._closing_on_error():
+            await self._shell_process.write(line.encode("ascii"))
+
+    @contextmanager
+    def _closing_on_error(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException:
+            self.close()
+            raise
 
     async def write(self, data: bytes | bytearray) -> None:
         """Do nothing, because `send` has already sent the input."""
@@ -98,7 +127,8 @@ class ReusedShellProcess(Process):
     async def read(self, stream: Any) -> bytes:
         marked = self._out if stream is self.stdout else self._err
         while marked.exit_code is None:
-            chunk = await self._shell_process.read(stream)
+            chunk = marked.unread or await self._shell_process.read(stream)
+            marked.unread = b""
             output = marked.feed(chunk)
             if not chunk or self._is_complete:
                 self._ended.set()
@@ -114,10 +144,22 @@ class ReusedShellProcess(Process):
         return None  # the shell was killed
 
     def close(self) -> None:
-        if self._is_complete:
+        if self.is_closed:
+            return
+        self.is_closed = True
+        following = self._next
+        if self._is_complete and following is None:
             self._keep_shell(self._shell)
+        elif self._is_complete and following is not None and not following.is_closed:
+            following._out.unread = self._out.unread
+            following._err.unread = self._err.unread
+            following._turn.set()
         else:
-            self._shell_process.close()
+            if self._turn.is_set():  # otherwise an earlier command still reads from the shell, and will close it
+                self._shell_process.close()
+            self._turn.set()
+            if following is not None:
+                following.close()
 
 
 class IdleShell:

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field, replace
+from dataclasses import replace
 from functools import partial
 
 from corotui.classes import dataclass
 from corotui.directory.directory import Directory
-from corotui.facts.gather import gather_basics
-from corotui.facts.model import NodeFacts
 from corotui.rollout.actions.execute import action_intent, execute_action, resume_action
 from corotui.rollout.actions.model import ActionPlan
 from corotui.rollout.actions.planner import plan_action
@@ -31,7 +29,8 @@ from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import NO_OVERRIDES
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation, take_situation
-from corotui.ssh.fanout import Shells, on_nodes
+from corotui.ssh.batch import QueryBatch
+from corotui.ssh.fanout import Shells
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.rollout import Rollout
@@ -54,20 +53,21 @@ class Actions(Operations):
     directory: Directory
     shells: NodeShells
     rollout: Rollout
-    _basics: dict[str, NodeFacts] = field(default_factory=dict, init=False)
-    """Incomplete facts, which must not enter the state."""
 
     async def plan(self, request: ActionRequest) -> ActionPlan:
         """Return the plan for a request. Changes nothing.
 
         Raises UsageError for an unknown node or service, and the error of a member that is unreachable.
         """
-        async with self.store.busy("planning the action"):
-            changes = find_unfinished(self.directory, await read_node_changes(await self.shells.open()))
+        async with self.store.busy("planning the action"), QueryBatch() as batch:
+            shells = await self.shells.open()
+            records = batch.start(read_node_changes(shells))
+            situation = batch.start(self._take_situation(shells))
+            changes = find_unfinished(self.directory, await records)
             refusal = refuse_conflict(changes, action_intent(request))
             if refusal is not None:
                 return ActionPlan(request, failed_checks=(refusal,))
-            plan = await plan_action(request, *await self._take_situation())
+            plan = await plan_action(request, await situation, shells)
             return replace(plan, warnings=(*(change.finding.what for change in changes), *plan.warnings))
 
     async def execute(self, approved: Approved[ActionPlan]) -> Outcome:
@@ -80,7 +80,8 @@ class Actions(Operations):
 
     async def plan_recovery(self, change: Interrupted[ActionRecord], *, undo: bool) -> RecoveryPlan:
         """Return the plan that finishes or reverts an interrupted action."""
-        return await plan_action_recovery(change, *await self._take_situation(), undo=undo)
+        shells = await self.shells.open()
+        return await plan_action_recovery(change, await self._take_situation(shells), shells, undo=undo)
 
     async def recover(self, approved: Approved[RecoveryPlan], plan_again: PlanRecovery) -> Outcome:
         site = self.shells.site(await self.shells.open())
@@ -97,12 +98,8 @@ class Actions(Operations):
     async def leftovers(self, change: Interrupted[ActionRecord]) -> Leftovers:
         return Leftovers((("Pacemaker", describe_abandoned(change.record)),))
 
-    async def _take_situation(self) -> tuple[Situation, Shells]:
+    async def _take_situation(self, shells: Shells) -> Situation:
         """Query the reachable nodes. A node that is down does not prevent an action, but an unreachable member does."""
-        shells = await self.shells.open()
         state = self.state
-        known = self._basics | {node.name: node.facts for node in state.nodes if node.live and node.facts}
-        gathered = await on_nodes(shells.for_nodes(name for name in shells.ok if name not in known), gather_basics)
-        gathered.raise_all()
-        self._basics |= gathered.ok
-        return await take_situation(shells, state.cluster, state.conf, known | gathered.ok, list(shells.ok)), shells
+        facts = {node.name: node.facts for node in state.nodes if node.live and node.facts}
+        return await take_situation(shells, state.cluster, state.conf, facts, list(shells.ok), gathers_basics=True)

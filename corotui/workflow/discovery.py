@@ -104,9 +104,9 @@ async def query_seed(connections: Connections, seed: Node) -> tuple[Node, NodeFa
         what = "This machine is a Pacemaker Remote node, which does not know the cluster's nodes."
         next_step = "Name a node that runs corosync. Its answers include the remote nodes."
         raise WorkError(what, node=seed.name, next_step=next_step)
-    if access == "sudo":
-        seed = replace(seed, ssh=replace(seed.ssh, sudo=True))
-    seed = _named(seed, hostname, conf)
+    named = _named(seed, hostname, conf)
+    seed = connections.identify(seed, name=named.name, sudo=seed.ssh.sudo or access == "sudo")
+    seed = replace(seed, host=named.host)
     await connections.use_nodes([seed])
     shell = await connections.shell(seed.name)
     facts = await gather_identity(shell, _host_names(conf))

@@ -92,7 +92,7 @@ class Doctor(Operations):
     async def diagnose_with_incidents(self, period: float, *, is_urgent: bool = False) -> None:
         """Diagnose the present, and search the last `period` seconds of the logs for incidents.
 
-        The search starts after the first result, which it would otherwise delay. If `is_urgent`, an error does not
+        The search starts after the first evidence, which it would otherwise delay. If `is_urgent`, an error does not
         wait for a slow search.
         """
         async with self.store.busy("diagnosing the cluster"):
@@ -206,6 +206,7 @@ class Doctor(Operations):
             runs_agents=self.runs_agents,
             query_qnetd=partial(examine_qnetd, self.directory, state.cluster),
             early=show_early,
+            on_gathered=on_early,
         )
         self.local.follow_nodes(found.conf)
         show(found)

@@ -26,12 +26,14 @@ from corotui.ring.history.record import longest_pause, recording
 from corotui.ring.history.store import as_inferred, latest_events
 from corotui.ring.log import follow_logs
 from corotui.ring.model import LoggedLine, Ring, RingEvent
+from corotui.ring.overview.model import are_services_unread
 from corotui.ring.overview.nodes import overview_nodes
 from corotui.ring.service_query import OpenShell
 from corotui.ring.watch import watch as watch_ring
 from corotui.rollout.change.recorder import close_ended_elsewhere
 from corotui.rollout.change.unfinished import with_unfinished
 from corotui.rollout.history.journal import STEPS, Journal, JournalEntry, RunRecord, is_in_progress
+from corotui.ssh.fanout import wait_for_event
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.log_events import MAX_RING_EVENTS, SHOWN_PERIOD, LiveLogEvents, LogEventReader
 from corotui.workflow.missed_changes import with_outside_changes
@@ -94,7 +96,8 @@ class WatchedRing(Operations):
         changes = watch_ring(await self.shells.connections(), expected, interval=interval, changes=tracker)
         disabled = nullcontext(lambda _: None)
         recorder = recording(self.directory, expected, interval=interval, report=self.store.report)
-        filling = self._filling(expected) if record else disabled
+        has_services = asyncio.Event()
+        filling = self._filling(expected, has_services) if record else disabled
         reached_at = time.time()
         late_until = 0.0
         is_first = True
@@ -108,6 +111,8 @@ class WatchedRing(Operations):
                         if record and self.state.interrupted and change.change is None:
                             self._close_ended_elsewhere(change)
                     self.store.update(ring=self._with_outside_changes(change))
+                    if not are_services_unread(change):
+                        has_services.set()
                     if change.any_reachable:
                         # A long pause means that this machine was suspended or offline.
                         if time.time() - reached_at > longest_pause(interval):
@@ -148,7 +153,9 @@ class WatchedRing(Operations):
                         break
 
     @asynccontextmanager
-    async def _filling(self, expected: ExpectedRing) -> AsyncIterator[Callable[[float], None]]:
+    async def _filling(
+        self, expected: ExpectedRing, has_services: asyncio.Event
+    ) -> AsyncIterator[Callable[[float], None]]:
         """Reconstruct the cluster events from before monitoring started, using the nodes' systemd journals.
 
         Yields a function that reconstructs the events of a later gap in monitoring. The function's argument is any time
@@ -162,6 +169,7 @@ class WatchedRing(Operations):
         async def fill(since: float, wait: float) -> None:
             resumed_at = time.time()
             await asyncio.sleep(wait)
+            await wait_for_event(has_services, _LATE_EVENT_WINDOW)  # reading the logs would delay the present state
             async with asyncio.TaskGroup() as group:
                 group.create_task(replay_gap(since))
                 logged = await self.log_events.read_unmonitored(resumed_at)

@@ -6,6 +6,8 @@ Needs root for the practice cluster. Each round runs every contender once, so th
 first round fills the caches and is not counted. Prints one JSON document with medians and their ratios to the copy:
 
     bare_copy          connect, then for corosync.conf and the key: write a temporary file, sync, rename
+    floor              a whole process that also does what corosync's manual asks for: check the quorum, test the
+                       file, reload twice, and read the settings, links and quorum back; no facts, lock or journal
     connect            from the first attempt to connect until all nodes are connected
     plan               from there until staging begins: facts, snapshots, the plan and the locks
     stage_to_commit    from there until the new file is committed on all nodes
@@ -43,6 +45,8 @@ import corotui
 from corotui import practice as practice_clusters
 from corotui.directory.directory import Directory
 from corotui.practice import PracticeCluster, PracticeNode, Shape
+from tests.bench.start_speed import time_process
+from tests.support.compiled_code import keep_compiled_code
 from tests.support.nodes.cli_runner import directory, on_all
 from tests.support.nodes.ring_setup import conf_text, form_ring
 
@@ -53,6 +57,27 @@ PHASES = ("connect", "plan", "stage_to_commit", "connect_to_commit", "until_comm
 # With realtime priority, 16 daemons on a few cores would starve the processes that are measured.
 NO_REALTIME = "\nsystem {\n\tsched_rr: no\n}\n"
 WRITE = """sudo sh -c 'cat >"$0.new" && sync "$0.new" && mv "$0.new" "$0"' /var/tmp/bare-{name}"""
+
+FLOOR = """
+import asyncio, sys, asyncssh
+
+user, key, conf, *hosts = sys.argv[1:]
+file = "/etc/corosync/corosync.conf"
+
+async def run(nodes, line, data=None):
+    await asyncio.gather(*(node.run(f"sudo sh -ec '{line}'", input=data, check=True) for node in nodes))
+
+async def main():
+    logins = [asyncssh.connect(host, username=user, client_keys=[key], known_hosts=None, config=None) for host in hosts]
+    nodes = await asyncio.gather(*logins)
+    await run(nodes, "corosync-cmapctl; corosync-quorumtool -s -i")
+    await run(nodes, f"cat >{file}.new; sync {file}.new; corosync -t -c {file}.new", conf)
+    await run(nodes, f"mv {file}.new {file}")
+    await run(nodes[:1], "corosync-cfgtool -R; corosync-cfgtool -R")
+    await run(nodes, "corosync-cmapctl; corosync-cmapctl -m stats; corosync-quorumtool -s -i")
+
+asyncio.run(main())
+"""
 
 Event = Mapping[str, Any]
 Sample = dict[str, float]
@@ -92,6 +117,12 @@ async def time_bare_copy(practice: PracticeCluster, conf: str) -> Sample:
     began = time.monotonic()
     await asyncio.gather(*(copy_to_node(practice, node, files) for node in practice.nodes))
     return {"whole": time.monotonic() - began, "local": time.process_time() - cpu_before}
+
+
+def time_floor(practice: PracticeCluster, conf: str) -> Sample:
+    hosts = [node.host for node in practice.nodes]
+    sample = time_process(CHECKOUT, "-c", FLOOR, practice.shape.user, str(practice.key), conf, *hosts)
+    return {"whole": sample.elapsed_ms / 1000, "local": sample.cpu_ms / 1000}
 
 
 def with_other_token(conf: str) -> str:
@@ -174,6 +205,7 @@ def measure(practice: PracticeCluster, checkouts: Sequence[Path], rounds: int, f
     form_ring(practice, conf)
     contenders = [Contender(path, directory(practice, folder / f"db{at}")) for at, path in enumerate(checkouts)]
     copies: list[Sample] = []
+    floors: list[Sample] = []
     samples: dict[Contender, list[Sample]] = {contender: [] for contender in contenders}
     used = [nodes_cpu(practice)]
 
@@ -183,6 +215,8 @@ def measure(practice: PracticeCluster, checkouts: Sequence[Path], rounds: int, f
 
     for _ in range(rounds + 1):
         copies.append(with_nodes_cpu(asyncio.run(time_bare_copy(practice, conf))))
+        conf = with_other_token(conf)
+        floors.append(with_nodes_cpu(time_floor(practice, conf)))
         for contender in contenders:
             conf = with_other_token(conf)
             samples[contender].append(with_nodes_cpu(time_apply(contender, conf, folder / "bytecode")))
@@ -192,6 +226,7 @@ def measure(practice: PracticeCluster, checkouts: Sequence[Path], rounds: int, f
         "nodes": len(practice.nodes),
         "rounds": rounds,
         "bare_copy": summarize(copies[1:], bare_copy),
+        "floor": summarize(floors[1:], bare_copy),
         "apply": summarize(samples[own][1:], bare_copy),
         "against": {str(other.checkout): summarize(samples[other][1:], bare_copy) for other in others},
     }
@@ -227,6 +262,7 @@ def main() -> None:
     parser.add_argument("--nodes", type=int, default=16)
     add_comparison_options(parser)
     args = parser.parse_args()
+    keep_compiled_code()
     checkouts = [CHECKOUT, *(path.resolve() for path in args.against)]
     with practice_cluster(args.instance, args.nodes) as practice, tempfile.TemporaryDirectory() as folder:
         print(json.dumps(measure(practice, checkouts, args.rounds, Path(folder)), indent=1))

@@ -17,9 +17,9 @@ from tests.support.conf_examples import VALID
 
 
 def test_each_option_is_unique_and_has_a_one_line_description() -> None:
-    keys = [option.key for option in options.ALL]
+    keys = [option.key for option in options.all_options()]
     assert len(keys) == len(set(keys)) > 100
-    for option in options.ALL:
+    for option in options.all_options():
         assert option.doc.endswith(".")
         assert "\n" not in option.doc
         assert option.kind in get_args(get_type_hints(options.Option)["kind"])

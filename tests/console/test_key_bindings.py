@@ -191,6 +191,7 @@ async def test_enter_shows_progress_while_modules_are_still_loading(
         await ui.press("enter")
         assert "Still running: loading." in ui.words
         assert "discover" not in ui.called
+        await ui.press("l")  # cancels the second Enter
         imported.set()
         await ui.settle()
         assert ui.called.count("discover") == 1

@@ -74,15 +74,14 @@ def test_state_of_a_running_step_is_not_claimed_after_a_deviation() -> None:
     assert "unmanaged" not in " ".join(lines(held))
 
 
-async def test_key_that_was_ignored_while_gathering_facts_is_reported_afterwards() -> None:
+@pytest.mark.parametrize(("keys", "error", "runs"), [("r", "", 1), ("rr", "", 1), ("rl", "", 0), ("r", "No route.", 0)])
+async def test_key_waits_for_a_query_unless_another_key_or_an_error_follows(keys, error, runs) -> None:
     idle = console_states.ring()
     async with console(idle) as ui:
+        before = ui.called.count("discover")
         await ui.become(replace(idle, busy="gathering facts"))
-        await ui.press("R")
-        assert "Still running: gathering facts." in ui.words
-        await ui.become(idle)
-        assert "The last key was ignored" in ui.words
-        await ui.become(replace(idle, busy="gathering facts"))
-        await ui.press("l")
-        await ui.become(idle)
-        assert "ignored" not in ui.words
+        await ui.press(*keys)
+        assert ui.called.count("discover") == before
+        await ui.become(replace(idle, error=error))
+        await ui.settle()
+        assert ui.called.count("discover") == before + runs

@@ -19,9 +19,10 @@ pytestmark = pytest.mark.nodes
 
 BUDGETS = {
     "status": {"modules": 235, "round_trips": 1, "sessions": 2, "processes": 60},
-    "doctor": {"modules": 415, "round_trips": 4, "sessions": 3, "processes": 330},
+    "doctor": {"modules": 415, "round_trips": 3, "sessions": 3, "processes": 330},
     "why": {"modules": 295, "round_trips": 1, "sessions": 1, "processes": 120},
-    "standby node1 --dry-run --allow-pacemaker": {"modules": 435, "round_trips": 6, "sessions": 1, "processes": 165},
+    "standby node1 --dry-run --allow-pacemaker": {"modules": 435, "round_trips": 3, "sessions": 1, "processes": 165},
+    "apply --yes --allow-pacemaker": {"modules": 1, "round_trips": 1, "sessions": 1, "processes": 1},
 }
 """corotui's own modules; the longest chain of queries; SSH sessions, which take two more round trips to open; and the
 processes and threads on the node."""
@@ -65,6 +66,10 @@ def cluster():
 
 def count(cluster, line):
     command, *options = line.split()
+    if command == "apply":
+        conf = cluster.directory / "corosync.conf"
+        token = 3100 if "token: 3200" in conf.read_text() else 3200
+        assert corotui("conf", "set", conf, "totem.token", str(token)).returncode == 0
     first_pid = int(inside(cluster, "node1", "echo $$"))
     words = [sys.executable, "-c", COUNTING, command, cluster.directory, *options]
     done = subprocess.run(words, cwd=CHECKOUT, capture_output=True, text=True, check=False)

@@ -12,6 +12,7 @@ import pytest
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster
 from tests.support.nodes.cli_runner import corotui, document, printed_error
+from tests.support.nodes.ring_setup import inside
 
 pytestmark = pytest.mark.nodes
 
@@ -42,6 +43,13 @@ def test_host_gives_all_nodes_with_sudo_and_writes_only_host_keys(
     status = document(done)
     assert (done.returncode, status["quorate"], len(status["members"])) == (3, True, 3)
     assert [node["reachable"] for node in status["nodes"]] == [True, False, False]
+
+
+def test_given_host_is_logged_in_to_once(ring: PracticeCluster, login: list[str]) -> None:
+    count = "journalctl --sync; journalctl -u ssh | grep -c 'Accepted publickey' || true"
+    before = int(inside(ring, "node1", count))
+    assert corotui("status", *login, "--accept-new-host-keys").returncode == 0
+    assert int(inside(ring, "node1", count)) == before + 1
 
 
 def test_faulty_file_on_the_given_node_is_neither_the_reference_nor_adopted(

@@ -27,7 +27,7 @@ def test_ready_command_enables_encryption_without_losing_quorum(practice: Practi
     with QuorumWatch(practice) as watch:
         done = corotui("ready", db, "--apply", "--yes")
     assert done.returncode == 0, done.stdout + done.stderr
-    watch.assert_kept()
+    assert watch.seconds_without == 0, watch.samples  # the plan warns that a single node can leave for some seconds
     healthy(db)
     assert all("aes256" in text for text in on_all(practice, CIPHER).values())
     assert corotui("ready", db).returncode == 0

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import asyncio
 import re
 from collections.abc import Sequence
 from functools import partial
@@ -62,7 +63,7 @@ async def apply(args: argparse.Namespace, out: Output) -> int:
 
 async def prepare_setup(workflow: Workflow, args: argparse.Namespace, out: Output) -> Change[FixPlan]:
     """Plan and print all steps of `apply`."""
-    await workflow.connect_all()
+    await asyncio.gather(workflow.connect_all(), workflow.import_part("fixes"))
     setup = await workflow.fixes.plan_setup()
     edit = workflow.state.member_edit
     _show(args, out, setup, edit.notes if edit else ())

@@ -117,7 +117,7 @@ def build_context(document: Document, release: Version, environment: Environment
             PlacedAddress(node, int(ring[1]), line, parse_address(line.value))
             for node, section in zip(nodes, document.sections("nodelist.node"), strict=True)
             for line in section.options
-            if (ring := RING_ADDRESS(line.key))
+            if (ring := RING_ADDRESS.fullmatch(line.key))
         ),
         transport=effective_transport(cmap, release),
         links=links,

@@ -47,8 +47,8 @@ def _section(context: LintContext, section: Section) -> Diagnostic:
     release = context.release
     place = context.at(section.head, "key")
     name = to_display(section.name)
-    if path in options.SECTIONS:
-        since = min(option.since for option in options.ALL if option.section.startswith(path))
+    if path in options.all_sections():
+        since = min(option.since for option in options.all_options() if option.section.startswith(path))
         why = f"It requires corosync {since} or later." if since > release else "Only older releases use it. Remove it."
         if path in ("service", "aisexec"):
             why = (
@@ -61,7 +61,7 @@ def _section(context: LintContext, section: Section) -> Diagnostic:
     outer = path.removesuffix(section.name)
     known = (
         option.section.removeprefix(outer).partition(".")[0]
-        for option in options.ALL
+        for option in options.all_options()
         if option.section.startswith(outer) and option.is_known(release)
     )
     closest = _closest_name(section.name, tuple(dict.fromkeys(filter(None, known))))
@@ -79,10 +79,10 @@ def close_above(document: Document, section: Section) -> Fix | None:
     """Return a fix that closes the enclosing sections if this section is nested by accident, otherwise None."""
     outer = section.path.removesuffix(section.name).removesuffix(".")
     braces = 0
-    while outer in options.SECTIONS and child_path(outer, section.name) not in options.SECTIONS:
+    while outer in options.all_sections() and child_path(outer, section.name) not in options.all_sections():
         outer = outer.rpartition(".")[0]
         braces += 1
-    if not braces or child_path(outer, section.name) not in options.SECTIONS:
+    if not braces or child_path(outer, section.name) not in options.all_sections():
         return None
     head = section.head
     closing = f"{document.text[head.start : head.key_start]}}}\n" * braces
@@ -134,7 +134,7 @@ def _unknown_option(context: LintContext, placed: PlacedOption) -> Diagnostic:
 def _sections_of(release: Version) -> dict[str, str]:
     """Return a mapping from option name to section, for options that are valid in only one section."""
     sections: dict[str, set[str]] = {}
-    for option in options.ALL:
+    for option in options.all_options():
         if option.is_known(release):
             sections.setdefault(option.name, set()).add(option.section)
     return {name: min(found) for name, found in sections.items() if len(found) == 1}

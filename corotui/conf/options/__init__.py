@@ -162,7 +162,8 @@ class Option:
         }
 
 
-def _load() -> tuple[Option, ...]:
+@cache
+def all_options() -> tuple[Option, ...]:
     """Load the definitions of all corosync.conf options from the TOML files, in file order."""
     options = []
     for table in ("totem", "interface", "nodelist", "quorum", "logging", "system", "older"):
@@ -187,38 +188,44 @@ def _field(name: str, value: Any) -> Any:
     return tuple(value) if isinstance(value, list) else value
 
 
-ALL: tuple[Option, ...] = _load()
+_RING = regex(r"ring([0-9]+)_addr")
+_EXEC = regex(r"exec_[A-Za-z0-9_-]+")
+_INTERFACE = regex(r"totem\.interface\.[0-9]+\.(.+)")
+_NODE = regex(r"nodelist\.node\.[0-9]+\.(.+)")
+_SUBSYS = regex(r"logging\.(logger_subsys|logging_daemon)\.[^.]+\.(.+)")
 
-_BY_KEY = {option.key: option for option in ALL}
-_RING = regex(r"ring([0-9]+)_addr").fullmatch
-_EXEC = regex(r"exec_[A-Za-z0-9_-]+").fullmatch
-_INTERFACE = regex(r"totem\.interface\.[0-9]+\.(.+)").fullmatch
-_NODE = regex(r"nodelist\.node\.[0-9]+\.(.+)").fullmatch
-_SUBSYS = regex(r"logging\.(logger_subsys|logging_daemon)\.[^.]+\.(.+)").fullmatch
 
-SECTIONS: frozenset[str] = frozenset(
-    path for option in ALL for path in (option.section, option.section.rpartition(".")[0]) if path
-)
+@cache
+def all_sections() -> frozenset[str]:
+    """Return the paths of the sections that any release knows."""
+    sections = {option.section for option in all_options()}
+    parents = {path.rpartition(".")[0] for path in sections}
+    return frozenset(filter(None, sections | parents))
+
+
+@cache
+def _by_key() -> dict[str, Option]:
+    return {option.key: option for option in all_options()}
 
 
 @cache
 def find(key: str) -> Option | None:
     """Return the option at a path such as "nodelist.node.ring1_addr", or None if no release has it."""
     section, _, name = key.rpartition(".")
-    if section == "nodelist.node" and _RING(name):
+    if section == "nodelist.node" and _RING.fullmatch(name):
         name = "ringX_addr"
-    elif section == "quorum.device.heuristics" and _EXEC(name):
+    elif section == "quorum.device.heuristics" and _EXEC.fullmatch(name):
         name = "exec_NAME"
-    return _BY_KEY.get(f"{section}.{name}" if section else name)
+    return _by_key().get(f"{section}.{name}" if section else name)
 
 
 def find_by_map_key(key: str) -> Option | None:
     """Return the option for a cmap key, which may include a link number or a subsystem name."""
-    if match := _INTERFACE(key):
+    if match := _INTERFACE.fullmatch(key):
         return find(f"totem.interface.{'member.memberaddr' if match[1].startswith('member.') else match[1]}")
-    if match := _SUBSYS(key):
+    if match := _SUBSYS.fullmatch(key):
         return find(f"logging.{match[1]}.{match[2]}")
-    if match := _NODE(key):
+    if match := _NODE.fullmatch(key):
         return find(f"nodelist.node.{match[1]}")
     if key.startswith("uidgid."):  # "uidgid.config.uid.1000" -> "uidgid.uid"
         key = ".".join(key.split(".")[::2][:2])
@@ -227,7 +234,7 @@ def find_by_map_key(key: str) -> Option | None:
 
 def options_in_section(section: str, release: Version) -> tuple[Option, ...]:
     """Return the options that the given corosync release reads in a section."""
-    return tuple(option for option in ALL if option.section == section and option.is_known(release))
+    return tuple(option for option in all_options() if option.section == section and option.is_known(release))
 
 
 @lru_cache(maxsize=4096)
@@ -237,21 +244,23 @@ def find_by_name(name: str) -> tuple[Option, ...]:
     if exact is not None:
         return (exact,)
     lowered = name.lower().rstrip(".")
-    return tuple(option for option in ALL if option.name == lowered) or tuple(
-        option for option in ALL if f".{lowered}." in f".{option.section}."
+    return tuple(option for option in all_options() if option.name == lowered) or tuple(
+        option for option in all_options() if f".{lowered}." in f".{option.section}."
     )
 
 
 def similar_names(name: str) -> tuple[str, ...]:
     """Return similar option names, best match first."""
-    names = list(dict.fromkeys(option.name for option in ALL))
+    names = list(dict.fromkeys(option.name for option in all_options()))
     return tuple(difflib.get_close_matches(name.lower().rpartition(".")[2], names, 3, 0.7))
 
 
 @lru_cache(maxsize=4096)
 def is_section_known(path: str, release: Version) -> bool:
     """True if the given corosync release reads any option in the section or its subsections."""
-    return not path or any(f"{option.section}.".startswith(f"{path}.") and option.is_known(release) for option in ALL)
+    return not path or any(
+        f"{option.section}.".startswith(f"{path}.") and option.is_known(release) for option in all_options()
+    )
 
 
 def explain(option: Option, release: Version) -> tuple[str, ...]:

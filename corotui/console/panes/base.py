@@ -196,20 +196,31 @@ class StepPane(ConsolePart, Vertical):
 
     def press(self, key_name: str) -> bool:
         """Run the pane's action for a key, or show why it is disabled. Return False if the key is not bound."""
-        keys = (self.enter_key(), *self.key_bindings(self.state))
-        key = next((key for key in keys if key.key == key_name), None)
+        key = self._binding(key_name)
         if key is None:
             return False
         if key.disabled_reason:
-            self.console.refuse(key.disabled_reason, partial(self.press, key_name))
+            self.console.refuse(key.disabled_reason, partial(self._press_again, key, self.selected))
         else:
             self.console.attempt(key.action)
             self.console.render_now()
         return True
 
+    def _binding(self, key_name: str) -> KeyBinding | None:
+        keys = (self.enter_key(), *self.key_bindings(self.state))
+        return next((key for key in keys if key.key == key_name), None)
+
+    def _press_again(self, pressed: KeyBinding, selected: object) -> None:
+        """Run a key that had to wait, if it still means what the operator saw."""
+        key = self._binding(pressed.key)
+        if self.display and key is not None and (key.label, self.selected) == (pressed.label, selected):
+            self.press(key.key)
+        else:
+            self.console.show_message("Your last key did not run, because the screen has changed. Press it again.")
+
     def action(self) -> NextAction:
         """Return the step's main action."""
-        return main_action(self.state)
+        return main_action(replace(self.state, busy=""))  # a key that is pressed meanwhile waits
 
     def enter_key(self) -> KeyBinding:
         """Return the binding that runs the step's main action. Its label is empty if there is no action."""

@@ -33,7 +33,7 @@ from corotui.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem
 from corotui.pacemaker.values import listed_devices
 from corotui.patterns import regex
 from corotui.replication.query import QUICK_LIMIT, with_replication
-from corotui.ring.query import query_pacemaker_and_cib
+from corotui.ring.query import PacemakerQueries, query_pacemaker_and_cib
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import JOURNAL_RESPONDS, FramedScript, OutputSection, read_script, text_of
 from corotui.ssh.shell import Shell
@@ -61,12 +61,13 @@ async def with_pacemaker_evidence(
     sleep: Callable[[float], Awaitable[object]],
     *,
     runs_agents: bool = False,
+    started: PacemakerQueries | None = None,
 ) -> tuple[NodeEvidence, ...]:
     """Return the evidence with Pacemaker's added. If no node has Pacemaker, return `nodes` itself.
 
     `runs_agents` allows the monitor actions of resources that Pacemaker does not monitor. Some of them change the node.
     """
-    state, copy = await _query(shells, context)
+    state, copy = await _query(shells, context, started)
     for _ in range(_MAX_QUERIES):
         if state is None or copy is None or not _is_busy(state):
             break
@@ -117,13 +118,15 @@ async def _analyze(shells: Shells, state: Pacemaker, copy: CibCopy | None) -> Sc
     return await analyze(shells.shell(state.asked), state, copy)
 
 
-async def _query(shells: Shells, context: DiagnosisContext) -> tuple[Pacemaker | None, CibCopy | None]:
+async def _query(
+    shells: Shells, context: DiagnosisContext, started: PacemakerQueries | None = None
+) -> tuple[Pacemaker | None, CibCopy | None]:
     """Return the status and the CIB of one node. A node that knows the DC is preferred."""
 
     async def shell(name: str) -> Shell:
         return shells.shell(name)
 
-    state, cib = await query_pacemaker_and_cib(context.ring, shell)
+    state, cib = await query_pacemaker_and_cib(context.ring, shell, started=started)
     if state is None or state.standing is not PacemakerStatus.STARTING:
         return state, cib
     running = [node.name for node in context.nodes if node.facts.pacemaker_running and node.view.is_responding]

@@ -13,7 +13,6 @@ from corotui.classes import dataclass
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import excerpt, format_count
 from corotui.conf.document import conf_nodes, parse
-from corotui.conf.edit import remove_option
 from corotui.conf.semantic_diff import ConfDiff, diff_documents
 from corotui.directory.directory import Directory
 from corotui.directory.files import make_folder, read_file, write_atomic
@@ -182,6 +181,8 @@ def describe_no_earlier_conf(directory: Directory) -> str:
 
 def _without_version(conf: bytes) -> bytes:
     """Return corosync.conf without config_version, because a rollout increases that value automatically."""
+    from corotui.conf.edit import remove_option  # it loads all checks, which `status` does not need
+
     return remove_option(parse(conf), _VERSION).document.data
 
 

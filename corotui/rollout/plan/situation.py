@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
@@ -11,6 +11,7 @@ from corotui.cluster.model import Cluster
 from corotui.conf import summary
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.errors import RefusedError, WorkError
+from corotui.facts.gather import gather_basics
 from corotui.facts.model import NodeFacts
 from corotui.ring import query as ring_query
 from corotui.ring.expected import expected_ring
@@ -22,7 +23,8 @@ from corotui.rollout.plan.inputs import (
 from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions, Repair
 from corotui.source.oldest_release import release_for
-from corotui.ssh.fanout import Shells
+from corotui.ssh.batch import QueryBatch
+from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.lock import unprivileged_error
 
@@ -45,23 +47,35 @@ async def take_situation(
     needed: Sequence[str] = (),
     options: PlanOptions = DEFAULT_OPTIONS,
     repairs: Sequence[Repair] = (),
+    *,
+    gathers_basics: bool = False,
 ) -> Situation:
     """Query all connected nodes. Changes nothing.
 
     `conf` is the cluster directory's corosync.conf; the members' file takes precedence if they all have the same one.
     An unreachable node is skipped, unless it is a member or in `needed` (by default, all nodes). In that case its error
-    is raised. The snapshots show the files that the nodes will have after `repairs`.
+    is raised. The snapshots show the files that the nodes will have after `repairs`. With `gathers_basics`, a node
+    without facts is queried for those that an everyday action needs.
     """
-    reachable = shells.for_nodes(name for name in shells.ok if name in facts)
-    _require(shells, facts, needed or [node.name for node in cluster.nodes])
-    for name in reachable.ok:
-        # Without root, the node reports neither quorum nor fencing, so the plan's impact would be wrong.
-        if facts[name].uid and not facts[name].root:
-            raise unprivileged_error(name, facts[name].user)
+    reachable = shells.for_nodes(name for name in shells.ok if gathers_basics or name in facts)
     reached = replace(cluster, nodes=tuple(node for node in cluster.nodes if node.name in reachable.ok))
+    _require(shells, reachable.ok, needed or [node.name for node in cluster.nodes])
+    # The queries assume the directory's file. They are repeated below if the running file makes a difference.
     release = release_for(facts, cluster.install)
     key_path = summary.summarize(conf or b"", release).key_path
-    snapshots = await take_snapshots(reachable, key_path=key_path)
+    assumed = expected_ring(cluster.nodes, conf, release)
+    async with QueryBatch() as batch:
+        without_facts = reachable.for_nodes(name for name in reachable.ok if name not in facts)
+        basics_query = batch.start(on_nodes(without_facts, gather_basics))
+        snapshot_query = batch.start(take_snapshots(reachable, key_path=key_path))
+        membership_query = batch.start(ring_query.query_ring(reachable, assumed))
+        basics = await basics_query
+        basics.raise_all()
+        facts = {**facts, **basics.ok}
+        _require_root(facts, reachable.ok)
+        snapshots = await snapshot_query
+        current = await membership_query
+    release = release_for(facts, cluster.install)
     snapshots = with_copies(snapshots, repairs, conf)
     base = conf
     if base is None:
@@ -73,7 +87,9 @@ async def take_situation(
     if running_key_path != key_path:
         snapshots = await take_snapshots(reachable, key_path=running_key_path)
         snapshots = with_copies(snapshots, repairs, conf)
-    current = await ring_query.query_ring(reachable, expected_ring(cluster.nodes, base, release))
+    expected = expected_ring(cluster.nodes, base, release)
+    if expected != assumed:
+        current = await ring_query.query_ring(reachable, expected)
     inputs = PlanInputs(reached, base, facts, snapshots, options=options, ring=current)
     members = list(current.members)
     if not current.quorate:
@@ -102,13 +118,20 @@ def with_copies(
     return result
 
 
-def _require(shells: Shells, facts: Mapping[str, NodeFacts], names: Sequence[str]) -> None:
+def _require_root(facts: Mapping[str, NodeFacts], names: Collection[str]) -> None:
+    """Without root, a node reports neither quorum nor fencing, so the plan's impact would be wrong."""
+    for name in names:
+        if facts[name].uid and not facts[name].root:
+            raise unprivileged_error(name, facts[name].user)
+
+
+def _require(shells: Shells, with_facts: Collection[str], names: Sequence[str]) -> None:
     """Raise an error for the first given node that is not connected or whose facts could not be gathered.
 
     A connected node can lack facts, for example if sudo hangs.
     """
     for name in names:
-        if shells.shell(name) and name not in facts:  # `shell` raises the error of a node without a connection
+        if shells.shell(name) and name not in with_facts:  # `shell` raises the error of a node without a connection
             raise WorkError("Could not gather facts.", node=name, next_step="Run `corotui facts` for details.")
 
 

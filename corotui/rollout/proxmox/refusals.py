@@ -30,7 +30,7 @@ PVE_STAGED = f"{PVE_CONF}.corotui-new"
 
 _STALE_MEMBER_BUG_UNTIL = Version(3, 1, 10)
 """The last corosync release in which a node that joins and exits immediately can stay in process groups."""
-_has_stale_member_fix = regex(r"3\.1\.10-pve(?:[3-9]|\d\d)").match
+_STALE_MEMBER_FIX = regex(r"3\.1\.10-pve(?:[3-9]|\d\d)")
 """Matches the Proxmox corosync versions that fix stale process group members (corosync pull request 828)."""
 
 
@@ -217,7 +217,7 @@ def absent_warnings(inputs: PlanInputs, absent: Sequence[str]) -> Iterator[str]:
     group, and pmxcfs then waits for it indefinitely. Without pmxcfs, the watchdog resets nodes with HA resources.
     """
     managed = any(
-        is_proxmox(inputs.facts, name) and not _has_stale_member_fix(inputs.facts[name].packages.get("corosync", ""))
+        is_proxmox(inputs.facts, name) and not _STALE_MEMBER_FIX.match(inputs.facts[name].packages.get("corosync", ""))
         for name in inputs.names
     )
     if absent and managed and inputs.target_release <= _STALE_MEMBER_BUG_UNTIL:

@@ -100,7 +100,7 @@ async def plan_reboot(
         warnings=(
             *restart.warnings,
             *guests.warnings,
-            *(f"{problem.text}, because it has failed." for problem in devices),
+            *(f"The fence device {problem.subject} has failed, so fencing may not work." for problem in devices),
             *refusals.boot_warnings(names, situation.current, _disabled(situation)),
         ),
         failed_checks=tuple(checks),

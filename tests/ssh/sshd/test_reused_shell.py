@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from corotui.errors import CommandTimeoutError, NodeUnreachableError, OutputLimitError
+from corotui.ssh.batch import QueryBatch
 from corotui.ssh.shell import CommandResult, Shell
 from tests.support.ssh.connection_factory import ConnectionFactory
 from tests.support.ssh.processes import running, wait_until_gone, wait_until_running
@@ -141,3 +142,42 @@ async def test_idle_shell_frees_its_session_if_sshd_allows_only_one(factory: Con
         shell = await factory.shell(server.node())
         assert (await run(shell, "true")).ok
         assert (await shell.run("true")).ok
+
+
+async def test_batch_shares_one_shell_and_keeps_the_outputs_apart(shell: Shell) -> None:
+    sizes = (0, 1, 300_000, 5, 70_000, *range(7))
+    async with QueryBatch() as batch:
+        lines = [f"head -c {size} /dev/zero; {SHELL_PID} >&2; exit {code}" for code, size in enumerate(sizes)]
+        results = await asyncio.gather(*(batch.start(run(shell, line)) for line in lines))
+    assert [(result.exit_code, len(result.stdout)) for result in results] == list(enumerate(sizes))
+    assert {int(result.stderr) for result in results} == {await shell_pid(shell)}
+
+
+async def test_queries_behind_a_hung_one_are_answered(shell: Shell) -> None:
+    async with QueryBatch() as batch:
+        hung = batch.start(run(shell, "sleep 60", timeout=1))
+        later = [batch.start(run(shell, f"echo {word}")) for word in "ab"]
+        assert [(await query).text for query in later] == ["a\n", "b\n"]
+        with pytest.raises(CommandTimeoutError):
+            await hung
+
+
+@pytest.mark.parametrize("cancelled", range(3))
+async def test_cancelled_query_does_not_disturb_its_batch(shell: Shell, cancelled: int) -> None:
+    await run(shell, "true")
+    async with QueryBatch() as batch:
+        queries = {number: batch.start(run(shell, f"sleep 0.3; echo {number}")) for number in range(3)}
+        await asyncio.sleep(0.1)
+        queries.pop(cancelled).cancel()
+        assert [int((await query).text) for query in queries.values()] == list(queries)
+    assert (await run(shell, "echo next")).text == "next\n"
+
+
+async def test_lost_connection_ends_the_whole_batch(shell: Shell) -> None:
+    await run(shell, "true")
+    async with QueryBatch() as batch:
+        queries = [batch.start(run(shell, "sleep 1")) for _ in range(3)]
+        await asyncio.sleep(0.1)
+        shell.connection.abort()
+        errors = await asyncio.gather(*queries, return_exceptions=True)
+    assert [type(error) for error in errors] == [NodeUnreachableError] * 3
