@@ -203,7 +203,7 @@ class CommandReporter:
         """The command's exit code, or None if the command has not exited yet or was killed by a signal."""
         self.error = "stopped by corotui"
         """Why the command was interrupted. Empty if it exited normally."""
-        text = without_sentinels(f"{command}\n{script}").encode("utf-8", "replace")
+        text = f"{without_sentinels(command)}\n{script}".encode("utf-8", "replace")
         report(
             CommandStarted(
                 node=node,
@@ -726,7 +726,7 @@ def wrapper_script(command: CommandRun) -> str:
 
 def stdin_script(command: str, stdin: bytes) -> str:
     """Return the script that a command reads from stdin, or "" if its input is not a script."""
-    return stdin.decode("utf-8", "replace") if "sh -s" in command else ""
+    return without_sentinels(stdin.decode("utf-8", "replace")) if "sh -s" in command else ""
 
 
 def display_text(command: str, *, privileged: bool) -> str:

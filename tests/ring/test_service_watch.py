@@ -27,7 +27,7 @@ async def watching(monkeypatch: pytest.MonkeyPatch, dead: set[str]) -> AsyncIter
     """Run a watch until its first answer. Yield it with the names of the queried nodes. Dead nodes never answer."""
     queried: list[str] = []
 
-    async def query(ring, *_):
+    async def query(ring, *_, started):
         name = ring.nodes[0].name
         queried.append(name)
         if name in dead:
@@ -38,7 +38,7 @@ async def watching(monkeypatch: pytest.MonkeyPatch, dead: set[str]) -> AsyncIter
     monkeypatch.setattr(service_watch, "PATIENCE", 0.05)
     watch = ServiceWatch(None, lambda: None)
     watch.added_to(RING)
-    task = asyncio.create_task(watch.run())
+    task = asyncio.create_task(watch.run("node1"))
     try:
         await until(lambda: watch.settled)
         yield watch, queried
