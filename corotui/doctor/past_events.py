@@ -18,7 +18,7 @@ from corotui.doctor.archives import ArchivedNode
 from corotui.doctor.context import choose_reference, differences, logged_at
 from corotui.doctor.diagnose import group_by_cause
 from corotui.doctor.incident_findings import incident_finding
-from corotui.incidents.cluster_events import LoggedEvents, fenced_departures
+from corotui.incidents.cluster_events import fenced_departures
 from corotui.incidents.model import Incident
 from corotui.incidents.selection import nearest
 from corotui.logs.formats import parse_line
@@ -29,6 +29,7 @@ from corotui.ring.event_kinds import FROM_LOGS, EventKind, EventSource
 from corotui.ring.expected import ExpectedRing, names_from_conf
 from corotui.ring.history.replay import replay
 from corotui.ring.links import LINK_DOWN
+from corotui.ring.logged_events import LoggedEvents
 from corotui.ring.membership import merge_views
 from corotui.ring.model import LoggedLine, NodeView, RingEvent
 from corotui.ring.node_report import parse_report

@@ -13,12 +13,11 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, is_known_error
-from corotui.incidents.cluster_events import LoggedEvents, logged_events
-from corotui.incidents.live import collect_logs, seconds_ahead
 from corotui.ring.event_kinds import EventCause, EventKind, EventSource
 from corotui.ring.expected import names_from_conf
 from corotui.ring.history.fill import LONGEST
 from corotui.ring.history.store import RingHistory, history_path, read_history
+from corotui.ring.logged_events import LoggedEvents
 from corotui.ring.model import Ring, RingEvent
 from corotui.ssh.fanout import wait_for_event
 from corotui.workflow.node_shells import NodeShells
@@ -49,6 +48,10 @@ class LogEventReader(Operations):
 
         With `nodes`, only these nodes are read, and only briefly.
         """
+        # The overview shows the services sooner without these modules.
+        from corotui.incidents.cluster_events import logged_events
+        from corotui.incidents.live import collect_logs, seconds_ahead
+
         shells = await self.shells.open(nodes)
         names = names_from_conf(self.state.conf, self.state.cluster.nodes)
         began = time.time()

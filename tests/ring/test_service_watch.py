@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -36,7 +37,7 @@ async def watching(monkeypatch: pytest.MonkeyPatch, dead: set[str]) -> AsyncIter
 
     monkeypatch.setattr(service_watch, "query_pacemaker_and_cib", query)
     monkeypatch.setattr(service_watch, "PATIENCE", 0.05)
-    watch = ServiceWatch(None, lambda: None)
+    watch = ServiceWatch(AsyncMock(), lambda: None)
     watch.added_to(RING)
     task = asyncio.create_task(watch.run("node1"))
     try:

@@ -9,10 +9,10 @@ from contextlib import aclosing
 from dataclasses import replace
 
 from corotui.cluster.finding import Severity
-from corotui.incidents.cluster_events import FencedDeparture, LoggedEvents
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind, EventSource
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.logged_events import FencedDeparture, LoggedEvents
 from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring, RingEvent
 from corotui.workflow.log_events import LiveLogEvents
