@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from corotui.errors import WorkError
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.ring import service_watch
 from corotui.ring.service_watch import ServiceWatch
@@ -37,7 +38,7 @@ async def watching(monkeypatch: pytest.MonkeyPatch, dead: set[str]) -> AsyncIter
 
     monkeypatch.setattr(service_watch, "query_pacemaker_and_cib", query)
     monkeypatch.setattr(service_watch, "PATIENCE", 0.05)
-    watch = ServiceWatch(AsyncMock(), lambda: None)
+    watch = ServiceWatch(AsyncMock(side_effect=WorkError("No route.")), lambda: None)
     watch.added_to(RING)
     task = asyncio.create_task(watch.run("node1"))
     try:
