@@ -8,11 +8,11 @@ from contextlib import closing
 from dataclasses import replace
 
 from corotui.cli import exit_codes
-from corotui.cli.gate import Change, Gate, options_from, overrides_from
+from corotui.cli.gate import Change, Gate, options_from
 from corotui.cli.host import offer_to_save
 from corotui.cli.outcome import exit_code
 from corotui.cli.output import Output
-from corotui.cli.plan_output import outage_lines, print_plan
+from corotui.cli.plan_output import print_plan
 from corotui.cli.session import attempt_work
 from corotui.cluster.finding import Finding, RollOut, in_brief
 from corotui.doctor.remedies import with_related_fixes
@@ -61,11 +61,10 @@ async def run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> 
             await workflow.doctor.diagnose()
         chosen = _fixable_findings(workflow.state.doctor or (), args)
         plans.append(await workflow.fixes.plan(chosen))
-        out.lines(outage_lines(out, plans[-1].impact))
         shown = [replace(finding, remedies=finding.chosen_remedies) for finding in chosen]
         out.findings([in_brief([finding])[0] for finding in shown], certainty=True)
-        # The findings above list the commands.
-        print_plan(out, replace(plans[-1], commands=()), allowed=overrides_from(args), shows_outages=False)
+        out.data()
+        print_plan(out, replace(plans[-1], commands=()))  # the findings above list the commands
         return Change(plans[-1], workflow.fixes.execute)
 
     async def run(gate: Gate) -> None:

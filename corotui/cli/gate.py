@@ -6,7 +6,7 @@ If the plan has become out of date, the operator is prompted again with a new pl
 from __future__ import annotations
 
 import argparse
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, closing
 from typing import Generic
 
@@ -14,30 +14,31 @@ from corotui.classes import dataclass
 from corotui.cli import exit_codes
 from corotui.cli.outcome import exit_code, print_outcome, query_health
 from corotui.cli.output import Output, has_terminal
+from corotui.cli.plan_output import warning_lines
 from corotui.cli.prompts import confirm
 from corotui.cli.session import open_workflow, report_steps, stop_on_signals
 from corotui.cli.terminal_input import prompt_text
-from corotui.cluster.commands import command
 from corotui.errors import CorotuiError, PlanChangedError, RefusedError, is_known_error, known_errors
 from corotui.rollout.approval import (
-    OUTAGE_WORD,
     Approved,
+    ChangePlan,
     P,
-    accepts_outage,
     all_overrides,
     approve,
+    is_dangerous,
     raise_refusals,
     refusals_of,
 )
-from corotui.rollout.impact_text import describe_outages
 from corotui.rollout.model import Outcome
 from corotui.rollout.overrides import NO_OVERRIDES, Overrides
+from corotui.rollout.plan_text import describe_plan
 from corotui.rollout.refusal import Override
 from corotui.rollout.requests import KeyChoice, PlanOptions
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.workflow import Workflow
 
 PROCEED = "Run this plan?"
+_DECLINED = "The plan was not approved."
 
 
 @dataclass(frozen=True)
@@ -111,29 +112,43 @@ class Gate:
         plan = change.plan
         overrides = overrides_from(self._args) | change.inherited
         raise_refusals(plan, all_overrides(plan))  # report final refusals before any prompt
-        for refusal in refusals_of(plan):
-            if overrides.covers(refusal):
-                self._out.info(f"{self._out.mark('warning')} {refusal.sentence} (Allowed by {refusal.flag}.)")
         if not self.can_prompt:
+            self._report_allowed(plan, overrides)
             approved = approve(plan, overrides, prompted=False)
             if change.question and change.needs_yes and not vars(self._args).get("dry_run"):
-                await confirm(self._out, change.question, yes=self._args.yes, refusal="The plan was not approved.")
+                await confirm(self._out, change.question, yes=self._args.yes, refusal=_DECLINED)
             return approved
 
         self.close()  # Ctrl+C at a prompt ends the command
         pending = [refusal for refusal in refusals_of(plan) if not overrides.covers(refusal)]
-        for override in dict.fromkeys(refusal.override for refusal in pending):
-            refusals = [refusal for refusal in pending if refusal.override is override]
-            for refusal in refusals:
-                self._out.important(refusal.sentence)
-            declined = f"{refusals[0].what} {refusals[0].next_step}"
-            await confirm(self._out, "Continue anyway?", yes=False, refusal=declined)
-        outages = describe_outages(plan.impact)
-        if outages:
-            await confirm_outage(self._out, outages)
-        elif change.question:
-            await confirm(self._out, change.question, yes=False, refusal="The plan was not approved.")
-        return approve(plan, overrides | all_overrides(plan), prompted=bool(pending or outages or change.question))
+        is_prompted = bool(pending or change.question or plan.impact.lasting_outages)
+        if is_prompted:
+            await self._prompt(plan, change.question or PROCEED)
+        return approve(plan, overrides | all_overrides(plan), prompted=is_prompted)
+
+    def _report_allowed(self, plan: ChangePlan, overrides: Overrides) -> None:
+        """Log the overridden checks if the plan, which lists their risks, is printed only as JSON."""
+        for refusal in refusals_of(plan):
+            if self._out.json and overrides.covers(refusal):
+                self._out.info(f"{self._out.mark('warning')} Allowed: {refusal.sentence}")
+
+    async def _prompt(self, plan: ChangePlan, question: str) -> None:
+        """Prompt once, with all risks in view. Raises RefusedError if the operator does not agree."""
+        out = self._out
+        out.flush()
+        unseen = out.unseen_warnings
+        out.unseen_warnings = None
+        if unseen is None:
+            unseen = warning_lines(out, describe_plan(plan, ()))
+        for line in unseen:
+            out.important(line)
+        if not is_dangerous(plan):
+            await confirm(out, question, yes=False, refusal=_DECLINED)
+            return
+        name = self.workflow.state.cluster.name
+        answer = await prompt_text(out, f"Type the cluster's name ({name}) to run this plan: ") or ""
+        if answer.strip() != name:
+            raise RefusedError(_DECLINED, next_step=f'To accept its risks, run the command again and type "{name}".')
 
     def _catch_signals(self) -> None:
         if not self._is_catching:
@@ -175,8 +190,6 @@ async def run_command(args: argparse.Namespace, out: Output, work: Callable[[Gat
                 outcome = await work(gate)
                 health = await query_health(workflow) if out.json and not gate.interrupted else None
             print_outcome(out, outcome, health)
-            if workflow.state.interrupted and args.directory not in (".", None):
-                out.important(f"Name the directory: `{command('corotui', 'recover', str(args.directory))}`.")
             return exit_codes.INTERRUPTED if gate.interrupted else exit_code(outcome)
     except DryRunEnded:
         return exit_codes.DONE
@@ -191,13 +204,3 @@ async def run_command(args: argparse.Namespace, out: Output, work: Callable[[Gat
         what = " ".join(map(str, errors))
         out.document({"event": "done", "result": result, "what": what, "healthy": False, "exit_code": code})
         return code
-
-
-async def confirm_outage(out: Output, outages: Sequence[str]) -> None:
-    """Repeat the outages of a plan, and prompt for the word that accepts them. Raises RefusedError otherwise."""
-    out.flush()
-    for sentence in outages:
-        out.important(f"{out.mark('error')} {sentence}")
-    if not accepts_outage(await prompt_text(out, f'Type "{OUTAGE_WORD}" to run this plan: ') or ""):
-        next_step = f'To accept the outage, run the command again and type "{OUTAGE_WORD}".'
-        raise RefusedError("The plan was not approved.", next_step=next_step)

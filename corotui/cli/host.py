@@ -16,6 +16,7 @@ from corotui.cli.session import open_workflow, report_steps, running_workflow
 from corotui.cluster.commands import command
 from corotui.cluster.destination import parse_destination
 from corotui.cluster.model import Node, Ssh
+from corotui.cluster.suggestions import Target
 from corotui.directory.directory import Directory
 from corotui.directory.hosts import (
     LOCALHOST,
@@ -114,6 +115,11 @@ async def discover_cluster(
     return workflow
 
 
+def host_target(args: argparse.Namespace) -> Target:
+    """Return the host and its login options, for suggested commands."""
+    return Target(args.directory or ".", tuple(login_options(sudo=args.sudo, key=args.key)))
+
+
 def reject_login_options(args: argparse.Namespace) -> None:
     """Raise UsageError if --sudo or --key is given for a cluster directory, which has its own SSH settings."""
     options = login_options(sudo=args.sudo, key=args.key)
@@ -143,6 +149,7 @@ async def open_cluster(
             yield workflow
         return
     unsaved = await discover_cluster(seed, args, out, partial(missing_directory, args.directory))
+    out.target = host_target(args)
     async with running_workflow(unsaved, args, out, show_waiting=True):
         if needs_directory:
             raise UsageError(f"{needs_directory} needs a cluster directory.", next_step=_describe_saving(unsaved, args))
@@ -168,6 +175,7 @@ async def offer_to_save(workflow: Workflow, args: argparse.Namespace, out: Outpu
     except RefusedError:
         raise RefusedError("The cluster was not saved.", next_step=_describe_saving(workflow, args)) from None
     workflow.save(Path(directory))
+    out.target = Target(directory)
     out.important(f"Saved the cluster as {directory}. Use this directory in place of the host from now on.")
 
 

@@ -10,6 +10,7 @@ import time
 import traceback
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from itertools import takewhile
 from pathlib import Path
 
 from corotui import __version__
@@ -20,9 +21,22 @@ from corotui.cluster.text import outgoing_text
 from corotui.directory.files import write_private
 from corotui.errors import CorotuiError, UsageError, WorkError, leaves
 
+_GENERAL_OPTIONS = (
+    "-v",
+    "--verbose",
+    "-q",
+    "--quiet",
+    "--json",
+    "--accept-new-host-keys",
+    "--sudo",
+    "--yes",
+    "--dry-run",
+)
+
 
 def main(arguments: Sequence[str]) -> int:
     """Run a command line and return its exit code."""
+    arguments = _with_command_first(arguments)
     out = Output(json="--json" in arguments)
     try:
         return _run_guarded(arguments, out)
@@ -30,6 +44,17 @@ def main(arguments: Sequence[str]) -> int:
         code = report_lost_output(error)
         handler_code = _call_error_handler(arguments, str(error), out)
         return code if handler_code is None else handler_code
+
+
+def _with_command_first(arguments: Sequence[str]) -> Sequence[str]:
+    """Move the general options that precede a command behind the command and its subcommand."""
+    options = list(takewhile(_GENERAL_OPTIONS.__contains__, arguments))
+    rest = arguments[len(options) :]
+    if not options or not rest or rest[0] not in COMMANDS:
+        return arguments
+    has_subcommand = len(rest) > 1 and rest[1] in COMMANDS[rest[0]].parser().subparsers
+    length = 2 if has_subcommand else 1
+    return [*rest[:length], *options, *rest[length:]]
 
 
 def _call_error_handler(arguments: Sequence[str], what: str, out: Output) -> int | None:

@@ -22,6 +22,7 @@ from typing import TextIO
 from corotui.cluster import events
 from corotui.cluster.events import Event, Note
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RemedyAction, RollOut
+from corotui.cluster.suggestions import NO_TARGET
 from corotui.cluster.text import outgoing_json, outgoing_line, outgoing_text, visible_bytes
 from corotui.console.render.layout import GLYPHS, RenderContext, StyledLine, to_ascii
 from corotui.errors import CorotuiError
@@ -44,6 +45,10 @@ class Output:
         self.json = json
         self.quiet = quiet
         self.verbose = False
+        self.target = NO_TARGET
+        """The cluster that suggested commands refer to."""
+        self.unseen_warnings: Sequence[str] | None = None
+        """The first lines of the last plan, if they are not on the terminal. None if no plan was printed."""
         self._status = ""
         self._question = ""  # the active prompt, which is kept on the last line of the terminal
         self.prompts_cancelled = False
@@ -80,7 +85,7 @@ class Output:
     def data(self, line: str = "") -> None:
         """Write one line of the result to stdout, unless --json is set."""
         if not self.json:
-            self._write_data(outgoing_line(line))
+            self._write_data(outgoing_line(self.target.complete(line)))
 
     def lines(self, *groups: Sequence[str]) -> None:
         """Write groups of result lines, separated by empty lines."""
@@ -124,7 +129,7 @@ class Output:
 
         Use this for errors and for text that explains a prompt.
         """
-        self._write_message(outgoing_line(line))
+        self._write_message(outgoing_line(self.target.complete(line)))
 
     def info_block(self, text: str) -> None:
         """Write a multi-line message to stderr, unless --quiet is set."""

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import shutil
+import sys
 from collections.abc import Sequence
+from dataclasses import replace
 
 from corotui.cli.output import Output
 from corotui.cluster.text import lines_of
 from corotui.rollout.approval import gate_json, refusals_of
-from corotui.rollout.impact import Impact
-from corotui.rollout.impact_text import describe_outages
 from corotui.rollout.model import Plan, PlanStep
-from corotui.rollout.overrides import NO_OVERRIDES, Overrides
 from corotui.rollout.plan.report import diffs_by_content
+from corotui.rollout.plan_text import PlanText, command_lines, describe_plan
 from corotui.rollout.qdevice.plan import QdeviceStep
 from corotui.workflow.fix_plan import FixPlan
 
@@ -21,63 +22,65 @@ def as_fix_plan(plan: Plan) -> FixPlan:
     return FixPlan(rollout=plan, summary=() if plan.is_empty else plan.summary)
 
 
-def outage_lines(out: Output, impact: Impact) -> list[str]:
-    """Return the first lines of a printed plan, which name its lasting outages."""
-    return [f"{out.mark('error')} {sentence}" for sentence in describe_outages(impact)]
+def warning_lines(out: Output, text: PlanText) -> list[str]:
+    """Return the first lines of a plan: what clients will notice, and the risks."""
+    lines = [f"{out.mark('error')} {outage}" for outage in text.outages]
+    if text.effects:
+        lines.append(" ".join(text.effects))
+    return lines + [f"{out.mark('warning')} {risk}" for risk in text.risks]
 
 
-def print_summary(
-    out: Output,
-    impact: Impact,
-    summary: Sequence[str],
-    warnings: Sequence[str],
-    conclusion: Sequence[str],
-    advice: Sequence[str] = (),
-) -> None:
-    """Print a plan that changes no file: its outages, steps, warnings, advice and impact."""
-    marked = [f"{out.mark('warning')} {warning}" for warning in warnings]
-    out.lines(outage_lines(out, impact), [*summary, *marked], advice, conclusion)
+def print_text(out: Output, text: PlanText, *more: Sequence[str]) -> None:
+    """Print a plan on stdout, with further paragraphs after its steps. Programs search it, so it is not wrapped."""
+    groups = _paragraphs(out, text, more)
+    out.lines(*groups)
+    out.unseen_warnings = [] if _fits_terminal(groups) else warning_lines(out, text)
 
 
-def print_plan(
-    out: Output,
-    plan: FixPlan,
-    *,
-    heading: Sequence[str] = (),
-    allowed: Overrides = NO_OVERRIDES,
-    verbose: bool = False,
-    shows_outages: bool = True,
-) -> None:
-    """Print outages, the heading, refusals, drift, steps, commands, the file or the diffs, and the impact on stdout.
+def _paragraphs(out: Output, text: PlanText, more: Sequence[Sequence[str]]) -> list[Sequence[str]]:
+    assurances = [" ".join(text.assurances)] if text.assurances else []
+    details = text.details if out.verbose else ()
+    return [warning_lines(out, text), text.steps, *more, details, assurances]
 
-    Refusals that `allowed` overrides are omitted. `verbose` adds how each setting is applied, and the command, risk and
-    rollback of each step. Sentences are not wrapped, because programs search the output.
+
+def _fits_terminal(groups: Sequence[Sequence[str]]) -> bool:
+    columns, rows = shutil.get_terminal_size()
+    needed = 0
+    for group in filter(None, groups):
+        needed += 1 + sum(1 + len(line) // columns for line in group)
+    return sys.stdout.isatty() and needed <= rows
+
+
+def print_plan(out: Output, plan: FixPlan, *, heading: Sequence[str] = (), is_preview: bool = False) -> None:
+    """Print the plan of a rollout or a fix, with its new file or its diffs.
+
+    `is_preview` is for `corotui plan`. It adds the refusals, and never omits a file to fit the terminal.
     """
-    warning = out.mark("warning")
-    refusals = [refusal for refusal in refusals_of(plan) if not allowed.covers(refusal)]
-    sentences = list(heading)
-    sentences += [f"{out.mark('error')} {refusal.sentence} {refusal.next_step}".rstrip() for refusal in refusals]
+    warnings: list[str] = []
     files: dict[str, str] = {}
-    details: list[Sequence[str]] = []
+    details = command_lines(plan.commands)
     rollout = plan.rollout
     if rollout is not None:
-        sentences += [f"{warning} {sentence}" for sentence in rollout.report.found]
-    sentences += plan.summary or ("Nothing to change.",)
-    if rollout is not None:
-        sentences += [f"{warning} {sentence}" for sentence in rollout.warnings]
+        warnings += (*rollout.report.found, *rollout.warnings)
         files = {f"corosync.conf on {', '.join(names)}:": diff for diff, names in diffs_by_content(rollout).items()}
-        if verbose:
-            details = [rollout.report.settings, step_lines(rollout.report.steps)]
+        details += (*rollout.report.settings, *step_lines(rollout.report.steps))
     if plan.proposed_conf is not None:
         files = {"Proposed corosync.conf:": plan.proposed_conf.decode("utf-8", "replace")}
-    out.lines(
-        outage_lines(out, plan.impact) if shows_outages else (),
-        sentences,
-        [f"{node:10} $ {command}" for node, command in plan.commands],
-        *([title, *(line.expandtabs(4) for line in lines_of(text))] for title, text in files.items()),
-        *details,
-        plan.conclusion,
-    )
+    steps = (*heading, *(plan.summary or ("Nothing to change.",)))
+    text = PlanText(risks=warnings, steps=steps, details=details)
+    if not plan.is_empty:
+        text = describe_plan(plan, steps, warnings, details)
+        text = replace(text, assurances=(*text.assurances, *plan.rollback_notes))
+    more = [[title, *lines_of(content.expandtabs(4))] for title, content in files.items()]
+    if is_preview:
+        refusals = refusals_of(plan)
+        refused = {refusal.sentence for refusal in refusals}
+        text = replace(text, risks=[risk for risk in text.risks if risk not in refused])
+        more.append([f"{out.mark('error')} {refusal.sentence} {refusal.next_step}".rstrip() for refusal in refusals])
+    elif more and sys.stdout.isatty() and not out.verbose and not _fits_terminal(_paragraphs(out, text, more)):
+        text = replace(text, steps=(*text.steps, "Use -v to see the new lines of corosync.conf."))
+        more = []
+    print_text(out, text, *more)
 
 
 def step_lines(steps: Sequence[PlanStep | QdeviceStep]) -> list[str]:

@@ -14,6 +14,7 @@ from corotui.cli.output import Output, print_note
 from corotui.cli.parser import is_cluster
 from corotui.cli.prompts import TerminalPrompter
 from corotui.cli.steps import StepReporter
+from corotui.cluster.suggestions import Target
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
 from corotui.errors import CorotuiError, RefusedError, UsageError, is_known_error, known_errors
@@ -33,6 +34,7 @@ async def open_workflow(
     """
     prompter = TerminalPrompter(out, accept_new_host_keys=args.accept_new_host_keys)
     workflow = Workflow(Directory.open(args.directory), prompter=prompter)
+    out.target = Target(str(args.directory))
     workflow.load(evaluate=evaluate)
     remember_cluster(Path(args.directory))
     async with running_workflow(workflow, args, out, show_waiting=show_waiting):

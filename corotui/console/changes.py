@@ -64,8 +64,7 @@ def rollout_dialog(console: Session, title: str, plan: Plan, lines: Sequence[str
         await workflow.rollout.plan()
 
     on_move = partial(console.background.start, move_resources) if can_move(plan) else None
-    details = [plan.report.revert] if plan.report.revert else []
-    return PlanDialog(title, plan, execute, lines, details, on_move=on_move)
+    return PlanDialog(title, plan, execute, lines, plan.warnings, on_move=on_move)
 
 
 async def plan_rollout(console: Session, title: str) -> PlanDialog[Plan] | None:
@@ -74,7 +73,7 @@ async def plan_rollout(console: Session, title: str) -> PlanDialog[Plan] | None:
     The dialog lists the steps, because the operator has not seen them yet.
     """
     plan = await console.workflow.rollout.plan()
-    return None if plan.is_empty else rollout_dialog(console, title, plan, (*plan.summary, *plan.warnings))
+    return None if plan.is_empty else rollout_dialog(console, title, plan, plan.summary)
 
 
 async def plan_restore(console: Session) -> PlanDialog[Plan]:
@@ -84,11 +83,11 @@ async def plan_restore(console: Session) -> PlanDialog[Plan]:
     rollout = console.workflow.rollout
     request = rollout.generation(None)
     plan = await rollout.plan_request(request)
-    lines = ("The nodes already have this configuration.",) if plan.is_empty else (*plan.summary, *plan.warnings)
+    lines = ("The nodes already have this configuration.",) if plan.is_empty else plan.summary
     diffs: list[str] = []
     for diff, names in diffs_by_content(plan).items():
         diffs += [f"corosync.conf on {', '.join(names)}:", *lines_of(diff)]
-    return PlanDialog(request.title, plan, rollout.execute, lines, diffs)
+    return PlanDialog(request.title, plan, rollout.execute, (*lines, *diffs), plan.warnings)
 
 
 async def plan_request(console: Session, request: Request, *, move_resources: bool = False) -> PlanDialog[Plan] | None:
@@ -102,7 +101,7 @@ async def plan_request(console: Session, request: Request, *, move_resources: bo
     if can_move(plan):
         prepare = partial(plan_request, console, request, move_resources=True)
         on_move = partial(console.background.start, partial(plan_and_confirm, console, prepare))
-    return PlanDialog(plan.title, plan, workflow.rollout.execute, (*plan.summary, *plan.warnings), on_move=on_move)
+    return PlanDialog(plan.title, plan, workflow.rollout.execute, plan.summary, plan.warnings, on_move=on_move)
 
 
 async def plan_start(console: Session) -> PlanDialog[Plan] | None:
@@ -132,7 +131,7 @@ async def plan_action(console: Session, request: ActionRequest) -> PlanDialog[Ac
     async def execute(approved: Approved[ActionPlan]) -> None:
         _show_success(console, await actions.execute(approved))
 
-    return PlanDialog(plan.title, plan, execute, (*plan.summary, *plan.warnings), commands=plan.commands)
+    return PlanDialog(plan.title, plan, execute, plan.summary, plan.warnings, commands=plan.commands)
 
 
 def _show_success(console: Session, outcome: Outcome) -> None:
@@ -149,7 +148,7 @@ async def plan_reboot(console: Session, request: RebootRequest) -> PlanDialog[Re
         console.go_to_step(Step.RING)
         _show_success(console, await reboots.execute(approved))
 
-    return PlanDialog(plan.title, plan, execute, (*plan.summary, *plan.warnings))
+    return PlanDialog(plan.title, plan, execute, plan.summary, plan.warnings)
 
 
 async def plan_device(console: Session, request: DeviceRequest) -> PlanDialog[QdevicePlan]:
@@ -162,7 +161,7 @@ async def plan_device(console: Session, request: DeviceRequest) -> PlanDialog[Qd
     if plan.is_done:
         return PlanDialog(title, plan, qdevice.execute, ["The nodes are already in this state."])
     commands = [(step.where, step.command) for step in plan.steps]
-    return PlanDialog(title, plan, qdevice.execute, (*describe_device(plan), *plan.notes), commands=commands)
+    return PlanDialog(title, plan, qdevice.execute, describe_device(plan), plan.notes, commands=commands)
 
 
 async def recover(console: Session, *, undo: bool = False) -> None:
@@ -263,8 +262,9 @@ async def fix(
         lines = [finding.what for finding in chosen]
         lines += [remedy.consequence for remedy in remedies if remedy.consequence]
         for part in plan.parts:
-            lines += (*part.summary, *part.warnings)
+            lines += part.summary
+        warnings = [warning for part in plan.parts for warning in part.warnings]
         title = titles.pop() if len(titles) == 1 else "Run these fixes"
-        return PlanDialog(title, plan, execute, tuple(dict.fromkeys(lines)), commands=plan.commands)
+        return PlanDialog(title, plan, execute, tuple(dict.fromkeys(lines)), warnings, commands=plan.commands)
 
     await plan_and_confirm(console, prepare)

@@ -51,6 +51,8 @@ def open_failover(console: Session, proposal: FailoverRequest | None = None) -> 
 
 
 async def _plan(console: Session, request: FailoverRequest) -> PlanDialog[FailoverPlan]:
+    from corotui.failover.text import describe_test
+
     tests = console.workflow.failover
     plan = await tests.plan(request)
 
@@ -58,4 +60,4 @@ async def _plan(console: Session, request: FailoverRequest) -> PlanDialog[Failov
         console.show_extra_pane(FAILOVER_VIEW)
         await tests.execute(approved)
 
-    return PlanDialog(plan.title, plan, execute, (*plan.summary, *plan.warnings))
+    return PlanDialog(plan.title, plan, execute, text=describe_test(plan))

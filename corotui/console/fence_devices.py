@@ -197,8 +197,8 @@ def _dialog(
     title: str, plan: FencingPlan, execute: Callable[[Approved[FencingPlan]], Awaitable[object]]
 ) -> PlanDialog[FencingPlan]:
     advice = [line for item in plan.advice for line in item.lines]
-    lines: Sequence[str] = (*plan.checks, *plan.summary, *plan.warnings)
-    return PlanDialog(title, plan, execute, lines, advice, plan.commands)
+    lines: Sequence[str] = (*plan.checks, *plan.summary, *advice)
+    return PlanDialog(title, plan, execute, lines, plan.warnings, plan.commands)
 
 
 def _suspect(matrix: PowerMatrix, draft: FenceDraft) -> FieldKey | None:

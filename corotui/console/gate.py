@@ -6,13 +6,15 @@ If the plan has become out of date, the operator is prompted again with a new pl
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Generic
 
 from corotui.classes import dataclass
 from corotui.console.session import Session
 from corotui.errors import PlanChangedError
-from corotui.rollout.approval import Approved, P, all_overrides, approve, raise_refusals
+from corotui.rollout.approval import Approved, P, all_overrides, approve, is_dangerous, raise_refusals
+from corotui.rollout.plan_text import PlanText, command_lines, describe_plan
 
 _NOTHING_TO_DO = "There is nothing to do."
 
@@ -26,9 +28,10 @@ class PlanDialog(Generic[P]):
     execute: Callable[[Approved[P]], Awaitable[object]]
     lines: Sequence[str] = ()
     """The description of the plan. `confirm_plan` adds the overridden safety checks and the impact."""
-    details: Sequence[str] = ()
-    """Text that the dialog shows after the plan's impact, such as a diff."""
+    warnings: Sequence[str] = ()
     commands: Sequence[tuple[str, str]] = ()
+    text: PlanText | None = None
+    """Replaces the three fields above."""
     on_move: Callable[[], object] | None = None
     """Called if the operator chooses to move Pacemaker resources first. None if the resources cannot be moved."""
 
@@ -42,7 +45,7 @@ async def plan_and_confirm(
 ) -> None:
     """Make a plan and ask the operator to confirm it.
 
-    `notice` is shown above the plan. `if_none` is the message if `prepare` returns None.
+    `notice` is shown as a warning. `if_none` is the message if `prepare` returns None.
     """
     dialog = await prepare()
     if dialog is None:
@@ -71,17 +74,8 @@ def confirm_plan(
         except PlanChangedError as error:
             await plan_and_confirm(console, prepare, f"{error.what} {error.changed}".rstrip(), if_none=if_none)
 
-    lines = (
-        *([notice] if notice else []),
-        *dialog.lines,
-        *(refusal.sentence for refusal in plan.failed_checks),
-    )
-    console.confirm(
-        dialog.title,
-        partial(console.background.start, run),
-        text="\n".join(lines),
-        impact=plan.impact,
-        details=dialog.details,
-        commands=dialog.commands,
-        on_move=dialog.on_move,
-    )
+    text = dialog.text or describe_plan(plan, dialog.lines, dialog.warnings, command_lines(dialog.commands))
+    if notice:
+        text = replace(text, risks=(notice, *text.risks))
+    start = partial(console.background.start, run)
+    console.confirm(dialog.title, start, text=text, is_dangerous=is_dangerous(plan), on_move=dialog.on_move)

@@ -13,7 +13,7 @@ from textual.screen import Screen
 from corotui.cluster.events import Event
 from corotui.console.activity_log import ActivityLog, EntryKind, LogEntry
 from corotui.console.background import BackgroundTasks
-from corotui.console.dialogs.confirm import confirmation_dialog, quit_dialog
+from corotui.console.dialogs.confirm import ConfirmDialog, DangerDialog, quit_dialog
 from corotui.console.dialogs.forms import save_form
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.keys import do_nothing
@@ -25,7 +25,7 @@ from corotui.directory.known_clusters import user_state_folder
 from corotui.errors import CorotuiError
 from corotui.ring.model import LoggedLine, Ring
 from corotui.ring.overview.model import Overview, OverviewBuilder, are_services_unread
-from corotui.rollout.impact import Impact
+from corotui.rollout.plan_text import PlanText
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import wait_for_event
 from corotui.workflow.state import Step, WorkflowState
@@ -333,10 +333,8 @@ class Session:
         title: str,
         on_confirm: Callable[[], object],
         *,
-        text: str = "",
-        impact: Impact | None = None,
-        details: Sequence[str] = (),
-        commands: Sequence[tuple[str, str]] = (),
+        text: PlanText | str,
+        is_dangerous: bool = False,
         on_move: Callable[[], object] | None = None,
     ) -> None:
         """Show a confirmation dialog and call `on_confirm` if the operator agrees.
@@ -344,9 +342,12 @@ class Session:
         If `on_move` is given, the dialog also offers to move Pacemaker's resources first.
         """
         actions = {"y": on_confirm, "m": on_move or do_nothing}
-        dialog = confirmation_dialog(
-            title, text, commands, len(self.state.nodes), impact=impact, details=details, can_move=on_move is not None
-        )
+        if isinstance(text, str):
+            text = PlanText(steps=text.splitlines())
+        if is_dangerous:
+            dialog: ConfirmDialog = DangerDialog(title, text, self.state.cluster.name)
+        else:
+            dialog = ConfirmDialog(title, text, can_move=on_move is not None)
         dialog.is_unexpected = self.background.is_caller
         self.open_dialog(dialog, lambda key: self.attempt(actions.get(key, do_nothing)))
 

@@ -402,7 +402,7 @@ def _database_error(path: Path, error: sqlite3.Error) -> LocalWriteError:
         return LocalWriteError(
             f"{path} was created on another machine and needs SQLite 3.37, but this one has {sqlite3.sqlite_version}",
             changed="",
-            next_step="Use the directory on that machine, or create another one here with `corotui adopt`.",
+            next_step="Use the directory on that machine, or create another one here with `corotui adopt DIR HOST`.",
         )
     return LocalWriteError(
         f"{path} cannot be used: {error}",

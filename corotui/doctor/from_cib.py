@@ -39,7 +39,7 @@ async def diagnose_cib(shell: Shell, cluster: OfflineCluster, reported: Collecti
 
 def _membership(state: Pacemaker, surplus: Collection[str]) -> Iterator[Finding]:
     """Yield what the checks of corosync would report on a running cluster."""
-    why = "The CIB does not show the reason. Run `corotui why --from` on the logs."
+    why = "The CIB does not show the reason. Run `corotui why --from FILE` on the logs."
     if not state.quorate:
         down = [service.name for service in state.services if service.state is ServiceState.DOWN]
         is_ignored = state.no_quorum_policy == "ignore"

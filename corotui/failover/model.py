@@ -14,7 +14,6 @@ from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.impact import NO_IMPACT, Impact
-from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.outages import MeasuredOutage
 from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import ClientProbe
@@ -166,11 +165,6 @@ class FailoverPlan:
     def title(self) -> str:
         """The title for display and for the journal."""
         return f"{TITLE} ({format_list(list(dict.fromkeys(case.case.value for case in self.cases)))})"
-
-    @property
-    def conclusion(self) -> tuple[str, ...]:
-        """The last lines of a printed plan, which give the impact."""
-        return impact_lines(self.impact) if self.cases else ()
 
     @property
     def refusals(self) -> tuple[Refusal, ...]:

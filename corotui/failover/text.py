@@ -5,12 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.phrasing import MAX_NAMES, format_count, format_list
-from corotui.failover.model import CasePlan, CaseResult, CaseVerdict, FailoverCase, FailoverRequest, SkippedCase
+from corotui.failover.model import (
+    CasePlan,
+    CaseResult,
+    CaseVerdict,
+    FailoverCase,
+    FailoverPlan,
+    FailoverRequest,
+    SkippedCase,
+)
 from corotui.review.model import FencingMethod, PredictedFencing
 from corotui.review.text import describe_waiting_writes
 from corotui.rollout.cycle.model import ServiceMove
 from corotui.rollout.outages import OutageCause
+from corotui.rollout.plan_text import PlanText, describe_plan
 from corotui.rollout.probe import probe_sentences
+
+_MAX_PREDICTIONS = 2
 
 VERDICTS = {
     CaseVerdict.AS_PREDICTED: "as predicted",
@@ -125,6 +136,17 @@ def plan_sentences(
     if any(case.case.resets_node and case.moves for case in cases):
         yield "If a node keeps running after its fencing, corotui reboots it, so that no service runs twice."
     yield from probe_sentences(request.probe)
+
+
+def describe_test(plan: FailoverPlan) -> PlanText:
+    """Return the text of a plan. With many cases, their predictions are details."""
+    if len(plan.cases) <= _MAX_PREDICTIONS:
+        return describe_plan(plan, plan.summary, plan.warnings)
+    cases = format_list([f"{case.case} {case.target}".strip() for case in plan.cases])
+    steps = [f"Cause {len(plan.cases)} failures, one at a time: {cases}."]
+    if not plan.request.nodes and any(case.moves and case.case is not FailoverCase.FENCE for case in plan.cases):
+        steps.append("A later case follows the services, so it can hit another node.")
+    return describe_plan(plan, (*steps, *probe_sentences(plan.request.probe)), plan.warnings, plan.summary)
 
 
 def describe_observation(result: CaseResult) -> list[str]:

@@ -9,7 +9,7 @@ from corotui.incidents.time_text import format_seconds
 # The placeholders are fields of Prevention.
 _PREVENTION = {
     PreventionKind.ADD_LINK: (
-        "Only link 0 appears in the logs. Add a second link on a separate network with `corotui link add`."
+        "Only link 0 appears in the logs. Add a second link on a separate network with `corotui link add NETWORK`."
     ),
     PreventionKind.SEPARATE_LINKS: (
         "The links {detail} failed together. Make sure that they share no interface, switch or firewall rule."
@@ -62,10 +62,10 @@ _PREVENTION = {
         "{node} left while Pacemaker considered resources active there, as after a stop in maintenance mode. "
         "End that mode only when all nodes have rejoined."
     ),
-    PreventionKind.STOP_CLEANLY: "Use `corotui stop` or `corotui restart`, which show the effect before they act.",
+    PreventionKind.STOP_CLEANLY: "Use `corotui stop NODE` or `corotui restart`, which show the effect first.",
     PreventionKind.STOP_BEFORE_UPGRADE: (
-        "Take {node} out of the cluster with `corotui stop` before its cluster packages change, and exclude them from "
-        "unattended upgrades."
+        "Take {node} out of the cluster with `corotui stop {node}` before its cluster packages change, and exclude "
+        "them from unattended upgrades."
     ),
     PreventionKind.USE_PACEMAKER: (
         "Stop and restart {subject} through Pacemaker, or put it in maintenance mode first. Pacemaker takes any other "

@@ -82,7 +82,7 @@ def read_logs(paths: Sequence[str], zone: tzinfo | None = None, errors: ErrorCol
     visit_files(paths, is_wanted, files.add)
     if not files.logs:
         reasons = "".join(f"{gap.detail}. " for gap in files.gaps[:3])
-        other = "For status output and other text, use `corotui doctor --from`"
+        other = "For status output and other text, use `corotui doctor --from FILE`"
         raise FileError(", ".join(paths[:5]), f"no readable log was found. {reasons}{other}. {_EXPORT_HINT}")
     return files.log_set(zone)
 

@@ -17,18 +17,16 @@ from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.phrasing import format_list
 from corotui.errors import NOTHING_CHANGED, PlanChangedError, RefusedError
-from corotui.rollout.impact import Impact
-from corotui.rollout.overrides import NO_OVERRIDES, Overrides, impact_refusals
-from corotui.rollout.refusal import Refusal
+from corotui.rollout.impact import Impact, ResourceEffect
+from corotui.rollout.overrides import DATA_LOSS, NO_OVERRIDES, Overrides, impact_refusals
+from corotui.rollout.refusal import Override, Refusal
+from corotui.stack.consequences import IMPACT_UNKNOWN
 
 Fingerprint = Mapping[str, object]
 """A summary of a plan's inputs and actions. Comparing two summaries shows whether the plan is out of date.
 
 The keys are the names that an operator sees for the changed parts, such as "corosync.conf" or "node1".
 """
-
-OUTAGE_WORD = "outage"
-"""The word that an operator types, instead of answering yes, to approve a plan with a lasting outage."""
 
 
 class ChangePlan(Protocol):
@@ -64,6 +62,12 @@ class Approved(Generic[P]):
     def __post_init__(self) -> None:
         raise_refusals(self.plan, self.overrides)
 
+    @property
+    def granted(self) -> Overrides:
+        """The overrides that were both needed and given. A recovery must not inherit more."""
+        needed = all_overrides(self.plan)
+        return Overrides(needed.checks & self.overrides.checks, needed.findings)
+
     def part(self, plan: Q) -> Approved[Q]:
         """Return an approval, with the same overrides, for a subplan that was shown as part of the approved plan."""
         return Approved(plan, self.overrides, self.prompted)
@@ -89,9 +93,18 @@ def required_flags(plan: ChangePlan) -> tuple[str, ...]:
     return tuple(dict.fromkeys(refusal.flag for refusal in refusals_of(plan) if refusal.flag))
 
 
-def accepts_outage(answer: str) -> bool:
-    """True if the operator's answer is OUTAGE_WORD."""
-    return answer.strip().lower() == OUTAGE_WORD
+def is_dangerous(plan: ChangePlan) -> bool:
+    """True if the operator must type the cluster's name, instead of answering yes."""
+    impact = plan.impact
+    if impact.lasting_outages or impact.is_unknown:
+        return True
+    for resources in impact.resources:
+        if resources.effect is ResourceEffect.LEFT_RUNNING:  # a second copy can destroy the data
+            return True
+    for refusal in refusals_of(plan):
+        if refusal.override in (Override.RESET, Override.QUORUM) or refusal.code in (DATA_LOSS, IMPACT_UNKNOWN):
+            return True
+    return False
 
 
 def gate_json(plan: ChangePlan) -> dict[str, object]:

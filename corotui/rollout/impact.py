@@ -81,6 +81,11 @@ class QuorumImpact:
         """True if a quorate cluster loses quorum, even briefly."""
         return self.effect in (QuorumEffect.INTERRUPTED, QuorumEffect.LOST)
 
+    @property
+    def is_taken(self) -> bool:
+        """True if nodes are removed by members that have no majority."""
+        return self.is_minority or self.effect is QuorumEffect.FORCED
+
 
 class ResourceEffect(StrEnum):
     """What happens to the Pacemaker resources of a node whose corosync stops."""
@@ -229,6 +234,14 @@ class Impact:
     def is_unknown(self) -> bool:
         """True if something that the prediction of resets and resources needs could not be read."""
         return any(risk.code == IMPACT_UNKNOWN for risk in self.risks)
+
+    @property
+    def spares_services(self) -> bool:
+        """True if no working service is interrupted, and no write has to wait."""
+        if self.is_unknown or self.resets:
+            return False
+        spared = (ServiceEffect.KEEPS_RUNNING, ServiceEffect.STARTS, ServiceEffect.ALREADY_DOWN)
+        return all(service.effect in spared and not service.writes_wait for service in self.services)
 
     @property
     def data_losses(self) -> frozenset[str]:

@@ -36,13 +36,14 @@ _QUORUM = {
     QuorumEffect.FORCED: "missing now; removing nodes lowers the required votes",
 }
 _ROLLBACK = {
-    Rollback.AUTOMATIC: "automatic on all nodes if a step fails",
-    Rollback.FAILED_NODE: "a node that does not rejoin gets its previous packages again, and the upgrade stops there",
-    Rollback.CONSTRAINT: "if the move fails, its constraint is removed and Pacemaker places the service",
-    Rollback.STOP: "none; after a failure, no further node is changed until you run `corotui recover`",
-    Rollback.FAULT: "after a surprise, the fault is removed and the test stops; services stay where they have moved to",
-    Rollback.NONE: "none; completed steps stay in effect if a step fails",
+    Rollback.AUTOMATIC: "If a step fails, all nodes will be rolled back.",
+    Rollback.FAILED_NODE: "If a node does not rejoin, it will get its previous packages, and the upgrade will stop.",
+    Rollback.CONSTRAINT: "If the move fails, its constraint will be removed, and Pacemaker will place the service.",
+    Rollback.STOP: "After a failure, no further node will be changed until you run `corotui recover`.",
+    Rollback.FAULT: "After a surprise, the fault will be removed and the test will stop. Services are not moved back.",
+    Rollback.NONE: "There is no automatic rollback.",
 }
+_QUIET_QUORUM = (QuorumEffect.UNAFFECTED, QuorumEffect.NOT_RUNNING, QuorumEffect.NOT_COUNTED)
 
 
 def describe_quorum(quorum: QuorumImpact) -> str:
@@ -114,28 +115,6 @@ def describe_actions(actions: Sequence[Action]) -> str:
     return "; ".join(phrases)
 
 
-def _resource_rows(impact: Impact) -> Iterator[str]:
-    """Yield the sentences about Pacemaker's resources. A simulation replaces the general statements."""
-    kept = [entry for entry in impact.resources if entry.effect is ResourceEffect.UNMANAGED]
-    if names := tuple(dict.fromkeys(name for entry in kept for name in entry.resources)):
-        yield describe_resources(ResourceImpact("", names, ResourceEffect.UNMANAGED))
-    left = [entry for entry in impact.resources if entry.effect is ResourceEffect.LEFT_RUNNING]
-    blocked = {shutdown.node for shutdown in impact.blocked_shutdowns}  # these nodes never leave the cluster
-    yield from (f"{entry.node}: {describe_resources(entry)}" for entry in left if entry.node not in blocked)
-    yield from (f"{shutdown.node}: {describe_blocked(shutdown)}" for shutdown in impact.blocked_shutdowns)
-    affected = [entry for entry in impact.resources if entry not in (*kept, *left)]
-    if not impact.actions:
-        yield from (f"{entry.node}: {describe_resources(entry)}" for entry in affected)
-        return
-    sentences = [f"Pacemaker will {describe_actions(impact.actions)}."]
-    if not impact.has_exact_nodes:
-        sentences.append("It may choose other nodes, and start resources that depend on node attributes.")
-        switches_over = any(service.effect is ServiceEffect.SWITCHES_OVER for service in impact.services)
-        if switches_over and len(impact.restarted) > 1:
-            sentences.append("A service may switch over once for each node.")
-    yield " ".join(sentences)
-
-
 def describe_outages(impact: Impact) -> tuple[str, ...]:
     """Return the sentences about lasting outages, with which every display of a plan begins."""
     return tuple(f"Outage: {sentence}" for sentence in _service_sentences(impact.lasting_outages, impact))
@@ -190,43 +169,83 @@ def _describe_outcome(service: ServiceImpact, impact: Impact, nodes: Sequence[st
 
 
 def describe_rollback(rollback: Rollback) -> str:
-    """Return what corotui reverts if a step fails, as a phrase."""
+    """Return a sentence about what corotui reverts if a step fails."""
     return _ROLLBACK[rollback]
 
 
-def impact_rows(impact: Impact) -> Iterator[tuple[str, str]]:
-    """Yield the impact of a change as (label, text) rows for display."""
-    yield "Quorum", describe_quorum(impact.quorum)
-    if nodes := "; ".join(_node_phrases(impact)):
-        yield "Nodes", nodes
-    for sentence in _service_sentences(impact.services, impact):
-        yield "Services", sentence
+def describe_effects(impact: Impact) -> Iterator[str]:
+    """Yield what clients will notice, apart from the lasting outages."""
+    noticed = [service for service in impact.services if not _is_unnoticed(service)]
+    if impact.services and impact.spares_services:
+        yield "No service will be interrupted."
+    yield from _service_sentences([item for item in noticed if item.effect is not ServiceEffect.STAYS_DOWN], impact)
+    switches_over = any(service.effect is ServiceEffect.SWITCHES_OVER for service in noticed)
+    if switches_over and not impact.has_exact_nodes and len(impact.restarted) > 1:
+        yield "A service may switch over once for each node."
+    if not impact.actions:  # a simulation replaces these general statements
+        yield from _resource_sentences(impact, ResourceEffect.MOVED, ResourceEffect.STOPPED)
     for data in impact.data:
-        yield "Data", f"{describe_data(data)}."
-    for sentence in _resource_rows(impact):
-        yield "Resources", sentence
-    for group in group_resets(impact.resets):
-        yield "Fencing", describe_resets(group)
-    if impact.is_unknown:
-        yield "Fencing", "unknown"
-    elif impact.layers and not impact.resets:
-        yield "Fencing", f"none expected ({describe_layers(impact.layers)})"
+        if not data.may_lose_data:
+            yield f"{describe_data(data)}."
+
+
+def _is_unnoticed(service: ServiceImpact) -> bool:
+    return service.effect is ServiceEffect.KEEPS_RUNNING and not service.writes_wait
+
+
+def _resource_sentences(impact: Impact, *effects: ResourceEffect) -> Iterator[str]:
+    blocked = {shutdown.node for shutdown in impact.blocked_shutdowns}  # these nodes never leave the cluster
+    for entry in impact.resources:
+        if entry.effect in effects and entry.node not in blocked:
+            yield f"{entry.node}: {describe_resources(entry)}"
+
+
+def describe_risks(impact: Impact) -> Iterator[str]:
+    """Yield the harm that goes beyond an interruption, worst first."""
+    yield from map(describe_resets, group_resets(impact.resets))
+    for data in impact.data:
+        if data.may_lose_data:
+            yield f"{describe_data(data)}."
+    if impact.quorum.is_lost:
+        yield f"Quorum will be {describe_quorum(impact.quorum)}."
+    if impact.quorum.is_taken:
+        yield describe_removal_without_quorum(impact)
+    yield from _resource_sentences(impact, ResourceEffect.LEFT_RUNNING)
+    for shutdown in impact.blocked_shutdowns:
+        yield f"{shutdown.node}: {describe_blocked(shutdown)}"
     for risk in impact.risks:
-        yield "Risk", risk.message if risk.severity is Severity.ERROR else f"{risk.message} {risk.advice}".rstrip()
+        yield risk.message if risk.severity is Severity.ERROR else f"{risk.message} {risk.advice}".rstrip()
+    if impact.rollback_restarts_all:
+        yield "A rollback may restart all nodes simultaneously, which interrupts quorum."
+    for group in group_resets(impact.rollback_resets):
+        yield f"A rollback is not harmless. {describe_resets(group)}"
+
+
+def describe_assurances(impact: Impact) -> Iterator[str]:
+    """Yield the sentences about quorum (unless that is a risk), maintenance mode, the duration and the rollback."""
+    quorum = impact.quorum
+    if quorum.effect not in _QUIET_QUORUM and not quorum.is_lost and not quorum.is_taken:
+        yield f"Quorum will be {describe_quorum(quorum)}."
+    kept = [entry for entry in impact.resources if entry.effect is ResourceEffect.UNMANAGED]
+    if names := tuple(dict.fromkeys(name for entry in kept for name in entry.resources)):
+        yield describe_resources(ResourceImpact("", names, ResourceEffect.UNMANAGED))
     if impact.duration is not None:
         more = ", plus the time for Pacemaker's actions" if impact.actions else ""
-        yield "Duration", f"about {impact.duration} to restart corosync{more}"
-    restart = (
-        "; it may restart all nodes simultaneously, which interrupts quorum" if impact.rollback_restarts_all else ""
-    )
-    yield "Rollback", f"{describe_rollback(impact.rollback)}{restart}"
-    for group in group_resets(impact.rollback_resets):
-        yield "Rollback", f"A rollback is not harmless. {describe_resets(group)}"
+        yield f"Restarting corosync will take about {impact.duration}{more}."
+    yield describe_rollback(impact.rollback)
 
 
-def impact_lines(impact: Impact) -> tuple[str, ...]:
-    """Return the impact of a change as aligned lines of text."""
-    return tuple(f"{label + ':':11}{text}" for label, text in impact_rows(impact))
+def describe_mechanics(impact: Impact) -> Iterator[str]:
+    """Yield what the nodes and Pacemaker will do, and what stays as it is."""
+    for phrase in _node_phrases(impact):
+        yield f"{phrase}."
+    if impact.actions:
+        yield f"Pacemaker will {describe_actions(impact.actions)}."
+    if impact.actions and not impact.has_exact_nodes:
+        yield "It may choose other nodes, and start resources that depend on node attributes."
+    yield from _service_sentences(list(filter(_is_unnoticed, impact.services)), impact)
+    if impact.layers and not impact.resets and not impact.is_unknown:
+        yield f"No fencing is expected ({describe_layers(impact.layers)})."
 
 
 def _node_phrases(impact: Impact) -> Iterator[str]:
@@ -238,3 +257,22 @@ def _node_phrases(impact: Impact) -> Iterator[str]:
     ):
         if names:
             yield f"{format_list(names, most=MAX_NAMES)} {future}"
+
+
+def describe_removal_without_quorum(impact: Impact) -> str:
+    removed = format_list(impact.removed)
+    if impact.quorum.effect is QuorumEffect.FORCED:
+        return (
+            f"The cluster has no quorum, and removing {removed} can make it quorate. If the removed nodes still run "
+            "as a separate partition, both partitions would be active."
+        )
+    if impact.quorum.is_lost:
+        return (
+            f"Without {removed}, the members have fewer votes than corosync.conf requires. If the removed nodes still "
+            "run as a separate partition, both partitions would be active."
+        )
+    return (
+        f"The cluster has no quorum, and removing {removed} is not enough to regain it. The change will be rolled "
+        "back unless another node or a quorum device votes in time. If the removed nodes then still run as a separate "
+        "partition, both partitions would be active."
+    )

@@ -21,7 +21,7 @@ from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.deviations import Deviation
 from corotui.rollout.expectation import Difference, Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact
-from corotui.rollout.impact_text import describe_quorum, describe_rollback, impact_lines
+from corotui.rollout.impact_text import describe_quorum, describe_rollback
 from corotui.rollout.link_detour import LinkDetour, format_links
 from corotui.rollout.members import NO_MEMBER_CHANGES, MemberChanges
 from corotui.rollout.new_nodes import NO_ADDITIONS, Additions, ManualStep
@@ -407,14 +407,6 @@ class Plan:
             "the temporary links": self.link_detour,
             "the impact": replace(self.impact, quorum=replace(self.impact.quorum, votes=None)),
         }
-
-    @property
-    def conclusion(self) -> tuple[str, ...]:
-        """The last lines of a printed plan, which give the impact and the revert command. Empty if nothing changes."""
-        if self.changes_nothing:
-            return ()
-        revert = (self.report.revert,) if self.report.revert else ()
-        return (*impact_lines(self.impact), *revert)
 
     @property
     def guards_quorum(self) -> bool:

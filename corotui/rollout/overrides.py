@@ -8,8 +8,14 @@ from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.data_loss import describe_data
-from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect
-from corotui.rollout.impact_text import describe_actions, describe_blocked, describe_loss, describe_resources
+from corotui.rollout.impact import Impact, ResourceEffect
+from corotui.rollout.impact_text import (
+    describe_actions,
+    describe_blocked,
+    describe_loss,
+    describe_removal_without_quorum,
+    describe_resources,
+)
 from corotui.rollout.refusal import Override, Refusal
 from corotui.stack.consequences import ResetReason
 from corotui.stack.reset_text import describe_resets, group_resets, safe_procedure
@@ -48,6 +54,8 @@ class Overrides:
         """True if the refusal is overridden."""
         if refusal.override is Override.FINDING:
             return refusal.code in self.findings
+        if refusal.is_harmless and Override.HARMLESS in self.checks:
+            return True
         return refusal.override in self.checks
 
 
@@ -79,33 +87,14 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
             next_step="Use --allow-quorum-loss to proceed.",
             override=Override.QUORUM,
         )
-    if impact.quorum.is_minority or impact.quorum.effect is QuorumEffect.FORCED:
+    if impact.quorum.is_taken:
         yield Refusal(
             "quorum-taken",
-            _describe_removal_without_quorum(impact),
+            describe_removal_without_quorum(impact),
             next_step="Make sure that the removed nodes are powered off, then use --allow-quorum-loss to proceed.",
             override=Override.QUORUM,
         )
     yield from _resource_refusals(impact)
-
-
-def _describe_removal_without_quorum(impact: Impact) -> str:
-    removed = format_list(impact.removed)
-    if impact.quorum.effect is QuorumEffect.FORCED:
-        return (
-            f"The cluster has no quorum, and removing {removed} can make it quorate. If the removed nodes still run "
-            "as a separate partition, both partitions would be active."
-        )
-    if impact.quorum.is_lost:
-        return (
-            f"Without {removed}, the members have fewer votes than corosync.conf requires. If the removed nodes still "
-            "run as a separate partition, both partitions would be active."
-        )
-    return (
-        f"The cluster has no quorum, and removing {removed} is not enough to regain it. The change will be rolled "
-        "back unless another node or a quorum device votes in time. If the removed nodes then still run as a separate "
-        "partition, both partitions would be active."
-    )
 
 
 def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
@@ -121,10 +110,14 @@ def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
         elif resources.effect is not ResourceEffect.UNMANAGED:
             affected.append(resources)
     proceed = "Use --allow-pacemaker to proceed."
-    move_first = "Move the resources first with `corotui standby`, or use --allow-pacemaker to proceed."
+    move_first = "Move the resources first with `corotui standby NODE`, or use --allow-pacemaker to proceed."
     if outages := [outage.service for outage in impact.lasting_outages]:
         proceed = f"Use --allow-pacemaker to accept the outage of {format_list(outages, most=6)}."
         move_first = proceed  # no other node can take over
+    is_harmless = impact.is_simulated and impact.spares_services
+    if is_harmless:
+        proceed = "No service would be interrupted. Use --allow-harmless to proceed."
+        move_first = proceed
     if actions := [action for action in impact.actions if action.interrupts and action.resource]:
         yield Refusal(
             "pacemaker",
@@ -132,11 +125,19 @@ def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
             node=affected[0].node if len(affected) == 1 else None,
             next_step=move_first if affected and affected[0].effect is ResourceEffect.MOVED else proceed,
             override=Override.PACEMAKER,
+            is_harmless=is_harmless,
         )
         return
     for resources in affected:
         what = describe_resources(resources)
-        yield Refusal("pacemaker", what, node=resources.node, next_step=move_first, override=Override.PACEMAKER)
+        yield Refusal(
+            "pacemaker",
+            what,
+            node=resources.node,
+            next_step=move_first,
+            override=Override.PACEMAKER,
+            is_harmless=is_harmless,
+        )
 
 
 def _reset_refusals(impact: Impact) -> Iterator[Refusal]:

@@ -14,6 +14,8 @@ class Override(StrEnum):
     """Allow replacing the configuration of a running corosync that was not set up from this cluster directory."""
     PACEMAKER = "pacemaker"
     """Let Pacemaker move or stop resources."""
+    HARMLESS = "harmless"
+    """Like PACEMAKER, but only for a refusal with `is_harmless`. No refusal requires it."""
     ABSENT_ADDRESS = "absent-address"
     """Allow starting corosync with an address that is not assigned to the node yet."""
     FINDING = "finding"
@@ -56,6 +58,8 @@ class Refusal:
     next_step: str = ""
     override: Override | None = None
     """The override that lets the plan run anyway, or None if the refusal cannot be overridden."""
+    is_harmless: bool = False
+    """True if the refusal is about simulated actions of Pacemaker that interrupt no service."""
 
     @property
     def sentence(self) -> str:

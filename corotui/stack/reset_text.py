@@ -70,7 +70,7 @@ _PROCEDURES = {
     ),
     ResetReason.DLM_NO_QUORUM: "Start more nodes first, so that the cluster has quorum.",
     ResetReason.STARTUP_FENCING: (
-        "Start all nodes together. You can then stop a node with `corotui stop`, which does not fence it."
+        "Start all nodes together. You can then stop a node with `corotui stop NODE`, which does not fence it."
     ),
     ResetReason.SCHEDULED: "Run `crm_simulate -SL` on a node to see why.",
     ResetReason.FAILOVER_TEST: "The cases switchover, link and quorum-device reset no node.",

@@ -40,7 +40,7 @@ def transition_risks(stack: Stack, transition: Transition) -> tuple[StackRisk, .
 def _vote_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[StackRisk]:
     if not any(sbd.resets_when_unhealthy for sbd in stack.sbd.values()):
         return
-    advice = "Add a quorum device (`corotui qdevice add`) or set quorum.auto_tie_breaker to 1 first."
+    advice = "Add a quorum device (`corotui qdevice add HOST`) or set quorum.auto_tie_breaker to 1 first."
     has_tie_breaker = settings.auto_tie_breaker or settings.sync_timeout_ms is not None
     if settings.two_node:
         message = "With two_node and diskless SBD, each node is reset when the other one stops or fails."

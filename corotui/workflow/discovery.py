@@ -144,7 +144,7 @@ def _usable_conf(seed: Node, facts: NodeFacts) -> bytes:
         raise WorkError(
             f"{CONF_PATH} does not exist, so the cluster of this machine is unknown.",
             node=seed.name,
-            next_step=f"{_OTHER_NODE} To set up a new cluster, use `corotui new`.",
+            next_step=f"{_OTHER_NODE} To set up a new cluster, use `corotui new DIR HOST...`.",
         )
     if not conf_nodes(parse(conf)):
         raise WorkError(

@@ -14,7 +14,6 @@ from corotui.cluster.model import InstallMethod
 from corotui.errors import RefusedError
 from corotui.rollout.approval import Fingerprint
 from corotui.rollout.impact import NO_IMPACT, Duration, Impact, QuorumEffect, QuorumImpact, Rollback, worst_impacts
-from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.model import Plan
 from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import Repair, ServiceRequest
@@ -87,11 +86,9 @@ class FixPlan:
         return impact
 
     @property
-    def conclusion(self) -> tuple[str, ...]:
-        """The last lines of a printed plan, which give the impact and the changes that a rollback would not revert."""
-        if self.is_empty:
-            return ()
-        lines = list(impact_lines(self.impact))
+    def rollback_notes(self) -> tuple[str, ...]:
+        """What a rollback would not revert, and the command that reverts the change."""
+        lines = []
         if self.impact.rollback is not Rollback.NONE and (self.remedies or self.installs):
             lines.append("A rollback does not revert fixes and does not remove packages.")
         if self.rollout is not None and self.rollout.report.revert:

@@ -146,7 +146,9 @@ class Members(Operations):
         new = [entry for entry in entries if not is_member(entry, cluster, by_name=match_names)]
         if members := format_list([entry.node.name for entry in entries if entry not in new], most=8):
             if not new:
-                step = "Run `corotui apply` to set up a listed node, or `corotui member replace` to replace one."
+                step = (
+                    "Run `corotui apply` to set up a listed node, or `corotui member replace OLD HOST` to replace one."
+                )
                 raise UsageError(f"cluster.toml already lists {members}.", next_step=step)
             self.store.report(Note(text=f"Skipping {members}, which cluster.toml already lists."))
         if len(new) >= len(cluster.nodes) > 1:
@@ -254,7 +256,7 @@ class Members(Operations):
             raise UsageError(
                 "The last link of a cluster cannot be removed.",
                 changed="",
-                next_step="To use another network instead, run `corotui link move`.",
+                next_step="To use another network instead, run `corotui link move LINK NETWORK`.",
             )
         edit = self._empty_edit(f"Removal of link {present[number].network}")
         self._propose_conf(edit, conf_without_link(self.state, number))

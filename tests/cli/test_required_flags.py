@@ -11,7 +11,7 @@ import pytest
 from corotui.cli import gate, prompts
 from corotui.cluster.finding import Finding, Remedy, Risk, RollOut, Severity
 from corotui.doctor.examine import Examination
-from corotui.rollout.approval import OUTAGE_WORD, required_flags
+from corotui.rollout.approval import required_flags
 from corotui.rollout.impact import (
     Impact,
     QuorumEffect,
@@ -166,7 +166,7 @@ def skip_execution(monkeypatch: pytest.MonkeyPatch) -> AsyncMock:
 
 
 @pytest.mark.parametrize("command", ["stop node3", "member remove node3", "apply", "doctor --fix restart"])
-def test_lasting_outage_leads_the_plan_and_needs_the_typed_word(
+def test_lasting_outage_leads_the_plan_and_needs_the_clusters_name(
     cluster: Machines, run: CommandLine, monkeypatch: pytest.MonkeyPatch, command: str
 ) -> None:
     outage = Prediction(services=(ServiceImpact("shopdb", ServiceEffect.STAYS_DOWN),))
@@ -176,9 +176,10 @@ def test_lasting_outage_leads_the_plan_and_needs_the_typed_word(
     monkeypatch.chdir(cluster.directory.path)
     cluster.directory.write_conf(ROLLED if command == "apply" else CONF)
     monkeypatch.setattr("corotui.cli.gate.prompt_text", AsyncMock(return_value="yes"))
-    assert "shopdb" in run(*command.split(), PACEMAKER, code=4).out.splitlines()[0]
+    paragraphs = run(*command.split(), PACEMAKER, code=4).out.split("\n\n")
+    assert "shopdb" in paragraphs[1 if "--fix" in command else 0].splitlines()[0]  # a fix shows its finding first
     assert [commands(machine) for machine in cluster.values()] == [[], [], []]
-    monkeypatch.setattr("corotui.cli.gate.prompt_text", AsyncMock(return_value=OUTAGE_WORD))
+    monkeypatch.setattr("corotui.cli.gate.prompt_text", AsyncMock(return_value=cluster.directory.read_cluster().name))
     execute = skip_execution(monkeypatch)
     run(*command.split(), PACEMAKER, code=1 if "--fix" in command else 0)  # the finding remains
     execute.assert_awaited_once()

@@ -86,6 +86,12 @@ def test_quiet_option_prints_the_result_without_the_revert_hint(capsys: pytest.C
     assert capsys.readouterr().err == "The cluster is healthy.\n"
 
 
+def verbose_output() -> Output:
+    out = Output(json=False)
+    out.verbose = True
+    return out
+
+
 def test_print_plan_shows_refusals_diffs_and_commands(capsys: pytest.CaptureFixture[str]) -> None:
     plan = Plan(
         "db",
@@ -95,11 +101,13 @@ def test_print_plan_shows_refusals_diffs_and_commands(capsys: pytest.CaptureFixt
         warnings=("b has no name.",),
         failed_checks=(Refusal("pacemaker", "Pacemaker is running.", "a", "Move it."),),
     )
-    plan_output.print_plan(Output(json=False), FixPlan(rollout=plan, summary=("Write it.",), commands=(("a", "true"),)))
+    plan_output.print_plan(
+        verbose_output(), FixPlan(rollout=plan, summary=("Write it.",), commands=(("a", "true"),)), is_preview=True
+    )
     out = capsys.readouterr().out
-    assert out.splitlines()[0] == "✗ a: Pacemaker is running. Move it."
+    assert "✗ a: Pacemaker is running. Move it." in out.splitlines()
     assert "corosync.conf on a, b:\n+x" in out
-    assert "a          $ true" in out
+    assert "a $ true" in out
 
 
 def test_empty_plan_is_reported_in_text_and_json(capsys: pytest.CaptureFixture[str]) -> None:
@@ -216,7 +224,7 @@ def test_qdevice_add_rejects_cluster_node_as_host(tmp_path: Path, run: CommandLi
 
 
 def test_qdevice_plan_shows_votes_steps_risk_and_rollback(capsys: pytest.CaptureFixture[str]) -> None:
-    print_plan(Output(json=False), PLAN)
+    print_plan(verbose_output(), PLAN)
     text = capsys.readouterr().out
     for words in (
         "lms",

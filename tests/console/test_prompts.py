@@ -5,15 +5,16 @@ from __future__ import annotations
 import asyncio
 import contextvars
 from copy import copy
+from unittest.mock import Mock
 
 import pytest
 from textual import events
 
 from corotui.console.dialogs import base as dialogs
-from corotui.console.dialogs.confirm import confirmation_dialog
+from corotui.console.dialogs.confirm import DangerDialog
 from corotui.console.dialogs.prompter import ConsolePrompter
-from corotui.rollout.approval import OUTAGE_WORD
 from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
+from corotui.rollout.plan_text import describe_plan
 from tests.support import console_states, states
 from tests.support.console_scenes import FINGERPRINT
 from tests.support.open_console import console
@@ -194,15 +195,19 @@ async def test_closing_the_screen_declines_the_open_prompt() -> None:
         assert await pending is None
 
 
-async def test_lasting_outage_comes_first_and_needs_the_typed_word() -> None:
+async def test_lasting_outage_comes_first_and_needs_the_clusters_name() -> None:
     impact = Impact(services=(ServiceImpact("shopdb", ServiceEffect.STAYS_DOWN, until=("node1",)),))
     answers: list[str | None] = []
     async with console(console_states.fresh(), (80, 24)) as ui:
-        dialog = confirmation_dialog("Stop", "\n".join(["A step."] * 40), (), 3, impact=impact)
+        dialog = DangerDialog(
+            "Stop", describe_plan(Mock(impact=impact, failed_checks=()), ["A step."] * 40, (), ["$ true"]), "db"
+        )
         await ui.app.push_screen(dialog, answers.append)
         await ui.settle()
         assert ui.text.index("shopdb") < ui.text.index("A step.")
+        await ui.press("tab")
+        assert "$ true" in ui.text
         await ui.press("y", "enter")
         assert answers == []
-        await ui.press("backspace", *OUTAGE_WORD, "enter")
+        await ui.press("backspace", *"db", "enter")
         assert answers == ["y"]

@@ -6,8 +6,9 @@ from unittest.mock import patch
 
 import pytest
 
-from corotui.console.dialogs.confirm import confirmation_dialog
+from corotui.console.dialogs.confirm import ConfirmDialog
 from corotui.console.widgets import RowList
+from corotui.rollout.plan_text import PlanText
 from corotui.workflow.state import Step
 from tests.support import console_states
 from tests.support.recording_driver import RecordedConsole, full_render, run_recorded
@@ -65,7 +66,7 @@ async def test_changes_hidden_by_a_dialog_appear_when_it_closes() -> None:
 async def test_screen_behind_two_dialogs_keeps_updating() -> None:
     async def drive(ui: RecordedConsole) -> None:
         for title in ("First?", "Second?"):
-            ui.app.push_screen(confirmation_dialog(title, "", (), 3))
+            ui.app.push_screen(ConfirmDialog(title, PlanText()))
             await ui.settle()
         for healthy in (False, True):
             await ui.become(console_states.ring(healthy=healthy))

@@ -10,10 +10,9 @@ import pytest
 from corotui.cluster.events import CommandOutput, ProgressState
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
 from corotui.console.panes.rollout import describe_changes, render_plan
-from corotui.console.render.impact import render_impact
 from corotui.console.render.layout import RenderContext
 from corotui.rollout.history.journal import COMMIT, STEPS, UNDO
-from corotui.rollout.impact_text import impact_rows
+from corotui.rollout.plan_text import describe_plan
 from corotui.rollout.refusal import Override, Refusal
 from corotui.workflow.state import Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states
@@ -107,25 +106,15 @@ def test_rollout_progress_mentions_the_new_conf_only_while_it_is_on_the_nodes(
 
 
 @pytest.mark.parametrize("keys", [(), ("enter",)], ids=["step", "dialog"])
-async def test_rollout_shows_the_impact_as_aligned_rows(keys: tuple[str, ...]) -> None:
+async def test_rollout_shows_each_sentence_of_the_impact_once(keys: tuple[str, ...]) -> None:
     state = console_states.planned()
     async with console(state, (100, 40)) as ui:
         await ui.press(*keys)
         shown = ui.app.screen.rows if keys else ui.pane.row_list
         lines = [row.line.plain for row in shown.rows]
-    columns = set()
-    for label, text in impact_rows(state.plan.impact):
-        (line,) = (line for line in lines if line.startswith(f"{label} "))
-        columns.add(line.index(text[:10]))
-    assert len(columns) == 1
-
-
-def test_wrapped_impact_text_stays_in_its_column() -> None:
-    impact = console_states.planned().plan.impact
-    lines = [row.line.plain for row in render_impact(impact, RenderContext(36, 0.0))]
-    continued = [line for line in lines if line.startswith(" ")]
-    _, first_text = next(impact_rows(impact))
-    assert {len(line) - len(line.lstrip()) for line in continued} == {lines[0].index(first_text[:5])}
+    page = " ".join(" ".join(lines).split())
+    text = describe_plan(state.plan, ())
+    assert {page.count(sentence) for sentence in (*text.effects, *text.risks, *text.assurances)} == {1}
 
 
 @pytest.mark.parametrize(("override", "is_red"), [(Override.PACEMAKER, False), (None, True)])

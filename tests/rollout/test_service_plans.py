@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import astuple, replace
+from itertools import chain
+from unittest.mock import Mock
 
 import pytest
 
@@ -11,10 +13,11 @@ from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.status import PacemakerNode
 from corotui.rollout.impact import BlockedShutdown, Impact, ResourceEffect, ResourceImpact, ServiceEffect, ServiceImpact
-from corotui.rollout.impact_text import describe_outages, impact_lines
+from corotui.rollout.impact_text import describe_outages
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.rollout.plan.resets import ChangeContext
+from corotui.rollout.plan_text import describe_plan
 from corotui.stack.consequences import Reset, ResetReason
 from corotui.stack.model import NodeStack
 from tests.support.rollout.plan_builder import NAMES
@@ -78,6 +81,10 @@ def test_restart_names_the_remote_node_that_rules_out_maintenance_mode() -> None
 def test_unsimulated_service_keeps_running_only_if_pacemaker_is_unaffected(impact: Impact, effect: str) -> None:
     predictor = Predictor(impact, ChangeContext(cluster(cib=POWER, resources=DB), NAMES, Version(3, 1, 9)), {})
     assert [item.effect for item in predictor.impact_with(Prediction()).services] == [effect]
+
+
+def impact_lines(impact):
+    return list(chain(*astuple(describe_plan(Mock(impact=impact, failed_checks=()), ()))))
 
 
 def test_plan_shows_a_blocked_shutdown_instead_of_resources_that_are_left_running() -> None:

@@ -9,7 +9,7 @@ from functools import partial
 
 from corotui.cli.gate import PROCEED, Change, run_command
 from corotui.cli.output import Output
-from corotui.cli.plan_output import print_summary
+from corotui.cli.plan_output import print_text
 from corotui.cli.session import take_directory
 from corotui.cluster.model import Cluster
 from corotui.errors import UsageError
@@ -21,6 +21,7 @@ from corotui.rollout.actions.requests import (
     MoveRequest,
     StandbyRequest,
 )
+from corotui.rollout.plan_text import PlanText, command_lines, describe_plan
 from corotui.rollout.probe import probe_of
 from corotui.workflow.workflow import Workflow
 
@@ -75,8 +76,10 @@ async def _prepare(workflow: Workflow, out: Output, request: ActionRequest) -> C
     await asyncio.gather(workflow.nodes.connect(), workflow.import_part("actions"))
     plan = await workflow.actions.plan(_with_node_names(request, workflow.state.cluster))
     out.document({"event": "plan", **plan.to_json()})
-    summary = ("Nothing to do.",) if plan.is_empty else plan.summary
-    print_summary(out, plan.impact, summary, plan.warnings, plan.conclusion)
+    if plan.is_empty:
+        print_text(out, PlanText(risks=plan.warnings, steps=["Nothing to do."]))
+    else:
+        print_text(out, describe_plan(plan, plan.summary, plan.warnings, command_lines(plan.commands)))
     return Change(plan, workflow.actions.execute, "" if plan.is_empty else PROCEED)
 
 

@@ -8,8 +8,9 @@ from pathlib import Path
 
 from corotui.cli.gate import Change, run_command
 from corotui.cli.output import Output
-from corotui.cli.plan_output import print_summary
+from corotui.cli.plan_output import print_text
 from corotui.failover.model import FailoverCase, FailoverPlan, FailoverRequest
+from corotui.failover.text import describe_test
 from corotui.rollout.approval import Approved
 from corotui.rollout.model import Outcome
 from corotui.rollout.probe import probe_of
@@ -35,7 +36,7 @@ async def _prepare(workflow: Workflow, out: Output, request: FailoverRequest) ->
     workflow.require_nodes()
     plan = await workflow.failover.plan(request)
     out.document({"event": "plan", **plan.to_json()})
-    print_summary(out, plan.impact, plan.summary, plan.warnings, plan.conclusion)
+    print_text(out, describe_test(plan))
     return Change(plan, partial(_execute, workflow, out))
 
 

@@ -9,7 +9,7 @@ from corotui.cli import exit_codes
 from corotui.cli.fence_form import FormPrompter, parameter_lines, parse_key, parse_values, read_secrets
 from corotui.cli.gate import PROCEED, Change, Gate, run_command
 from corotui.cli.output import Output, has_terminal
-from corotui.cli.plan_output import print_summary
+from corotui.cli.plan_output import print_text
 from corotui.cli.session import open_workflow, take_directory
 from corotui.cluster.short_names import full_name
 from corotui.errors import UsageError
@@ -24,6 +24,7 @@ from corotui.rollout.fencing.requests import (
     full_agent_name,
 )
 from corotui.rollout.model import Outcome
+from corotui.rollout.plan_text import PlanText, command_lines, describe_plan
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.workflow import Workflow
 
@@ -137,5 +138,8 @@ async def _prepare(workflow: Workflow, out: Output, request: FencingRequest) -> 
     summary = ["Nothing to do."] if plan.is_empty else list(plan.summary)
     summary = [*(f"{out.mark('ok')} {check}" for check in plan.checks), *summary]
     advice = [line for item in plan.advice for line in item.lines]
-    print_summary(out, plan.impact, summary, plan.warnings, plan.conclusion, advice)
+    if plan.is_empty:
+        print_text(out, PlanText(risks=plan.warnings, steps=summary), advice)
+    else:
+        print_text(out, describe_plan(plan, summary, plan.warnings, command_lines(plan.commands)), advice)
     return Change(plan, workflow.fence_devices.execute, "" if plan.is_empty else PROCEED)

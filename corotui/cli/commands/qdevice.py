@@ -11,14 +11,14 @@ from corotui.cli.commands.clusters import parse_node
 from corotui.cli.gate import PROCEED, Change, run_command
 from corotui.cli.output import Output
 from corotui.cli.parser import is_cluster
-from corotui.cli.plan_output import outage_lines, step_lines
+from corotui.cli.plan_output import print_text, step_lines
 from corotui.cli.session import open_workflow
 from corotui.cluster.finding import Finding
 from corotui.conf.document import cluster_name, parse
 from corotui.ring.model import Ring
 from corotui.ring.overview.text import describe_votes, voting_view
 from corotui.ring.qdevice import QdeviceReport, day, find_qdevice_faults
-from corotui.rollout.impact_text import impact_lines
+from corotui.rollout.plan_text import describe_plan
 from corotui.rollout.qdevice.execute import DeviceChange, interrupted_change
 from corotui.rollout.qdevice.plan import QdevicePlan
 from corotui.rollout.qdevice.request import Algorithm, DeviceRequest, require_outside
@@ -69,14 +69,12 @@ async def _status(args: argparse.Namespace, out: Output) -> int:
 
 
 def print_plan(out: Output, plan: QdevicePlan) -> None:
-    """Print the plan with the node, command, risk and rollback of each step."""
+    """Print the plan. -v adds the node, command, risk and rollback of each step."""
     out.document({"event": "plan", **plan.to_json()})
     if plan.is_done:
         out.data("Nothing to change.")
     else:
-        notes = [f"{out.mark('warning')} {note}" for note in plan.notes]
-        description = [*describe_device(plan), *notes, *step_lines(plan.steps)]
-        out.lines(outage_lines(out, plan.impact), description, impact_lines(plan.impact))
+        print_text(out, describe_plan(plan, describe_device(plan), plan.notes, step_lines(plan.steps)))
 
 
 def print_status(

@@ -8,9 +8,10 @@ from pathlib import Path
 
 from corotui.cli.gate import PROCEED, Change, run_command
 from corotui.cli.output import Output, has_terminal
-from corotui.cli.plan_output import print_summary
+from corotui.cli.plan_output import print_text
 from corotui.cli.session import take_directory
 from corotui.errors import UsageError
+from corotui.rollout.plan_text import PlanText, describe_plan
 from corotui.rollout.probe import probe_of
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.report.file import check_report_path
@@ -44,5 +45,8 @@ async def _prepare(workflow: Workflow, out: Output, request: RebootRequest) -> C
     workflow.require_nodes()
     plan = await workflow.reboots.plan(request)
     out.document({"event": "plan", **plan.to_json()})
-    print_summary(out, plan.impact, plan.summary, plan.warnings, plan.conclusion)
+    if plan.is_empty:
+        print_text(out, PlanText(risks=plan.warnings, steps=plan.summary))
+    else:
+        print_text(out, describe_plan(plan, plan.summary, plan.warnings))
     return Change(plan, workflow.reboots.execute, "" if plan.is_empty else PROCEED)

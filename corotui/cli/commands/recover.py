@@ -9,12 +9,11 @@ from functools import partial
 from corotui.cli.commands.qdevice import prepare_device
 from corotui.cli.gate import PROCEED, Change, Gate, run_command
 from corotui.cli.output import Output
-from corotui.cli.plan_output import outage_lines
+from corotui.cli.plan_output import print_text
 from corotui.rollout.execute.forget import ForgetPlan
-from corotui.rollout.impact import NO_IMPACT
-from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.plan_text import describe_plan
 from corotui.rollout.qdevice.plan import QdevicePlan
 from corotui.rollout.qdevice.request import DeviceRequest
 from corotui.workflow.workflow import Workflow
@@ -51,8 +50,7 @@ async def _prepare_recovery(workflow: Workflow, args: argparse.Namespace, out: O
         if args.dry_run:
             out.data("Nothing to recover.")
         return Change(plan, recovery.execute, "")
-    is_unplanned = bool(plan.failed_checks) and plan.impact == NO_IMPACT  # refused before it had any step
-    out.lines(outage_lines(out, plan.impact), plan.summary, () if is_unplanned else impact_lines(plan.impact))
+    print_text(out, describe_plan(plan, plan.summary))
     return Change(plan, recovery.execute, PROCEED, plan.inherited, needs_yes=plan.takeover is not None)
 
 

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from corotui.cli import exit_codes
-from corotui.cli.gate import PROCEED, Change, Gate, options_from, overrides_from, run_command
+from corotui.cli.gate import PROCEED, Change, Gate, options_from, run_command
 from corotui.cli.output import Output, has_terminal
 from corotui.cli.plan_output import as_fix_plan, plan_document, print_plan
 from corotui.cli.prompts import confirm
@@ -45,7 +45,7 @@ async def plan(args: argparse.Namespace, out: Output) -> int:
     out.document(plan_document(setup, open_run or lost_journal))
     if lost_journal:
         out.data(f"{out.mark('warning')} {lost_journal}")
-    print_plan(out, setup, verbose=args.verbose)
+    print_plan(out, setup, is_preview=True)
     # Released versions exit with 0 for a plan whose restart interrupts quorum, and `plan` has no flag to allow it.
     is_refused = any(refusal.code != QUORUM_LOSS for refusal in refusals_of(setup))
     return exit_codes.REFUSED if is_refused else exit_codes.DONE
@@ -85,7 +85,7 @@ def _show(args: argparse.Namespace, out: Output, shown: FixPlan, heading: Sequen
     if args.dry_run:
         out.document(plan_document(shown))
     if args.dry_run or not shown.is_empty:
-        print_plan(out, shown, heading=heading, allowed=overrides_from(args))
+        print_plan(out, shown, heading=heading)
     else:
         out.lines(heading)
     if out.json and not args.dry_run and shown.rollout is not None and shown.rollout.proxmox is not None:

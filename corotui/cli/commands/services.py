@@ -8,9 +8,10 @@ from functools import partial
 
 from corotui.cli.gate import PROCEED, Change, run_command
 from corotui.cli.output import Output
-from corotui.cli.plan_output import print_summary
+from corotui.cli.plan_output import print_text
 from corotui.cli.session import take_directory
 from corotui.rollout.model import Plan
+from corotui.rollout.plan_text import PlanText, describe_plan
 from corotui.rollout.requests import KeyRotationRequest, Request, ServiceRequest, StartOrder, UpgradeRequest
 from corotui.workflow.workflow import Workflow
 
@@ -53,5 +54,8 @@ async def prepare_request(workflow: Workflow, out: Output, request: Request) -> 
     await workflow.nodes.connect()
     plan = await workflow.rollout.plan_request(request)
     out.document({"event": "plan", **plan.to_json()})
-    print_summary(out, plan.impact, plan.summary or ("Nothing to do.",), plan.warnings, plan.conclusion)
+    if plan.is_empty:
+        print_text(out, PlanText(risks=plan.warnings, steps=plan.summary or ["Nothing to do."]))
+    else:
+        print_text(out, describe_plan(plan, plan.summary, plan.warnings))
     return Change(plan, workflow.rollout.execute, "" if plan.is_empty else PROCEED)

@@ -48,7 +48,7 @@ def add_host_key_option(parser: argparse._ActionsContainer) -> None:
 def add_connection_options(parser: Parser) -> None:
     """Add --accept-new-host-keys and --verbose."""
     add_host_key_option(parser)
-    add_flag(parser, "-v", "--verbose", help="also show each command that runs on a node")
+    add_flag(parser, "-v", "--verbose", help="show details, and each command that runs on a node")
 
 
 def add_cluster_arguments(parser: Parser) -> None:
@@ -152,6 +152,9 @@ def add_pacemaker_overrides(parser: Parser) -> None:
 def add_move_overrides(parser: Parser) -> None:
     """Add the flags that allow a plan to affect Pacemaker resources, or to run despite a finding."""
     _add_override(parser, "--allow-pacemaker", "pacemaker", "proceed even if Pacemaker resources would move or stop")
+    _add_override(
+        parser, "--allow-harmless", "harmless", "like --allow-pacemaker, but only if no service is interrupted"
+    )
     _add_allow_finding(parser)
 
 

@@ -2,84 +2,86 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Sequence
+from typing import ClassVar
 
+from textual.binding import Binding, BindingType
 from textual.widget import Widget
 
-from corotui.cluster.phrasing import format_node_names
-from corotui.cluster.text import lines_of
-from corotui.console.dialogs.base import Sheet
-from corotui.console.render.impact import render_impact, render_outages
+from corotui.console.dialogs.base import Dialog, Sheet
+from corotui.console.render.impact import render_plan_text
 from corotui.console.render.layout import (
     RenderContext,
     Row,
     StyledLine,
-    sections,
 )
-from corotui.console.widgets import FormFields
-from corotui.rollout.approval import OUTAGE_WORD, accepts_outage
-from corotui.rollout.impact import Impact
+from corotui.console.widgets import Buttons, FormFields
+from corotui.rollout.plan_text import PlanText
 
 
-class OutageDialog(Sheet):
-    """A confirmation whose result is "y" only after the operator has typed the word that accepts an outage."""
+class ConfirmDialog(Dialog[str]):
+    """Confirms an action with `y`. The result is "y", "n", or "m" to move the resources first."""
+
+    def __init__(self, title: str, text: PlanText, *, can_move: bool = False) -> None:
+        self._text = text
+        self._shows_details = False
+        super().__init__(title, self._make_buttons(can_move))
+
+    def _make_buttons(self, can_move: bool) -> Buttons:
+        buttons = {"n": "cancel"}
+        if can_move:
+            buttons["m"] = "move resources first"
+        buttons["y"] = "yes"
+        if self._text.details:
+            buttons["v"] = "details"
+        return buttons
+
+    def body(self, context: RenderContext) -> Sequence[Row]:
+        if self._shows_details:
+            return context.text(*self._text.details)
+        return render_plan_text(self._text, context)
+
+    def action_toggle_details(self) -> None:
+        self._shows_details = bool(self._text.details) and not self._shows_details
+        self.update_content()
+        self.rows.scroll_home(animate=False)
+
+    def choose(self, key: str) -> None:
+        if key == "v":
+            self.action_toggle_details()
+        else:
+            self.answer(key)
+
+
+class DangerDialog(ConfirmDialog):
+    """A confirmation whose result is "y" only after the operator has typed the cluster's name."""
 
     AUTO_FOCUS = "Input"
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("tab", "toggle_details", show=False, priority=True)]
 
-    def __init__(self, heading: str, body: Callable[[RenderContext], Sequence[Row]]) -> None:
-        super().__init__(heading, body, esc="cancel", enter="run")
-        self._form = FormFields({"word": f'type "{OUTAGE_WORD}" to run this plan'}, {})
+    def __init__(self, title: str, text: PlanText, cluster: str) -> None:
+        super().__init__(title, text)
+        self._cluster = cluster
+        self._form = FormFields({"cluster": f'type "{cluster}" to run this plan'}, {})
+
+    def _make_buttons(self, can_move: bool) -> Buttons:
+        buttons = {"esc": "cancel", "enter": "run"}
+        if self._text.details:
+            buttons["tab"] = "details"
+        return buttons
 
     def fields(self) -> Sequence[Widget]:
         return [self._form]
 
     def choose(self, key: str) -> None:
-        if key != "enter":
+        if key == "tab":
+            self.action_toggle_details()
+        elif key != "enter":
             self.answer("n")
-        elif accepts_outage(self._form.values["word"]):
+        elif self._form.values["cluster"] == self._cluster:
             self.answer("y")
         else:
-            self._notice.show(StyledLine(" ", (f'Type "{OUTAGE_WORD}" to accept the outage, or press Esc.', "needs")))
-
-
-def confirmation_dialog(
-    title: str,
-    text: str,
-    commands: Iterable[tuple[str, str]],
-    node_count: int,
-    *,
-    impact: Impact | None = None,
-    details: Sequence[str] = (),
-    can_move: bool = False,
-) -> Sheet:
-    """Return a dialog that confirms the action in `title`, such as "Install corosync on 3 nodes".
-
-    The dialog shows `text` (one sentence per line), the impact, the details and the commands. `commands` are
-    (node, command line) pairs; equal commands are shown once. `can_move` adds a button that moves resources first.
-    An impact with a lasting outage comes first, and needs a typed word.
-    """
-    nodes: dict[str, list[str]] = {}
-    for node, command in commands:
-        nodes.setdefault(command, []).append(node)
-    labels = {command: format_node_names(names, node_count) for command, names in nodes.items()}
-    column = min(max(map(len, labels.values()), default=0), 24)
-
-    def render(context: RenderContext) -> list[Row]:
-        description = context.text(*filter(str.strip, lines_of(text)))
-        outages = [] if impact is None else render_outages(impact, context)
-        impact_table = [] if impact is None else render_impact(impact, context)
-        run: list[Row] = []
-        for command, label in labels.items():
-            first = StyledLine(StyledLine(label).pad(column), ("  $ ", "context"))
-            for line in lines_of(command) or [""]:
-                run += context.text(line, first=first)
-                first = StyledLine(" " * first.width)
-        return sections(outages, description, impact_table, context.text(*details), run)
-
-    if impact is not None and impact.lasting_outages:
-        return OutageDialog(title, render)
-    move = {"m": "move resources first"} if can_move else {}
-    return Sheet(title, render, n="cancel", **move, y="yes")
+            self._notice.show(StyledLine(" ", (f'Type "{self._cluster}" to accept the risks, or press Esc.', "needs")))
 
 
 def quit_dialog(work: str) -> Sheet:

@@ -16,7 +16,7 @@ from corotui.console.activity_log import LogEntry, render_log
 from corotui.console.dialogs.base import Sheet
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane, why_not_interrupted
-from corotui.console.render.impact import render_impact, render_outages
+from corotui.console.render.impact import render_plan_text
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.progress import render_progress
 from corotui.console.render.reboot import render_interruption, render_reboot
@@ -24,6 +24,7 @@ from corotui.rollout.history.journal import COMMIT, LEAVE, UNDO, RunState
 from corotui.rollout.model import ABSENT, KeyAction, NodePlan, Plan
 from corotui.rollout.new_nodes import ManualStep
 from corotui.rollout.plan.report import diffs_by_content
+from corotui.rollout.plan_text import PlanText, describe_plan
 from corotui.workflow.state import Progress, RebootStatus, Step, WorkflowState
 
 if TYPE_CHECKING:
@@ -110,27 +111,27 @@ def _render_members(state: WorkflowState, context: RenderContext) -> list[Row]:
 
 def render_plan(plan: Plan, context: RenderContext) -> list[Row]:
     """Return the summary, refusals, warnings, impact, node table and steps of a plan."""
-    failed = mark("failed")
-    needs = mark("needs")
     report = plan.report
-    rows = context.text(*report.found, first=needs)
-    rows += context.text(*plan.summary)
-    if plan.is_empty and not plan.summary:
-        rows += context.text("The nodes match the configuration. There is nothing to change.")
-    for refusal in plan.refusals:
-        rows += context.text(refusal.sentence, first=needs if refusal.override else failed)
-        rows += context.note(refusal.next_step, first="  ") if refusal.next_step else []
-    rows += context.text(*plan.warnings, first=needs)
-    impact: list[Row] = []
-    if not plan.changes_nothing:
-        impact = render_impact(plan.impact, context)
-        impact += context.note(report.revert) if report.revert else []
+    warnings = (*report.found, *plan.warnings)
+    if plan.is_empty:
+        summary = plan.summary or ("The nodes match the configuration. There is nothing to change.",)
+        text = PlanText(risks=warnings, steps=summary)
+    else:
+        text = describe_plan(plan, plan.summary, warnings, report.settings)
+    refused: list[Row] = []
+    final = {refusal.sentence: refusal.next_step for refusal in plan.refusals if refusal.override is None}
+    for sentence, next_step in final.items():
+        refused += context.text(sentence, first=mark("failed"))
+        refused += context.note(next_step, first="  ") if next_step else []
+    rows = render_plan_text(replace(text, risks=[risk for risk in text.risks if risk not in final]), context)
+    if report.revert and not plan.changes_nothing:
+        rows += context.note(report.revert)
     steps: list[Row] = []
     for number, step in enumerate(report.steps, 1):
         steps += context.text(f"{step.command}  on {', '.join(step.nodes)}", first=f"{number}. ", indent=3)
         steps += context.note(f"risk: {step.risk}; rollback: {step.undo}", first="   ")
     nodes = _render_nodes(plan.nodes, context) if plan.nodes else []
-    return sections(render_outages(plan.impact, context), rows, impact, nodes, context.note(*report.settings), steps)
+    return sections(refused, rows, nodes, context.note(*text.details), steps)
 
 
 def _render_nodes(nodes: Sequence[NodePlan], context: RenderContext) -> list[Row]:

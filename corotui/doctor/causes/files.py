@@ -163,7 +163,7 @@ def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[Se
                     f"decide whether {name} belongs in the cluster",
                     name,
                     manual=f"Run `corotui member remove {name}` to stop corosync on the node permanently. "
-                    "To add the node back, run `corotui member add` afterwards.",
+                    "To add the node back, run `corotui member add HOST` afterwards.",
                 ),
             ),
         )

@@ -320,7 +320,8 @@ def _publish(context: DiagnosisContext) -> tuple[Remedy, ...]:
         return (Remedy(title, consequence=impact, action=RollOut()),)
     manual = (
         "To keep the local file of a node, run `corotui pull --from NODE` first. Then run `corotui apply`, which "
-        "shows the changes before it makes them. Both commands need a cluster directory, which `corotui adopt` creates."
+        "shows the changes before it makes them. Both commands need a cluster directory, which "
+        "`corotui adopt DIR HOST` creates."
     )
     return (Remedy(title, privileged=False, manual=manual),)
 
@@ -331,7 +332,7 @@ def unsafe_settings(context: DiagnosisContext) -> Iterator[Finding]:
         return
     facts = {node.name: node.facts for node in context.nodes if node.facts.interfaces}
     document = parse(context.reference_conf)
-    manual = "Correct corosync.conf in the cluster directory (see `corotui conf check`), then run `corotui apply`."
+    manual = "Correct corosync.conf in the cluster directory (see `corotui conf check FILE`), then run `corotui apply`."
     for finding in conf_diagnostics(document, context.release, facts):
         if finding.code.startswith("conf-proxmox-"):
             remedy = Remedy("correct corosync.conf", privileged=False, manual=manual)

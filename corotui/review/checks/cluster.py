@@ -100,7 +100,9 @@ def _forced_quorum(evidence: ReviewEvidence) -> Iterator[Finding]:
             QUORUM_FORCED,
             f"The cluster expects only {running} of the {configured} votes in corosync.conf.",
             why="The expected votes were lowered by hand. The absent nodes could form a second partition with quorum.",
-            remedies=(Remedy("restore the votes", manual="Start the absent nodes, or run `corotui member remove`."),),
+            remedies=(
+                Remedy("restore the votes", manual="Start the absent nodes, or run `corotui member remove NODE`."),
+            ),
         )
 
 

@@ -39,7 +39,7 @@ async def execute_action(
         return Outcome(RolloutStatus.NOTHING, f"{plan.result} Nothing was changed.")
 
     async def work(change: LockedChange) -> Ending:
-        steps = await change.begin(plan.title, ActionRecord.of(plan).to_json())
+        steps = await change.begin(plan.title, ActionRecord.of(plan, approved.granted).to_json())
         run = ActionRun(plan, steps, site.stop)
         outcome = await run.run()
         if run.unready:

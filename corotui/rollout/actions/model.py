@@ -16,7 +16,6 @@ from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.expectation import Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact
-from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.probe import probe_sentences
 from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import ClientProbe
@@ -91,11 +90,6 @@ class ActionPlan:
     def is_continuation(self) -> bool:
         """True if the plan only follows or ends an earlier change, whose takeover no check could prevent."""
         return all(step.name == RELEASE or step.scenario == Scenario() for step in self.steps)
-
-    @property
-    def conclusion(self) -> tuple[str, ...]:
-        """The last lines of a printed plan, which give the impact."""
-        return impact_lines(self.impact) if self.steps else ()
 
     @property
     def refusals(self) -> tuple[Refusal, ...]:

@@ -159,7 +159,7 @@ def refuse_service(move: Move) -> Refusal | None:
         return Refusal("service-not-running", f"{name} {state}, so it cannot be moved.", next_step=_DOCTOR)
     if len(move.sources) > 1:
         what = f"{name} is active on {format_list(move.sources, most=MAX_NAMES)}, so it has no single place to leave."
-        return Refusal("service-on-several-nodes", what, next_step="To empty a node, use `corotui standby`.")
+        return Refusal("service-on-several-nodes", what, next_step="To empty a node, use `corotui standby NODE`.")
     if not all(resource.managed for resource in move.service.resources):
         what = f"Pacemaker does not manage {name}, because of maintenance mode, is-managed=false or a failure."
         return Refusal("service-unmanaged", what, next_step=_DOCTOR)
@@ -257,7 +257,7 @@ def return_risk(move: Move, final: Sequence[str]) -> StackRisk:
     message = f"{name} will not stay on {move.target}. It will {goes} when the constraint is removed"
     if preferences := _preferences(move.sample.cib.config, move.resource, final):
         message += f", because of the constraint {format_list(preferences, most=MAX_NAMES)}"
-    advice = "To keep it there, raise its resource-stickiness or change its constraints, or use `corotui standby`."
+    advice = "To keep it there, raise its resource-stickiness or change its constraints, or use `corotui standby NODE`."
     return StackRisk(MOVES_BACK, Severity.ERROR, f"{message}.", advice)
 
 

@@ -18,7 +18,6 @@ from corotui.rollout.actions.requests import (
     MoveRequest,
     StandbyRequest,
 )
-from corotui.rollout.approval import all_overrides
 from corotui.rollout.history.journal import EVERYDAY_ACTION, IS_PORTABLE
 from corotui.rollout.overrides import NO_OVERRIDES, Overrides
 from corotui.rollout.refusal import Override
@@ -43,8 +42,8 @@ class ActionRecord:
     """The overrides that also apply to the recovery. A recovery may reset other nodes than the action would have."""
 
     @classmethod
-    def of(cls, plan: ActionPlan) -> ActionRecord:
-        return cls(plan.request, plan.inverse, plan.moved_resource, all_overrides(plan))
+    def of(cls, plan: ActionPlan, granted: Overrides) -> ActionRecord:
+        return cls(plan.request, plan.inverse, plan.moved_resource, granted)
 
     def to_json(self) -> dict[str, object]:
         """Return the record for the journal."""

@@ -10,8 +10,8 @@ from corotui.cluster.phrasing import FEW_NAMES, format_list
 
 def describe_unpatched_remotes(names: Sequence[str]) -> str:
     return (
-        f"corotui does not patch or reboot {_subject(names)}. Move the services away with `corotui standby`, then do "
-        "that by hand."
+        f"corotui does not patch or reboot {_subject(names)}. Move the services away with `corotui standby NODE`, "
+        "then do that by hand."
     )
 
 

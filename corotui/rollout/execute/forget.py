@@ -149,7 +149,9 @@ async def _foreign_leftovers(change: RecordedChange, shells: Shells, kinds: Kind
     left += [
         (node, "its update may be incomplete, and its stack starts only after a reboot") for node in summary.held_nodes
     ]
-    left += [(node, "it may be in standby; use `corotui unstandby`") for node in dict.fromkeys(summary.drained_nodes)]
+    left += [
+        (node, "it may be in standby; use `corotui unstandby NODE`") for node in dict.fromkeys(summary.drained_nodes)
+    ]
     if summary.holds_maintenance:
         left.append(
             ("Pacemaker", "maintenance mode may still be on; once all nodes run, use `corotui maintenance off`")

@@ -16,7 +16,7 @@ from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, kno
 from corotui.messages.start_reasons import causal_lines
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
-from corotui.rollout.approval import Approved, all_overrides
+from corotui.rollout.approval import Approved
 from corotui.rollout.change.conflicts import intent_of
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
 from corotui.rollout.change.site import Site
@@ -433,7 +433,7 @@ async def apply(
                 new_generation=is_new,
                 diagnose=diagnose,
                 keep_failed=plan.options.keep_failed,
-                overrides=all_overrides(plan).checks,
+                overrides=approved.granted.checks,
             )
             await change.begin(part_title, run.to_json())
             run.run_id = change.run_id

@@ -17,7 +17,6 @@ from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.expectation import Expectation
 from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, InstallAgentRequest
 from corotui.rollout.impact import NO_IMPACT, Impact
-from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.refusal import Refusal
 
 INSTALL, SECRETS, POWER, DEVICES, ENABLE, CLEAN_UP = ("install", "secrets", "power", "devices", "enable", "clean-up")
@@ -136,11 +135,6 @@ class FencingPlan:
             "Only a real fencing shows that each address or plug belongs to its node. Run `corotui failover-test "
             "--case fence`."
         )
-
-    @property
-    def conclusion(self) -> tuple[str, ...]:
-        """The last lines of a printed plan, which give the impact."""
-        return impact_lines(self.impact) if self.step_names else ()
 
     @property
     def refusals(self) -> tuple[Refusal, ...]:

@@ -33,7 +33,7 @@ def find_link_refusals(inputs: PlanInputs, ring: Ring, removed: Sequence[int]) -
         yield Refusal(
             "links-replaced",
             f"This change removes {format_links(removed)} and leaves no unchanged link to carry the cluster traffic.",
-            next_step="Use `corotui link move`, or add the new link first and remove the old link afterwards.",
+            next_step="Use `corotui link move LINK NETWORK`, or add the new link and then remove the old link.",
         )
         return
     for view in ring.nodes:

@@ -100,7 +100,7 @@ class MemberPlanner:
             removed_ids=self._removed_ids(impact.removed),
             impact=impact,
             summary=(
-                *leaving_sentences(changes.leaving, now, self._remaining, self._after, quorum),
+                *leaving_sentences(changes.leaving, now, self._remaining, self._after),
                 *(_pacemaker_sentence(node) for node in changes.leaving if pacemaker[node.name].follows),
                 *dead_sentences(changes.dead, now),
                 *absent_sentences(changes.absent, self._after, self.inputs),
@@ -358,26 +358,18 @@ def leaving_sentences(
     now: Votes | None,
     remaining: Votes | None,
     after: Votes | None,
-    quorum: QuorumImpact,
 ) -> Iterator[str]:
     """Yield the plan's sentences for removing nodes, followed by the vote counts before, during and after."""
     for node in leaving:
-        manager = node.service_manager
-        disable = f" (`{manager.disable_command}`)" if manager is ServiceManager.SYSTEMD else ""
         yield (
-            f"Remove {node.name} from the cluster before reconfiguring the other nodes. Stop corosync "
-            f"(`{manager.command('stop')}`) and disable it at boot{disable}. Rename the node's corosync.conf and "
-            f"authkey with the suffix {REMOVED_SUFFIX}-…, and make the authkey unreadable."
+            f"First stop corosync on {node.name} and disable it at boot. Rename its corosync.conf and authkey with the "
+            f"suffix {REMOVED_SUFFIX}-…, and make the authkey unreadable."
         )
     if not leaving or now is None or remaining is None:
         return
-    is_kept = remaining.present >= remaining.needed and not quorum.is_lost
-    effect = "kept" if is_kept else "lost temporarily"
     names = format_list([node.name for node in leaving])
     final = f", then {after} ({after.needed} required)" if after is not None else ""
-    yield (
-        f"Quorum will be {effect}: {now} votes now, {remaining} after stopping {names} ({now.needed} required){final}."
-    )
+    yield (f"There are {now} votes now, {remaining} after stopping {names} ({now.needed} required){final}.")
 
 
 def _pacemaker_sentence(node: LeavingNode) -> str:

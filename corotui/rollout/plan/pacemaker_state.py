@@ -63,7 +63,7 @@ def _refuse_absent(situation: Situation) -> Refusal:
     if any(stack.cib is not None or stack.runs_pacemaker for stack in stacks):
         return Refusal("pacemaker-stopped", "Pacemaker is not running on any member.", next_step="Run `corotui start`.")
     what = "This cluster does not use Pacemaker, which this command needs."
-    return Refusal("no-pacemaker", what, next_step="To take a node out of the cluster, use `corotui stop`.")
+    return Refusal("no-pacemaker", what, next_step="To take a node out of the cluster, use `corotui stop NODE`.")
 
 
 def _refuse_unread(node: str, state: Pacemaker | None) -> Refusal:

@@ -139,7 +139,7 @@ def _refuse_foreign_cluster(inputs: PlanInputs) -> Iterator[Refusal]:
                 "running-cluster",
                 f"corosync is running with a configuration{cluster} that did not come from this directory.",
                 node=name,
-                next_step="Import it with `corotui adopt`, or use --take-over to replace it.",
+                next_step="Import it with `corotui adopt DIR HOST`, or use --take-over to replace it.",
                 override=Override.RUNNING,
             )
 

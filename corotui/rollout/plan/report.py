@@ -197,11 +197,11 @@ def revert_sentence(conf: bytes, previous: bytes, *, is_proxmox: bool) -> str:
     removed = _only_in(before, after) if after else []
     commands = []
     if added:
-        commands.append(f"`corotui member remove` for {format_list(added)}")
+        commands.append(f"`corotui member remove NODE` for {format_list(added)}")
     if removed and is_proxmox:
         commands.append(f"`pvecm add` on {format_list(removed)} after a reinstallation")
     elif removed:
-        commands.append(f"`corotui member add` for {format_list(removed)}")
+        commands.append(f"`corotui member add HOST` for {format_list(removed)}")
     return f"To revert this change later, use {' and '.join(commands) or '`corotui restore`'}."
 
 

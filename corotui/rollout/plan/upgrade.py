@@ -237,5 +237,5 @@ def _refuse_series(present: Mapping[str, str], target: str) -> Iterator[Refusal]
             f"A rolling upgrade is not possible, because corosync {present[incompatible[0]]} on "
             f"{', '.join(incompatible)} cannot communicate with corosync {target}.",
             next_step="Run `corotui stop`, install the new version on all nodes, convert corosync.conf with `corotui "
-            "conf convert`, then run `corotui apply`.",
+            "conf convert FILE`, then run `corotui apply`.",
         )

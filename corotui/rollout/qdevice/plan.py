@@ -269,7 +269,7 @@ def steps_to_remove(plan: QdevicePlan, after: QuorumConfig) -> Iterator[QdeviceS
         "Delete the device's certificates and private key. Leave the qnetd host unchanged.",
         "rm -r /etc/corosync/qdevice/net/nssdb",
         "none",
-        "create new certificates with `corotui qdevice add`",
+        "create new certificates with `corotui qdevice add HOST`",
     )
 
 

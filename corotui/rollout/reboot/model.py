@@ -14,7 +14,6 @@ from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.impact import NO_IMPACT, Impact
-from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import ClientProbe
 
@@ -95,11 +94,6 @@ class RebootPlan:
     def steps(self) -> tuple[RebootStep, ...]:
         """The steps that each node goes through."""
         return tuple(step for step in RebootStep if step is not RebootStep.COMMAND or self.request.command)
-
-    @property
-    def conclusion(self) -> tuple[str, ...]:
-        """The last lines of a printed plan, which give the impact."""
-        return impact_lines(self.impact) if self.cycles else ()
 
     @property
     def refusals(self) -> tuple[Refusal, ...]:

@@ -67,7 +67,7 @@ def refuse_init_systems(names: Sequence[str], facts: Mapping[str, NodeFacts]) ->
     """Refuse nodes without systemd."""
     for name in names:
         if facts[name].service_manager is not ServiceManager.SYSTEMD:
-            next_step = "Use `corotui stop`, reboot the node by hand, and use `corotui start`."
+            next_step = "Use `corotui stop NODE`, reboot the node by hand, and use `corotui start`."
             yield Refusal("no-systemd", "`corotui reboot` needs systemd.", name, next_step)
 
 

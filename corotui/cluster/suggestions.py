@@ -1,0 +1,44 @@
+"""Adds the cluster's directory or host to the commands that messages suggest, so that they work when pasted.
+
+Planners and checks do not know how the operator has named the cluster. They put a command in backticks, without the
+cluster, and the interface completes it.
+"""
+
+from __future__ import annotations
+
+import re
+
+from corotui.classes import dataclass
+from corotui.cluster.commands import command
+from corotui.patterns import regex
+
+_SUGGESTION = regex(
+    r"(`corotui (?:apply|build|check|cleanup|doctor|facts|failover-test|history|move|network|plan|pull|ready|reboot"
+    r"|recover|report|restart|restore|review|serve-metrics|set-login|standby|start|status|stop|unstandby|upgrade|watch"
+    r"|why|(?:fencing|key|link|maintenance|member|qdevice) [a-z]+))((?: [^`]*)?`)"
+)
+_NAMES_ITS_INPUT = regex(r"`corotui (?:doctor|review|why) --from|`corotui doctor HOST| --(?:all|help)[ `]| DIR\b")
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """How the operator has named a cluster."""
+
+    place: str = "."
+    """A directory or a host."""
+    login_options: tuple[str, ...] = ()
+
+    def complete(self, text: str) -> str:
+        """Return the text with this cluster in each suggested command that takes one."""
+        if self == NO_TARGET or "`corotui " not in text:
+            return text
+        return _SUGGESTION.sub(self._complete_command, text)
+
+    def _complete_command(self, suggestion: re.Match[str]) -> str:
+        if _NAMES_ITS_INPUT.search(suggestion[0]):
+            return suggestion[0]
+        place = [] if self.place == "." else [self.place]
+        return f"{suggestion[1]} {command(*place, *self.login_options)}{suggestion[2]}"
+
+
+NO_TARGET = Target()

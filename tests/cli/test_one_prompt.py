@@ -1,0 +1,99 @@
+"""A change has one prompt, in proportion to its harm."""
+
+from __future__ import annotations
+
+import argparse
+from contextlib import closing
+from dataclasses import replace
+from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from corotui.cli import gate, prompts
+from corotui.cli.output import Output
+from corotui.cluster.finding import Severity
+from corotui.errors import RefusedError
+from corotui.pacemaker.data_loss import DataEffect, DataImpact
+from corotui.pacemaker.graph import Action, ActionKind
+from corotui.rollout.approval import approve, required_flags
+from corotui.rollout.impact import (
+    Impact,
+    QuorumEffect,
+    QuorumImpact,
+    ResourceEffect,
+    ResourceImpact,
+    ServiceEffect,
+    ServiceImpact,
+)
+from corotui.rollout.overrides import NO_OVERRIDES, Overrides
+from corotui.rollout.plan_text import describe_plan
+from corotui.rollout.refusal import Override
+from corotui.stack.consequences import IMPACT_UNKNOWN, Reset, ResetReason, StackRisk
+
+RUNNING = ServiceImpact("shop", ServiceEffect.KEEPS_RUNNING)
+HARMLESS = Impact(actions=(Action(ActionKind.STOP, "shop", "node2"),), services=(RUNNING,), is_simulated=True)
+DANGERS = {
+    "resets": (Reset("node1", ResetReason.FAILOVER_TEST),),
+    "quorum": QuorumImpact(QuorumEffect.INTERRUPTED),
+    "data": (DataImpact("shop", DataEffect.AT_RISK, "node2 lags"),),
+    "risks": (StackRisk(IMPACT_UNKNOWN, Severity.ERROR, "crm_mon failed.", ""),),
+    "services": (replace(RUNNING, effect=ServiceEffect.STAYS_DOWN),),
+    "resources": (ResourceImpact("node1", ("shop",), ResourceEffect.LEFT_RUNNING),),
+}
+EACH_DANGER = [{name: value} for name, value in DANGERS.items()]
+ALLOW_HARMLESS = Overrides(frozenset({Override.HARMLESS}))
+
+
+def plan_with(**changes):
+    return SimpleNamespace(impact=replace(HARMLESS, **changes), failed_checks=())
+
+
+async def count_prompts(monkeypatch, plan, answer):
+    prompt = AsyncMock(return_value=answer)
+    for module in (gate, prompts):
+        monkeypatch.setattr(module, "has_terminal", lambda: True)
+        monkeypatch.setattr(module, "prompt_text", prompt)
+    workflow = Mock()
+    workflow.state.cluster.name = "db"
+    with closing(gate.Gate(workflow, argparse.Namespace(yes=False), Output(json=False))) as opened:
+        await opened.run(AsyncMock(return_value=gate.Change(plan, AsyncMock())))
+    return prompt.await_count
+
+
+async def test_harmless_plan_takes_one_yes(monkeypatch):
+    assert await count_prompts(monkeypatch, plan_with(), "y") == 1
+
+
+@pytest.mark.parametrize("dangers", [*EACH_DANGER, DANGERS])
+async def test_dangerous_plan_lists_each_risk_once_and_takes_the_clusters_name(monkeypatch, capsys, dangers):
+    plan = plan_with(**dangers)
+    assert await count_prompts(monkeypatch, plan, "db") == 1
+    text = describe_plan(plan, ())
+    shown = capsys.readouterr().err
+    assert [shown.count(risk) for risk in (*text.outages, *text.risks)] == [1] * len(dangers)
+    for answer in ("y", "", None):
+        with pytest.raises(RefusedError):
+            await count_prompts(monkeypatch, plan, answer)
+
+
+def test_allow_harmless_runs_a_harmless_plan_and_leaves_nothing_to_inherit():
+    assert required_flags(plan_with()) == ("--allow-pacemaker",)
+    assert approve(plan_with(), ALLOW_HARMLESS).granted == NO_OVERRIDES
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        *EACH_DANGER,
+        {"is_simulated": False},
+        {"services": (replace(RUNNING, writes_wait=True),)},
+        *(
+            {"services": (replace(RUNNING, effect=ServiceEffect(name)),)}
+            for name in ("unknown", "interrupted", "switches-over", "restarts")
+        ),
+    ],
+)
+def test_allow_harmless_allows_no_harm(changes):
+    with pytest.raises(RefusedError):
+        approve(plan_with(**changes), ALLOW_HARMLESS)

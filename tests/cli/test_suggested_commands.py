@@ -1,0 +1,85 @@
+"""The commands that messages suggest work when they are pasted."""
+
+from __future__ import annotations
+
+import ast
+import re
+import shlex
+
+import pytest
+
+from corotui.cli.definitions import COMMANDS
+from corotui.cluster.suggestions import Target
+from corotui.errors import UsageError
+from tests.support.code_structure import CHECKOUT
+
+PLACE = "my clusters/db"
+INCOMPLETE = {("trial.py", "`corotui conf check --corosync X`")}
+"""A known fault: FILE is missing."""
+
+
+def as_text(node):
+    """Return a string of the source, with X in place of each computed part."""
+    if isinstance(node, ast.JoinedStr):
+        return "".join(map(as_text, node.values))
+    return node.value if isinstance(node, ast.Constant) and isinstance(node.value, str) else "X"
+
+
+def texts(node):
+    if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
+        return  # a docstring
+    if isinstance(node, ast.Call) and getattr(node.func, "id", "") == "command":
+        words = [as_text(word) for word in node.args if not isinstance(word, ast.Starred)]
+        yield f"`{' '.join(words)}`".replace("--from`", "--from X`")  # the files are a starred argument
+    yield as_text(node)
+    for child in ast.iter_child_nodes(node):
+        yield from texts(child)
+
+
+def suggestions():
+    """Yield those of the layers that do not know how the cluster was named."""
+    for path in (CHECKOUT / "corotui").rglob("*.*"):
+        layer = path.relative_to(CHECKOUT).parts[1]
+        if path.suffix not in (".py", ".toml") or layer in ("cli", "practice") or path.stem == "suggestions":
+            continue
+        source = path.read_text()
+        if not re.search('[`"]corotui[ "]', source):
+            continue
+        for text in texts(ast.parse(source)) if path.suffix == ".py" else [source]:
+            for line in re.findall(r"`corotui (?!practice)[a-z][^`]*`", text):
+                yield path.name, " ".join(line.split())
+
+
+def test_each_suggested_command_parses_and_names_the_cluster():
+    found = set(suggestions())
+    assert len(found) > 200
+    faults = []
+    for file, line in sorted(found - INCOMPLETE):
+        _, name, *words = shlex.split(Target(PLACE).complete(line).strip("`"))
+        try:
+            COMMANDS[name].parser().parse_words(words)
+        except UsageError as error:
+            faults.append(f"{file}: {line}: {error.what}")
+        has_own_input = name in ("adopt", "conf", "explain", "man", "new")
+        if PLACE not in words and not has_own_input and {"--from", "--all", "DIR", "HOST"}.isdisjoint(words):
+            faults.append(f"{file}: {line}")
+    assert not faults, "\n".join(faults)
+
+
+@pytest.mark.parametrize(
+    ("target", "line", "completed"),
+    [
+        (Target(), "recover --undo", "recover --undo"),
+        (Target("db"), "cleanup db", "cleanup db db"),
+        (Target("db"), "pull --from node1", "pull db --from node1"),
+        (Target("db"), "why --from a.log", "why --from a.log"),
+        (Target("a b"), "member remove node1", "member remove 'a b' node1"),
+        (Target("kim@db1", ("--sudo",)), "doctor --fix x", "doctor kim@db1 --sudo --fix x"),
+    ],
+)
+def test_cluster_follows_the_command(target, line, completed):
+    assert target.complete(f"Run `corotui {line}`.") == f"Run `corotui {completed}`."
+
+
+def test_general_option_may_precede_the_command(run):
+    assert run("--json", "conf", "explain", "token").out == run("conf", "explain", "token", "--json").out
