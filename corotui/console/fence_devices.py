@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 
 from corotui.cluster.phrasing import format_count
@@ -196,9 +196,7 @@ def _entry(name: str, text: str, run: Callable[[], object]) -> Entry:
 def _dialog(
     title: str, plan: FencingPlan, execute: Callable[[Approved[FencingPlan]], Awaitable[object]]
 ) -> PlanDialog[FencingPlan]:
-    advice = [line for item in plan.advice for line in item.lines]
-    lines: Sequence[str] = (*plan.checks, *plan.summary, *advice)
-    return PlanDialog(title, plan, execute, lines, plan.warnings, plan.commands)
+    return PlanDialog(title, plan, execute, text=plan.text)
 
 
 def _suspect(matrix: PowerMatrix, draft: FenceDraft) -> FieldKey | None:

@@ -74,7 +74,7 @@ def test_member_remove_requires_confirmation_and_removes_node(
     [
         ("member remove DIR node3", "two_node"),
         ("member remove DIR node3 --json", '"refusals"'),
-        ("restart DIR node3", "restart"),
+        ("restart DIR node3", "Restart"),
         ("apply DIR", "Nothing to change."),
     ],
 )
@@ -221,8 +221,8 @@ def test_user_is_prompted_to_override_a_refusal_unless_yes_is_given(
         monkeypatch.setattr(f"corotui.cli.{module}.has_terminal", lambda: True)
     monkeypatch.setattr("corotui.cli.terminal_input.read_line", decline)
     stderr = run("key", "rotate", "-C", directory.path, "--quiet", *(["--yes"] if yes else []), code=4).err
-    assert "--allow-quorum-loss" in stderr
-    assert ("[y/N]" in stderr) is not yes
+    assert ("--allow-quorum-loss" in stderr) is yes
+    assert ("to run this plan:" in stderr) is not yes
 
 
 @pytest.mark.parametrize(("words", "names"), [("a", "a"), ("a b", "a b"), (". a,b", "a b"), ("ssh://a 'b'", "a b")])

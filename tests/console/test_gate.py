@@ -12,7 +12,6 @@ from corotui.console import changes
 from corotui.console.background import BackgroundTasks
 from corotui.console.gate import plan_and_confirm
 from corotui.doctor.remedies import reload_remedy
-from corotui.rollout.impact import QuorumEffect
 from corotui.rollout.requests import KeyRotationRequest, ServiceRequest
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import gatherer
@@ -35,8 +34,8 @@ class Operator:
     def __post_init__(self) -> None:
         self.background = BackgroundTasks(self.show_message, self.workflow.directory.state_dir / "console.log")
 
-    def confirm(self, title, on_confirm, *, impact, **_) -> None:
-        self.dialogs.append((impact, on_confirm))
+    def confirm(self, title, on_confirm, *, is_dangerous, **_) -> None:
+        self.dialogs.append((is_dangerous, on_confirm))
 
     def show_message(self, text: str) -> None:
         self.messages.append(text)
@@ -134,9 +133,7 @@ async def test_outdated_plan_is_replaced_and_runs_after_a_second_confirmation(
     await rollout(console, running)
     edit_directory(running)
     await console.agree()
-    first, second = (impact.quorum.effect for impact, _ in console.dialogs)
-    assert first is not QuorumEffect.INTERRUPTED
-    assert second is QuorumEffect.INTERRUPTED
+    assert [is_dangerous for is_dangerous, _ in console.dialogs] == [False, True]  # the new plan interrupts quorum
     await console.agree()
     assert [commands(machine) for machine in running.values()] == [["restart corosync"]] * 3
 

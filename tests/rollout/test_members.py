@@ -20,6 +20,7 @@ from corotui.rollout.execute.rollback import ALL_RESTORED
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
+from corotui.rollout.impact_text import describe_risks
 from corotui.rollout.members import (
     MemberRecord,
     MemberRegistry,
@@ -97,7 +98,7 @@ def test_former_member_that_still_runs_corosync_is_stopped_first() -> None:
     assert any("node3" in sentence and "reload" in sentence for sentence in plan.report.settings)
     assert not plan.report.found  # a requested removal is not drift
     assert "node3" in plan.summary[0]
-    assert "`systemctl stop corosync`" in plan.summary[0]
+    assert plan.report.steps[0].command == "systemctl stop corosync"
     assert re.findall(r"\d of \d", plan.summary[1]) == ["3 of 3", "2 of 3", "2 of 2"]
     assert re.findall(r"\((\d) ", plan.summary[1]) == ["2", "1"]
     assert quorum(plan) == ("kept", 2, 3)
@@ -228,7 +229,7 @@ def test_removing_two_of_three_nodes_needs_override() -> None:
     answers = {name: snapshot(name) for name in ("node2", "node3")}
     plan = plan_members(ring_conf(1), request, answers, names=("node1",))
     assert [(refusal.code, refusal.override) for refusal in plan.refusals] == [("quorum-lost", "quorum")]
-    assert "lost" in " ".join(plan.summary)
+    assert "lost" in " ".join(describe_risks(plan.impact))
     assert quorum(plan) == ("interrupted", 1, 3)
 
 

@@ -24,7 +24,6 @@ from corotui.rollout.fencing.requests import (
     full_agent_name,
 )
 from corotui.rollout.model import Outcome
-from corotui.rollout.plan_text import PlanText, command_lines, describe_plan
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.workflow import Workflow
 
@@ -135,11 +134,5 @@ async def _prepare(workflow: Workflow, out: Output, request: FencingRequest) -> 
     """Plan a change, and print the plan."""
     plan = await workflow.fence_devices.plan(request)
     out.document({"event": "plan", **plan.to_json()})
-    summary = ["Nothing to do."] if plan.is_empty else list(plan.summary)
-    summary = [*(f"{out.mark('ok')} {check}" for check in plan.checks), *summary]
-    advice = [line for item in plan.advice for line in item.lines]
-    if plan.is_empty:
-        print_text(out, PlanText(risks=plan.warnings, steps=summary), advice)
-    else:
-        print_text(out, describe_plan(plan, summary, plan.warnings, command_lines(plan.commands)), advice)
+    print_text(out, plan.text)
     return Change(plan, workflow.fence_devices.execute, "" if plan.is_empty else PROCEED)

@@ -174,6 +174,6 @@ def level_advice(after: Cib, own: Mapping[str, str], *, is_bmc: bool) -> Iterato
         devices = {}
         for target, first in {node: name, **own}.items():
             devices[target] = (first, next(iter(_other_devices(after, target, first)), "DEVICE"))
-        what += " To set the order, add fencing levels. With pcs, repeat this for each node:"
-        yield _two_levels(what, devices, has_topology=bool(after.levels))
+        how = "To set the order, add fencing levels. With pcs, repeat this for each node:"
+        yield replace(_two_levels(f"{what} {how}", devices, has_topology=bool(after.levels)), problem=what)
         return

@@ -17,6 +17,7 @@ from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.expectation import Expectation
 from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, InstallAgentRequest
 from corotui.rollout.impact import NO_IMPACT, Impact
+from corotui.rollout.plan_text import PlanText, command_lines, describe_plan
 from corotui.rollout.refusal import Refusal
 
 INSTALL, SECRETS, POWER, DEVICES, ENABLE, CLEAN_UP = ("install", "secrets", "power", "devices", "enable", "clean-up")
@@ -61,6 +62,8 @@ class ManualAdvice:
     what: str
     pcs: tuple[str, ...]
     crmsh: tuple[str, ...]
+    problem: str = ""
+    """The reason for the advice, which a plan shows as a warning."""
 
     @property
     def lines(self) -> tuple[str, ...]:
@@ -125,6 +128,17 @@ class FencingPlan:
         if self.matrix is None or not self.matrix.passed:
             return ()
         return ("Each reachable node has read the power state of each peer.",)
+
+    @property
+    def text(self) -> PlanText:
+        """The plan as the operator reads it. The commands for pcs and crmsh are details."""
+        advice = [line for item in self.advice for line in item.lines]
+        if self.is_empty:
+            return PlanText(risks=self.warnings, steps=(*self.checks, "Nothing to do.", *advice))
+        if not self.step_names:  # after a refusal, the advice is the way forward
+            return describe_plan(self, (*self.summary, *advice), self.warnings)
+        warnings = (*self.warnings, *(item.problem for item in self.advice if item.problem))
+        return describe_plan(self, (*self.checks, *self.summary), warnings, (*command_lines(self.commands), *advice))
 
     @property
     def next_step(self) -> str:
