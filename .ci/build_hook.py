@@ -9,7 +9,6 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import zipfile
 from pathlib import Path
 from typing import Any
 
@@ -66,14 +65,3 @@ class BuildHook(BuildHookInterface[Any]):
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         self._folder.cleanup()
-        if self.target_name == "wheel":
-            _recompress(Path(artifact_path))
-
-
-def _recompress(wheel: Path) -> None:
-    """Write the wheel again with the best compression. hatchling has no setting for that."""
-    with zipfile.ZipFile(wheel) as original:
-        members = [(info, original.read(info)) for info in original.infolist()]
-    with zipfile.ZipFile(wheel, "w") as smaller:
-        for info, data in members:
-            smaller.writestr(info, data, compresslevel=9)
