@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 SCRIPT = Path(__file__).parents[1] / ".ci" / "run"
-TOOLS = (".ci/traces", ".venv/bin/ruff", ".venv/bin/mypy", ".venv/bin/lint-imports")
+TOOLS = (".ci/site", ".ci/traces", ".venv/bin/ruff", ".venv/bin/mypy", ".venv/bin/lint-imports")
 FAKE_TESTS = """
 import json, pathlib, sys
 if "--last-failed" in sys.argv:

@@ -46,6 +46,7 @@ def print_diagnosis(
         return
     out.findings(urgent, certainty=True)
     out.findings(less_urgent, certainty=True, title="Less urgent:" if urgent else None)
+    out.refer_to_manual([*urgent, *less_urgent])
     fixable = not source and any(remedy.is_automatic for finding in findings for remedy in finding.remedies)
     if shown != tuple(findings):
         summary += " Use -v for all evidence."

@@ -21,10 +21,11 @@ from typing import TextIO
 
 from corotui.cluster import events
 from corotui.cluster.events import Event, Note
-from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RemedyAction, RollOut
+from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RemedyAction, RollOut, Severity
 from corotui.cluster.text import outgoing_json, outgoing_line, outgoing_text, visible_bytes
 from corotui.console.render.layout import GLYPHS, RenderContext, StyledLine, to_ascii
 from corotui.errors import CorotuiError
+from corotui.manual import manual_hint
 
 VERSION = 1
 """The "schema" value of every JSON document. It increases when a JSON key is removed."""
@@ -225,6 +226,13 @@ class Output:
                 self.data()
             self.lines(lines)
             previous = len(lines)
+
+    def refer_to_manual(self, findings: Sequence[Finding]) -> None:
+        """Write one line with the manual's pages for the most severe findings. Notes have no page."""
+        problems = [finding for finding in findings if finding.severity in (Severity.ERROR, Severity.WARNING)]
+        problems.sort(key=lambda finding: finding.severity.rank)
+        if problems and not self.quiet:
+            self.data(manual_hint(finding.code for finding in problems))
 
     def mark(self, severity: str) -> str:
         """Return the symbol for a severity."""

@@ -15,6 +15,7 @@ def print_review(result: Review, out: Output) -> int:
     if result.findings:
         out.data()
     out.findings(result.findings)
+    out.refer_to_manual(result.findings)
     for sentence in result.limits:
         out.info(sentence)
     if result.acknowledged:

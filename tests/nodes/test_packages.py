@@ -31,6 +31,8 @@ chroot "$1/root" sh -ec '
     corotui conf new a=10.0.0.1 b=10.0.0.2 | corotui conf check - >&2
     zcat /usr/share/man/man1/corotui-apply.1.gz | head -n 1
     ./corotui.pyz --version
+    corotui man no-quorum | grep -qx "Split brain"
+    ./corotui.pyz man no-quorum | grep -qx "Split brain"
     apt-get remove -y corotui >&2
     ls /usr/lib/corotui 2>/dev/null || echo gone
 '

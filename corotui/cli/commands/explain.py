@@ -22,8 +22,9 @@ from corotui.logs.gap_text import gap_text
 from corotui.logs.material import Material
 from corotui.logs.sequence import as_outage
 from corotui.logs.summary import LoggedMessage, explain_log_line
+from corotui.manual import manual_hint
 from corotui.messages import ExplainedMessage
-from corotui.messages.glossary import find_other_code, find_word
+from corotui.messages.glossary import find_other_code, find_word, load_finding_codes
 from corotui.patterns import regex
 from corotui.ring.json_form import to_json_form
 from corotui.source.releases import read_manifest
@@ -73,6 +74,9 @@ def _explain_word(found: tuple[str, str] | None, out: Output) -> bool:
     word, meaning = found
     out.document({"word": word, "means": meaning})
     out.data(f"{word}: {meaning}")
+    if word in load_finding_codes() and not out.json:
+        out.flush()
+        out.info(manual_hint([word]))
     return True
 
 

@@ -30,6 +30,7 @@ async def show_power(args: argparse.Namespace, out: Output) -> int:
     )
     out.lines(matrix_lines(matrix, out.context().width))
     out.findings(findings, title="")
+    out.refer_to_manual(findings)
     if not matrix.is_fencing_enabled:
         out.important("Fencing is disabled, so Pacemaker uses no device.")
     if any(map(matrix.is_confirmed, matrix.targets)):

@@ -93,6 +93,7 @@ async def check(args: argparse.Namespace, out: Output) -> int:
     state, failed = await _examine(args, out)
     out.document({"findings": state.findings, "links": state.links, "probe": state.probe, "failed": failed})
     out.findings(state.findings)
+    out.refer_to_manual(state.findings)
     is_verified = state.probe is None or state.probe.ok
     is_harmless = worst_severity(state.findings).rank > Severity.WARNING.rank  # a higher severity has a lower rank
     if is_harmless and is_verified and not failed:

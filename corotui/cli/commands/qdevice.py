@@ -109,6 +109,7 @@ def print_status(
     if unfinished:
         out.data(f"{out.mark('warning')} {unfinished}")
     out.findings(findings, title="")
+    out.refer_to_manual(findings)
 
 
 def _row(report: QdeviceReport) -> tuple[str, ...]:

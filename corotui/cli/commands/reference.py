@@ -15,6 +15,7 @@ from corotui.cli.completion import shell_script
 from corotui.cli.definitions import COMMANDS, help_parser
 from corotui.cli.output import Output
 from corotui.cli.parser import Parser
+from corotui.manual import COMMAND_PAGES, page_topic
 
 
 def completion(args: argparse.Namespace, out: Output) -> int:
@@ -27,8 +28,8 @@ def completion(args: argparse.Namespace, out: Output) -> int:
 
 def man(args: argparse.Namespace, out: Output) -> int:
     """Show a manual page with man(1), or print its source."""
-    page = manual_page(args.command)
-    out.document({"page": f"corotui-{args.command}" if args.command else "corotui", "source": page})
+    page = manual_page(args.topic)
+    out.document({"page": f"corotui-{args.topic}" if args.topic else "corotui", "source": page})
     if out.json or not sys.stdout.isatty() or not shutil.which("man"):
         out.file(page.encode())
         return exit_codes.DONE
@@ -51,7 +52,10 @@ def manual_page(command: str | None) -> str:
     parser = COMMANDS[command].parser() if command else help_parser()
     name = f"corotui-{command}" if command else "corotui"
     lines = [f'.TH {name.upper()} 1 "" "corotui {__version__}" "User Commands"', ".SH NAME"]
-    lines += [f"{name} \\- {_escape(summary)}", *_section("description", parser)]
+    lines.append(f"{name} \\- {_escape(summary)}")
+    if command in COMMAND_PAGES:
+        lines += [".SH GUIDE", _escape(f"For the guide to this task, run: corotui man {page_topic(command)}")]
+    lines += _section("description", parser)
     for subcommand, subparser in parser.subparsers.items():
         lines += _section(subcommand, subparser)
     return "\n".join(lines) + "\n"

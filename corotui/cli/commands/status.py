@@ -30,6 +30,7 @@ async def status(args: argparse.Namespace, out: Output) -> int:
     out.document(ring_document(ring))
     print_ring(out, cluster, ring, now=time.time())
     out.findings(ring.findings, title="")
+    out.refer_to_manual(ring.findings)
     return ring_exit_code(ring)
 
 

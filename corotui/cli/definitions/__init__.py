@@ -21,7 +21,7 @@ Without a command, corotui opens the interactive console. DIR is a cluster direc
 corosync.conf. HOST is any node of a running cluster, as [USER@]HOST[:PORT]. The console, status, doctor, why, review,
 watch and report accept a host and need no set-up. On a node, they need no argument.
 
-Run `corotui COMMAND --help` for details and examples."""
+Run `corotui COMMAND --help` for details and examples, and `corotui man index` for the manual."""
 
 
 def console_parser() -> Parser:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+import argparse
+from collections.abc import Collection, Iterator
 
 from corotui.cli.definitions.actions import GROUP as ACTIONS
 from corotui.cli.definitions.change import GROUP as CHANGE
@@ -14,6 +15,7 @@ from corotui.cli.definitions.reboot import GROUP as PATCH
 from corotui.cli.definitions.setup import GROUP as SETUP
 from corotui.cli.definitions.troubleshoot import GROUP as TROUBLESHOOT
 from corotui.cli.parser import Parser
+from corotui.manual import page_names, page_topic
 
 GROUP = Group("Help")
 GROUPS: tuple[Group, ...] = (SETUP, CHANGE, ACTIONS, PATCH, MONITOR, TROUBLESHOOT, CONF, PRACTICE, GROUP)
@@ -27,19 +29,46 @@ def _command_names() -> Collection[str]:
     return [command.name for group in GROUPS for command in group.commands]
 
 
+class _Topics:
+    """The choices of `corotui man`. The shell completes commands and pages, but any other word is a valid search."""
+
+    def __iter__(self) -> Iterator[str]:
+        yield from _command_names()
+        yield from map(page_topic, page_names())
+
+    def __contains__(self, word: object) -> bool:
+        return True
+
+
+def _is_for_guide(args: argparse.Namespace) -> bool:
+    return bool(args.words) or args.topic not in (None, *_command_names())
+
+
 @GROUP.command(
     module="reference",
-    summary="Show a manual page",
-    description="""Shows the manual page of corotui or of a command. If standard output is not a terminal, the troff
-source is printed.
+    other_modules={"guide": _is_for_guide},
+    summary="Show or search the manual",
+    description="""Shows a page of the manual, or lists the sections that contain the given words. The exit code is 2 if
+nothing matches.
 
-If corotui is installed, `man corotui` and `man corotui-apply` also work.""",
-    examples={"corotui man apply": "Show the manual page of `corotui apply`"},
+The name of a command shows the command's reference page, as troff source if standard output is not a terminal. For a
+page with the same name, add ".md". If corotui is installed, `man corotui` and `man corotui-apply` also work.""",
+    examples={
+        "corotui man index": "List the pages by task",
+        "corotui man no-quorum": "Show a page",
+        "corotui man database is down": "Search the manual",
+        "corotui man apply": "Show the options of `corotui apply`",
+    },
 )
 def man(parser: Parser) -> None:
     parser.add_argument(
-        "command", nargs="?", choices=_command_names(), metavar="COMMAND", help="command (default: the overview)"
+        "topic",
+        nargs="?",
+        choices=_Topics(),
+        metavar="TOPIC",
+        help="page, PAGE/SECTION, command, or word to search for (default: the list of commands)",
     )
+    parser.add_argument("words", nargs="*", default=[], metavar="WORD", help="more words to search for")
 
 
 @GROUP.command(

@@ -46,7 +46,7 @@ class HelpDialog(Dialog[None]):
         self, topic: HelpTopic, screen: str, own_keys: Sequence[KeyBinding], global_keys: Sequence[KeyBinding]
     ) -> None:
         """Create the help dialog. `screen` is the name of the screen's table in keys.toml."""
-        super().__init__(topic.title, {"q": "back", "w": "glossary"})
+        super().__init__(topic.title, {"q": "back", "w": "glossary", "m": "manual"})
         self._topic = topic
         self._table = screen
         self._own_keys = own_keys
@@ -129,6 +129,11 @@ class HelpDialog(Dialog[None]):
             self.heading = "Glossary" if self._shows_glossary else self._topic.title
             self.update_content()
             self.rows.show_from(0)
+        elif key == "m":
+            from corotui.console.dialogs.manual import ManualSearchDialog  # the Markdown parser is slow to import
+
+            self.answer(None)
+            self.console_app.open_dialog(ManualSearchDialog())
         else:
             self.answer(None)
 

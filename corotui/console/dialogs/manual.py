@@ -1,0 +1,72 @@
+"""The manual in the console: its search and its pages."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from textual.widgets import Input
+
+from corotui.console.dialogs.base import Dialog
+from corotui.console.dialogs.palette import PaletteDialog
+from corotui.console.render.layout import BLANK_ROW, RenderContext, Row
+from corotui.console.render.manual import render_section
+from corotui.console.search import Entry
+from corotui.manual import ManualSection, page_names, read_page, read_topic, search_manual
+
+
+class ManualSearchDialog(PaletteDialog):
+    """Lists the pages of the manual, or the sections that contain the typed words."""
+
+    def __init__(self) -> None:
+        super().__init__(self._find(""), "a page, or words such as: database is down", heading="Manual")
+
+    def _find(self, query: str) -> list[Entry]:
+        if query:
+            sections = read_topic(query)[:1]
+            sections += [match.section for match in search_manual(query)]
+        else:
+            sections = [read_page(page)[0] for page in page_names()]
+        return [Entry(section.title, section.page, partial(self._open, section)) for section in dict.fromkeys(sections)]
+
+    def _open(self, section: ManualSection) -> None:
+        self.console_app.open_dialog(ManualPageDialog(section))
+
+    def on_input_changed(self, event: Input.Changed) -> None:
+        event.prevent_default()  # the palette's handler would search only the titles
+        self._found = self._find(event.value.strip())
+        self._index = 0
+        self.update_content()
+
+    def choose(self, key: str) -> None:
+        """Stay open behind the page, so that the operator can return to the matches."""
+        if key == "esc":
+            self.answer(None)
+        elif self._found:
+            self._found[self._index].run()
+
+
+class ManualPageDialog(Dialog[None]):
+    """Shows a page of the manual, scrolled to one of its sections."""
+
+    def __init__(self, section: ManualSection) -> None:
+        super().__init__(f"Manual: {section.page}", {"q": "back"})
+        self._section = section
+        self._section_row = 0
+
+    def body(self, context: RenderContext) -> Sequence[Row]:
+        rows: list[Row] = []
+        for section in read_page(self._section.page):
+            if section == self._section:
+                self._section_row = len(rows)
+            rows += context.text(section.title, style="strong")
+            rows.append(BLANK_ROW)
+            rows += context.text(*render_section(section, context.measure).splitlines(), indent=8)
+            rows.append(BLANK_ROW)
+        return rows
+
+    def on_mount(self) -> None:
+        self.call_after_refresh(lambda: self.rows.show_from(self._section_row))
+
+    def choose(self, key: str) -> None:
+        self.answer(None)

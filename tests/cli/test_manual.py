@@ -1,0 +1,117 @@
+"""`corotui man TOPIC`, the search, and the pages that findings name."""
+
+from __future__ import annotations
+
+import os
+import pty
+import re
+import subprocess
+import sys
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from corotui.cli import exit_codes
+from corotui.cli.completion import candidates
+from corotui.cli.definitions import COMMANDS
+from corotui.cli.diagnosis import print_diagnosis
+from corotui.cli.output import Output
+from corotui.cluster.finding import Finding, Severity
+from corotui.manual import COMMAND_PAGES, FINDING_PAGES, GUIDE, finding_page, page_names, read_topic
+from corotui.messages.glossary import load_finding_codes
+from tests.support.command_line import CommandLine, in_shell
+
+
+def test_index_lists_every_page() -> None:
+    assert set(page_names()) == {path.stem for path in GUIDE.glob("*.md")}
+
+
+@pytest.mark.parametrize("page", page_names())
+def test_page_fits_80_columns_with_all_words_and_working_links(
+    page: str, run: CommandLine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    shown = run("man", f"{page}.md").out
+    source = (GUIDE / f"{page}.md").read_text(encoding="utf-8")
+    code = "".join(source.split("```")[1::2])
+    assert [line for line in shown.splitlines() if len(line) > 80 and line.strip() not in code] == []
+    text = re.sub(r"<!--.*|!\[.*|\]\([^)]*\)|```\w*", " ", source)
+    assert not Counter(re.findall(r"\w+", text)) - Counter(re.findall(r"\w+", shown))
+    assert [topic for topic in re.findall(r"\[→(.*?)\]", shown) if not read_topic(topic)] == ["TOPIC"]
+
+
+def test_section_includes_only_its_subsections(run: CommandLine) -> None:
+    markdown = run.json("man", "incidents/reading-the-answer")["markdown"]
+    assert re.findall(r"(?m)^##? .*", markdown) == ["## Reading the answer"]
+    assert "\n### " in markdown
+
+
+def test_name_of_command_selects_troff_even_if_a_page_has_that_name(run: CommandLine) -> None:
+    for command in COMMANDS:
+        assert run.json("man", command)["source"].startswith(f".TH COROTUI-{command.upper()} ")
+    assert run.json("man")["page"] == "corotui"
+    assert set(COMMAND_PAGES) == set(COMMANDS) & set(page_names())
+    assert "corotui man review.md" in run("man", "review").out
+
+
+@pytest.mark.parametrize(
+    ("words", "topic"),
+    [
+        (["database is down"], "troubleshooting/a-service-is-down"),
+        (["why", "is", "my", "Database", "down?"], "troubleshooting/a-service-is-down"),
+        (["fenced"], "troubleshooting/a-node-was-fenced"),
+        (["remove", "a", "node"], "members"),
+        (["switchover"], "actions"),
+        (["forcing quorum"], "no-quorum/3-force-quorum"),
+    ],
+)
+def test_search_lists_best_section_first(words: list[str], topic: str, run: CommandLine) -> None:
+    assert run("man", *words).out.startswith(f"corotui man {topic}\n")
+    assert all(read_topic(match["topic"]) for match in run.json("man", *words)["matches"])
+
+
+@pytest.mark.parametrize("query", ["", "(*", "quorum frobnicate", "no-quorum/frobnicate", "../console/README"])
+def test_search_without_match_is_usage_error(query: str, run: CommandLine) -> None:
+    assert "corotui man index" in run("man", query, code=exit_codes.USAGE).err
+
+
+def test_page_is_printed_in_ascii_if_stdout_requires_it() -> None:
+    assert "[>no-quorum]" in in_shell("man index", PYTHONIOENCODING="ascii").stdout
+
+
+def test_long_page_opens_in_pager_on_terminal(tmp_path: Path) -> None:
+    master, terminal = pty.openpty()
+    environment = os.environ | {"MANPAGER": f"cat > {tmp_path}/paged", "TERM": "xterm", "LINES": "24"}
+    words = [sys.executable, "-m", "corotui", "man", "index"]
+    with os.fdopen(master), os.fdopen(terminal):
+        subprocess.run(words, stdin=terminal, stdout=terminal, env=environment, check=True, timeout=60)
+    assert "no-quorum" in (tmp_path / "paged").read_text()
+
+
+def test_completion_offers_commands_and_pages() -> None:
+    assert {"review", "review.md", "resets"} <= {word for word, _ in candidates(["man", "re"])}
+
+
+def test_each_entry_of_finding_pages_leads_from_a_code_to_a_page() -> None:
+    assert set(FINDING_PAGES) <= set(page_names())
+    for page, beginnings in FINDING_PAGES.items():
+        for beginning in beginnings.split():
+            assert page in {finding_page(code) for code in load_finding_codes() if code.startswith(beginning)}
+
+
+@pytest.mark.parametrize(
+    ("severity", "expected"),
+    [(Severity.ERROR, ["See `corotui man no-quorum` and `corotui man review.md`."]), (Severity.INFO, [])],
+)
+def test_diagnosis_names_pages_of_its_problems_in_one_line(
+    severity: Severity, expected: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    codes = ["majority-lost", "split-brain", "token-long", "sbd-inactive"]
+    findings = [Finding(severity=severity, code=code, what="A problem.") for code in codes]
+    print_diagnosis(findings, 1, Output(json=False))
+    assert [line for line in capsys.readouterr().out.splitlines() if "corotui man" in line] == expected
+
+
+def test_explain_names_page_of_finding(run: CommandLine) -> None:
+    assert "`corotui man recovery`" in run("explain", "change-interrupted").err

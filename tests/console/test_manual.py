@@ -1,0 +1,18 @@
+"""The manual in the console's help."""
+
+from __future__ import annotations
+
+from tests.support import console_states
+from tests.support.open_console import console
+
+
+async def test_search_opens_page_at_matching_section_and_returns_to_matches() -> None:
+    async with console(console_states.ring()) as ui:
+        await ui.press("question_mark", "m")
+        assert "Troubleshooting" in ui.text
+        await ui.press(*"fenced", "enter")
+        await ui.until(lambda: "corotui why db --node node2" in ui.text)
+        await ui.press("escape")
+        assert "▸ A node was fenced" in ui.text
+        await ui.press(*"zz", "enter")
+        assert "No matches." in ui.text
