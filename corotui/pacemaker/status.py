@@ -166,6 +166,8 @@ class Pacemaker:
     """All resources, including fence devices."""
     failures: tuple[Failure, ...] = ()
     """Failed resource actions."""
+    open_fence_failures: tuple[Failure, ...] = field(default=(), kw_only=True)
+    """The `fence_failures` after which no fencing of the same node has succeeded."""
     fence_failures: tuple[Failure, ...] = ()
     """Failed fence actions."""
     bans: Mapping[str, tuple[str, ...]] = field(default_factory=dict)

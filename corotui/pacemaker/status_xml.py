@@ -55,6 +55,7 @@ def parse_status(text: bytes | str, now: float, copy: CibCopy | None = None) -> 
         resources=tuple(read_resources(root, history)),
         failures=tuple(_failure(element, history) for element in root.iterfind("failures/failure")),
         fence_failures=tuple(_fence_failure(event) for event in fence_events if event.get("status") == "failed"),
+        open_fence_failures=tuple(_open_fence_failures(fence_events)),
         pending_fencing=tuple(
             attribute_of(event, "target") for event in fence_events if event.get("status") == "pending"
         ),
@@ -116,6 +117,18 @@ def _exit_reason(failure: ET.Element) -> str:
     """Pacemaker 2.1 escapes the exit reason twice."""
     text = _ENTITY.sub(lambda entity: _ENTITIES[entity[0]], failure.get("exitreason", ""))
     return redact(one_line(text, limit=MAX_NAME))
+
+
+def _open_fence_failures(events: list[ET.Element]) -> Iterator[Failure]:
+    """One node has formatted all times, so they are compared as text."""
+    fenced_at: dict[str, str] = {}
+    for event in events:
+        if event.get("status") == "success" and event.get("action") != "on":
+            target = event.get("target", "")
+            fenced_at[target] = max(event.get("completed", ""), fenced_at.get(target, ""))
+    for event in events:
+        if event.get("status") == "failed" and event.get("completed", "") >= fenced_at.get(event.get("target", ""), ""):
+            yield _fence_failure(event)
 
 
 def _fence_failure(event: ET.Element) -> Failure:

@@ -248,7 +248,7 @@ def is_fenced_while_online(state: Pacemaker, node: PacemakerNode) -> bool:
 
 def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool) -> Finding:
     held = [resource.name for resource in state.service_resources if node.name in resource.nodes]
-    attempts = [failure for failure in state.fence_failures if failure.resource == node.name]
+    attempts = [failure for failure in state.open_fence_failures if failure.resource == node.name]
     manual = (
         f"Make sure that {node.name} is powered off, then run "
         f"`{command('stonith_admin', '--confirm', node.name)}` on {state.asked}."

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from corotui.cluster.events import Connection, EventSink, NodeState, ignore_event
 from corotui.cluster.model import Cluster, Node
-from corotui.errors import CorotuiError, NodeUnreachableError, UsageError
+from corotui.errors import AuthenticationError, CorotuiError, NodeUnreachableError, UsageError
 from corotui.ssh.fanout import SharedAttempts, Shells, on_each
 from corotui.ssh.local import LocalShell
 from corotui.ssh.prompts import CachedPrompts, Prompter
@@ -116,6 +116,7 @@ class Connections:
     def identify(self, node: Node, *, name: str, sudo: bool) -> Node:
         """Give a node another name and sudo setting without a second login, and return the changed node."""
         changed = replace(node, name=name, ssh=replace(node.ssh, sudo=sudo))
+        self._prompts.forget_sudo(node.name)
         del self._nodes[node.name]
         self._nodes[name] = changed
         self._identified[node] = changed
@@ -212,7 +213,11 @@ class OpeningShell:
 
     async def run(self, command: str, **options: Any) -> CommandResult:
         """See Shell.run."""
-        return await (await self._connected()).run(command, **options)
+        try:
+            return await (await self._connected()).run(command, **options)
+        except AuthenticationError as error:
+            self._result = error  # further attempts at sudo could lock the account
+            raise
 
     @asynccontextmanager
     async def stream(self, command: str, **options: Any) -> AsyncIterator[AsyncIterator[str]]:

@@ -55,7 +55,7 @@ def fencing_obstacle(view: PacemakerView, node: str) -> str:
         return ""
     if coverage.gap not in (None, CoverageGap.NOT_REPORTED):
         return describe_gap(view, coverage)
-    attempts = [failure for failure in state.fence_failures if failure.resource == node]
+    attempts = [failure for failure in state.open_fence_failures if failure.resource == node]
     if not attempts or view.cib.relies_on_watchdog:
         return describe_gap(view, coverage)
     devices = coverage.device_names or coverage.gap_devices
