@@ -83,10 +83,10 @@ def break_and_fix(recorder: Recorder) -> None:
     """Inject a firewall fault, then diagnose and fix it with the doctor."""
     practice.inject("host-firewall", "node3", name=NAME)
     recorder.until(lambda text: "2 of 3 members" in text)
-    recorder.press("d", lambda text: "certain" in text and "show the fix" in text)
+    recorder.press("3", lambda text: "certain" in text and "show the fix" in text)
     recorder.press("Enter", lambda text: PROMPT in text)
     recorder.press("y", lambda text: "Fixed:" in text and "3 of 3 members" in text)
-    recorder.press("0", lambda text: OVERVIEW in text and "● healthy" in text)
+    recorder.press("1", lambda text: OVERVIEW in text and "● healthy" in text)
 
 
 @dataclass(frozen=True)

@@ -6,10 +6,11 @@ from collections.abc import Sequence
 from functools import partial
 
 from corotui.console.changes import plan_action
+from corotui.console.constraints import constraint_key
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.gate import plan_and_confirm
-from corotui.console.keys import KeyBinding
+from corotui.console.keys import KeyBinding, KeyScope, selection_scope
 from corotui.console.render.grid import GridItem, render_cell
 from corotui.console.search import Entry
 from corotui.console.session import Session
@@ -121,38 +122,45 @@ def action_keys(console: Session, subject: object) -> Sequence[KeyBinding]:
     standby = StandbyRequest(()) if node is None else _standby(node)
     cleanup = CleanupRequest(selected.resource or selected.service, node.name if node else "")
     no_service = "" if row is not None and row.kind in _MOVABLE else "Select a resource, group or primary first."
-    has_failures = row is not None and row.needs_attention
-    cleanup_key = KeyBinding(
-        "C",
-        "clean up",
-        partial(start_action, console, cleanup),
-        "clear the failures of the selected service or node; shows the impact first",
-        refusal,
-    )
+    is_service = row is not None and not selected.constrained
+    cleanup_scope = KeyScope.CLUSTER
+    if node is not None or row is not None:
+        cleanup_scope = selection_scope(applies=not selected.constrained)
     return (
-        *([cleanup_key] if has_failures else []),
         KeyBinding(
             "m",
             "switch over" if row is not None and row.kind is RowKind.PROMOTABLE else "move",
             partial(_choose_target, console, overview, row),
-            "move the selected service, or switch its primary over; shows the impact first",
+            "move the service, or switch its primary over",
             refusal or no_service,
+            scope=selection_scope(applies=is_service and not no_service),
         ),
         KeyBinding(
             "S",
             "standby" if standby.is_on else "end standby",
             partial(start_action, console, standby),
-            "put the selected node in standby, or end its standby; shows the impact first",
+            "put the node in standby, or end its standby",
             refusal or ("" if node else "Select a node first."),
+            scope=selection_scope(applies=node is not None),
         ),
         KeyBinding(
             "M",
             "maintenance",
             partial(_choose_maintenance, console, node),
-            "start or end the maintenance of the cluster or the selected node; shows the impact first",
+            "start or end maintenance mode",
             refusal,
+            scope=KeyScope.CLUSTER if node is None else KeyScope.SELECTION,
         ),
-        *([] if has_failures else [cleanup_key]),
+        KeyBinding(
+            "C",
+            "clean up",
+            partial(start_action, console, cleanup),
+            "clear the failures, so that Pacemaker retries",
+            refusal,
+            scope=cleanup_scope,
+            is_suggested=is_service and row is not None and row.needs_attention,
+        ),
+        constraint_key(console, selected, refusal),
     )
 
 

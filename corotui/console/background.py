@@ -52,13 +52,15 @@ class BackgroundTasks:
         report_failure: Callable[[str], None],
         log: Path,
         loading: Callable[[], AbstractAsyncContextManager[None]] = nullcontext,
+        on_request: Callable[[], object] = lambda: None,
     ) -> None:
         """`report_failure` receives a message for each failure. Tracebacks of internal errors are appended to `log`.
 
         The modules that work on nodes are not imported yet when the console opens. The first task waits for them inside
-        the `loading` context.
+        the `loading` context. `on_request` is called before each task that the operator has requested.
         """
         self._loading = loading
+        self._on_request = on_request
         self._report_failure = report_failure
         self._log = log
         self._tasks: set[asyncio.Task[object]] = set()
@@ -74,8 +76,10 @@ class BackgroundTasks:
         """True if the calling code runs in a task created by `start`, rather than in a key handler."""
         return asyncio.current_task() in self._tasks
 
-    def start(self, operation: Operation) -> None:
+    def start(self, operation: Operation, *, is_automatic: bool = False) -> None:
         """Start a task. Its exceptions are reported as messages and never propagate to the screen."""
+        if not is_automatic:
+            self._on_request()
         task = asyncio.get_running_loop().create_task(self._run(operation))
         self._tasks.add(task)
         task.add_done_callback(self._ended)

@@ -58,7 +58,9 @@ def all_entries(screen: CommandScreen) -> list[Entry]:
     show_node = console.show_details if console.state.is_formed else partial(_select, screen, Step.NODES)
     entries += [Entry(name, "node", partial(show_node, name)) for name in console.state.node_names]
     rows = console.overview.rows if console.overview else ()
-    entries += [Entry(row.name, "service", partial(_select, screen, OVERVIEW, GridItem(row.name))) for row in rows]
+    for row in rows:
+        show = console.show_details if row.is_working_device else partial(_select, screen, OVERVIEW)  # may be folded
+        entries.append(Entry(row.name, "service", partial(show, GridItem(row.name))))
     for step, findings in console.state.findings_by_step.items():
         entries += [
             Entry(finding.what, "finding", partial(_select, screen, step, identity(finding)))

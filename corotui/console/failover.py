@@ -21,7 +21,7 @@ def failover_key(console: Session, proposal: FailoverRequest | None = None) -> K
     action = partial(open_failover, console, proposal)
     if console.state.running_test is not None:
         return KeyBinding("T", "show test", action, "show the running failover test")
-    about = "cause failures, and compare each outcome with its prediction; shows the impact first"
+    about = "cause failures, and check the predictions"
     return KeyBinding("T", "failover test", action, about, _refusal(console))
 
 
@@ -45,9 +45,7 @@ def open_failover(console: Session, proposal: FailoverRequest | None = None) -> 
     elif console.state.recoverable:
         choose_recovery(console)
     else:
-        console.open_dialog(
-            FailoverForm(start, console.state.cluster, console.failover_draft, proposal or FailoverRequest())
-        )
+        console.open_dialog(FailoverForm(start, console.state, console.failover_draft, proposal or FailoverRequest()))
 
 
 async def _plan(console: Session, request: FailoverRequest) -> PlanDialog[FailoverPlan]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import unicodedata
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import field, replace
-from enum import IntEnum, auto
+from enum import Enum, IntEnum, auto
 
 from corotui.classes import dataclass
 from corotui.console.render.layout import StyledLine
@@ -14,6 +14,21 @@ MAX_HINTS = 7  # keys in the footer
 NO_KEY = "none"
 """The placeholder for an action that has no key."""
 _NOTICES_AT_START = 2  # what fits in the message bar at 80x24
+
+
+class KeyScope(Enum):
+    """What a key acts on, which decides its place in the action menu."""
+
+    SELECTION = auto()
+    OTHER_SELECTION = auto()
+    """Another kind of item than the selected one. The menu omits the key."""
+    CLUSTER = auto()
+    SCREEN = auto()
+
+
+def selection_scope(*, applies: bool) -> KeyScope:
+    """Return the scope of a key that acts on only some kinds of item."""
+    return KeyScope.SELECTION if applies else KeyScope.OTHER_SELECTION
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +47,9 @@ class KeyBinding:
     """The message shown when the key is pressed while disabled. Empty if the key is enabled."""
     own_key: str = ""
     """The replacement key from keys.toml, or "" if there is none."""
+    scope: KeyScope = KeyScope.SCREEN
+    is_suggested: bool = False
+    """True if the footer shows the key although its scope is not the screen."""
 
     @property
     def shown_key(self) -> str:
@@ -64,6 +82,7 @@ _KEY_NAMES = {
     "escape": "Esc",
     "question_mark": "?",
     "colon": ":",
+    "full_stop": ".",
     "slash": "/",
     "less_than_sign": "<",
     "greater_than_sign": ">",
@@ -144,7 +163,6 @@ LETTERS = {
     "S": "start or end standby",
     "T": "test the failover",
     "U": "upgrade corosync",
-    "V": "review the cluster",
     "W": "regenerate the text from the links",
     "X": "remove a node that is permanently down",
 }

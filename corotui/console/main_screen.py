@@ -24,8 +24,8 @@ from corotui.console.dialogs.help import HelpDialog
 from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.help_topics import help_topic
 from corotui.console.keymap.actions import STEP_KEYS
-from corotui.console.keys import KeyBinding, default_key, with_own_keys
-from corotui.console.navigation import OVERVIEW, SETUP_STEPS, TABS, ExtraPane, render_tabs, screen_of, screen_order
+from corotui.console.keys import KeyBinding, KeyScope, default_key, with_own_keys
+from corotui.console.navigation import OVERVIEW, SCREEN_ORDER, SETUP_STEPS, TABS, ExtraPane, render_tabs, screen_of
 from corotui.console.panes.base import StepPane
 from corotui.console.reboot import stop_reboot
 from corotui.console.render.header import render_header
@@ -102,6 +102,7 @@ class MainScreen(ConsolePart, Screen[None]):
             KeyBinding("left", "previous", partial(self._move, -1), "go to the previous screen"),
             KeyBinding("right", "next", partial(self._move, 1), "go to the next screen"),
             KeyBinding("tab", "other pane", self.action_switch_focus, "switch between the screen and the log"),
+            KeyBinding("full_stop", "actions", self._show_actions, "list the actions for the selected item"),
             KeyBinding("question_mark", "help", self.show_help, "show this help"),
             KeyBinding(
                 "colon",
@@ -120,14 +121,16 @@ class MainScreen(ConsolePart, Screen[None]):
                 "n", "next match", partial(self._next_match, 1), "go to the next match of the filter; N goes back"
             ),
             KeyBinding("ctrl+p", "search", self._search, "search for a command, node, finding, option or term"),
-            KeyBinding("0", "overview", partial(console.go_to_step, Step.RING), "show the nodes and services"),
-            KeyBinding("6", "ring", console.show_ring, "show the links, history and logs"),
+            KeyBinding("1", "overview", partial(console.go_to_step, Step.RING), "show the nodes and services"),
+            KeyBinding("2", "ring", console.show_ring, "show the links, history and logs"),
+            KeyBinding("3", "doctor", partial(self.show_extra_pane, "doctor"), "diagnose the cluster"),
+            KeyBinding("4", "incidents", partial(self.show_extra_pane, "incidents"), "explain fencings and reboots"),
+            KeyBinding("5", "review", partial(self.show_extra_pane, "review"), "predict single failures"),
+            KeyBinding("6", "setup", partial(console.go_to_step, Step.NODES), "change nodes, links and corosync.conf"),
             KeyBinding("7", "fencing", partial(console.go_to_step, Step.FENCING), "set up and check fencing"),
-            KeyBinding("d", "doctor", partial(self.show_extra_pane, "doctor"), "diagnose the cluster"),
-            KeyBinding("i", "incidents", partial(self.show_extra_pane, "incidents"), "explain fencings and reboots"),
-            KeyBinding("V", "review", partial(self.show_extra_pane, "review"), "predict single failures"),
+            KeyBinding("d", "doctor", partial(self.show_extra_pane, "doctor")),
+            KeyBinding("i", "incidents", partial(self.show_extra_pane, "incidents")),
             KeyBinding("u", "undo", console.undo, "undo the last change to the cluster directory"),
-            KeyBinding("1", "setup", partial(console.go_to_step, Step.NODES), "to 5: go to that setup step"),
             KeyBinding("l", "log", self.cycle_log_size, "change the size of the log"),
             KeyBinding("ctrl+l", "redraw", self._redraw, "redraw the screen"),
             KeyBinding("q", "quit", console.request_quit, "quit; prompts first if an operation is running"),
@@ -209,7 +212,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.app.call_later(self.show_current_pane)
 
     def show_screen(self, name: str) -> None:
-        """Show an entry of `screen_order`."""
+        """Show an entry of `SCREEN_ORDER`."""
         if name in SETUP_STEPS:
             self.console.go_to_step(Step(name))
         else:
@@ -220,11 +223,11 @@ class MainScreen(ConsolePart, Screen[None]):
         if offset < 0 and self._wanted == Step.NODES and not self.console.state.is_formed:
             self.console.show_message("This is the first step.")
             return
-        order = screen_order(self.console.state)
-        self.show_screen(order[(order.index(screen_of(self._wanted)) + offset) % len(order)])
+        index = SCREEN_ORDER.index(screen_of(self._wanted)) + offset
+        self.show_screen(SCREEN_ORDER[index % len(SCREEN_ORDER)])
 
     def in_pane(self, name: str, act: Callable[[StepPane], object]) -> None:
-        """Show an entry of `screen_order`, then call `act` with its pane."""
+        """Show an entry of `SCREEN_ORDER`, then call `act` with its pane."""
 
         def run() -> None:
             if self.pane is self._panes.get(name):
@@ -251,6 +254,18 @@ class MainScreen(ConsolePart, Screen[None]):
         taken = {key.shown_key for key in own}
         others = [key for key in self.global_keys if key.shown_key not in taken]
         self.console.open_dialog(HelpDialog(topic, self.pane.step.value, own, others))
+
+    def _show_actions(self) -> None:
+        from corotui.console.dialogs.action_menu import ActionMenu  # imported late to speed up the first frame
+
+        pane = self.pane
+        selected = pane.selected
+
+        def run(key: KeyBinding | None) -> None:
+            if key is not None:
+                pane.press_if_unchanged(key, selected)
+
+        self.console.open_dialog(ActionMenu(self._pane_keys(), pane.selection_name, pane.heading or pane.title()), run)
 
     def on_resize(self) -> None:
         self._apply_breakpoints()
@@ -312,7 +327,7 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def update_key_hints(self) -> None:
         """Update the footer for the current pane and selection."""
-        always_shown = [key for key in self.global_keys if key.key in ("question_mark", "colon")]
+        always_shown = [key for key in self.global_keys if key.key in ("full_stop", "question_mark")]
         self._key_hints.set_keys(self._available_keys(), () if self.pane.is_typing else always_shown)
 
     # Keys and mouse
@@ -349,7 +364,8 @@ class MainScreen(ConsolePart, Screen[None]):
         if self._escape_stops and not pane.is_typing and all(key.key != "escape" for key in keys):
             stop = KeyBinding("escape", "stop", self._go_back)
             keys = with_own_keys([stop], self._chosen_global_keys) + keys
-        usable = (key for key in keys if key.disabled_reason in ("", UNSAVED_REASON))
+        listed = (key for key in keys if key.scope is KeyScope.SCREEN or key.is_suggested)
+        usable = (key for key in listed if key.disabled_reason in ("", UNSAVED_REASON))
         return sorted(usable, key=lambda key: (key.key != "enter", key.key != "escape"))
 
     def on_key(self, event: events.Key) -> None:

@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple
 
 from corotui.console.keys import NO_KEY, display_key
 from corotui.console.render.layout import StyledLine
-from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
+from corotui.workflow.state import FAILOVER_VIEW, Step
 
 ExtraPane = Literal["ring", "doctor", "incidents", "review", "details", "failover"]
 """The panes that are shown in place of the workflow's current step."""
@@ -26,22 +26,20 @@ class Tab(NamedTuple):
 
 
 TABS = (
-    Tab(OVERVIEW, "0"),
-    Tab("ring", "6"),
-    Tab("doctor", "d"),
-    Tab("incidents", "i"),
-    Tab("review", "V"),
-    Tab(SETUP, "1"),
+    Tab(OVERVIEW, "1"),
+    Tab("ring", "2"),
+    Tab("doctor", "3"),
+    Tab("incidents", "4"),
+    Tab("review", "5"),
+    Tab(SETUP, "6"),
+    Tab(Step.FENCING, "7"),
 )
-
-
-def screen_order(state: WorkflowState) -> tuple[str, ...]:
-    """Return the screens in the order in which the left and right keys move through them."""
-    return (*(tab.name for tab in TABS if tab.name != SETUP), *(step.value for step in state.setup_steps))
+SCREEN_ORDER = (*(tab.name for tab in TABS if tab.name not in (SETUP, *SETUP_STEPS)), *SETUP_STEPS)
+"""The screens in the order in which the left and right keys move through them."""
 
 
 def screen_of(pane: str) -> str:
-    """Return the entry of `screen_order` to which a pane belongs."""
+    """Return the entry of `SCREEN_ORDER` to which a pane belongs."""
     return {"details": OVERVIEW, FAILOVER_VIEW: "review"}.get(pane, pane)
 
 
@@ -50,7 +48,7 @@ def render_tabs(pane: str, chosen: Mapping[str, str], width: int, *, ascii: bool
 
     `chosen` has the operator's keys. A narrow line shows no keys.
     """
-    current = SETUP if pane in SETUP_STEPS else screen_of(pane)
+    current = SETUP if pane in SETUP_STEPS and pane != Step.FENCING else screen_of(pane)
     parts: list[tuple[str, StyledLine]] = []
     for has_keys in (True, False):
         parts = []
@@ -62,7 +60,7 @@ def render_tabs(pane: str, chosen: Mapping[str, str], width: int, *, ascii: bool
                 label = StyledLine((f"[{shown_key}{title}]", "key"))
             else:
                 label = StyledLine(" ", (shown_key, "accent"), (title, "context"), " ")
-            parts += [(tab.key, label), ("", StyledLine(" " if has_keys else ""))]
+            parts.append((tab.key, label))
         used = sum(line.width for _, line in parts)
         if used < width:
             return [*parts, ("", StyledLine(("─" * (width - used), "rule")))]

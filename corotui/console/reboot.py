@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from corotui.console import changes
 from corotui.console.gate import plan_and_confirm
-from corotui.console.keys import KeyBinding
+from corotui.console.keys import KeyBinding, KeyScope
 from corotui.console.recovery import choose_recovery, stop_gradually
 from corotui.console.session import Session
 
@@ -21,8 +21,8 @@ def reboot_key(console: Session, selected: str) -> KeyBinding:
     action = partial(open_reboot, console, selected=selected)
     if console.state.recoverable:
         return KeyBinding("O", "recover", action, "continue, undo or forget the interrupted change", _refusal(console))
-    about = "patch and reboot nodes, one at a time; shows the impact first"
-    return KeyBinding("O", "reboot", action, about, _refusal(console))
+    about = "patch and reboot nodes, one at a time"
+    return KeyBinding("O", "reboot", action, about, _refusal(console), scope=KeyScope.CLUSTER)
 
 
 def _refusal(console: Session) -> str:
@@ -48,8 +48,8 @@ def open_reboot(console: Session, nodes: Sequence[str] = (), *, selected: str = 
     def start(request: RebootRequest) -> None:
         console.background.start(partial(plan_and_confirm, console, partial(changes.plan_reboot, console, request)))
 
-    cluster = console.state.cluster
-    console.open_dialog(RebootForm(start, cluster, console.reboot_draft, nodes=",".join(nodes), selected=selected))
+    state = console.state
+    console.open_dialog(RebootForm(start, state, console.reboot_draft, nodes=",".join(nodes), selected=selected))
 
 
 def stop_reboot(console: Session) -> None:

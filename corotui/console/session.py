@@ -114,7 +114,10 @@ class Session:
         """The corosync log lines of all nodes. Empty until the Ring screen starts following the logs."""
         state_dir = workflow.directory.state_dir if save is None else user_state_folder()
         self.background = BackgroundTasks(
-            partial(self.show_message, kind="bad"), state_dir / "console.log", partial(workflow.busy, "loading")
+            partial(self.show_message, kind="bad"),
+            state_dir / "console.log",
+            partial(workflow.busy, "loading"),
+            prompter.skipped_sudo.clear,
         )
         """Runs work on nodes, which continues even if the screen closes."""
         self._frame_interval = _SLOW_FRAME_INTERVAL if slow else _FRAME_INTERVAL
@@ -147,6 +150,11 @@ class Session:
     def is_saved(self) -> bool:
         """True if the cluster has a directory."""
         return self._save is None
+
+    @property
+    def has_skipped_sudo(self) -> bool:
+        """True if the operator has skipped a sudo prompt, and has requested no work since then."""
+        return bool(self._prompter.skipped_sudo)
 
     @property
     def stoppable(self) -> bool:
@@ -200,7 +208,7 @@ class Session:
         if self.state.runs_corosync:
             self.watch_ring()  # start immediately, because a hung node can delay the facts for seconds
         if self.state.facts and not self.state.busy:
-            self.discover()
+            self.background.start(self._discover, is_automatic=True)
 
     async def _show_first_state(self) -> None:
         """Monitor a cluster that was opened through a node, and gather the facts after the first response."""
@@ -214,7 +222,7 @@ class Session:
         finally:
             unsubscribe()
         if not self.state.busy:
-            self.discover()
+            self.background.start(self._discover, is_automatic=True)
 
     def detach(self) -> None:
         """Stop updating the screen and prompting the operator."""
@@ -434,7 +442,7 @@ class Session:
         state = self.state
         ready = state.conf is not None and not state.interrupted and all(node.live for node in state.nodes)
         if ready and state.plan is None and not state.busy:
-            self.background.start(self.workflow.rollout.plan)
+            self.background.start(self.workflow.rollout.plan, is_automatic=True)
 
     def watch_ring(self) -> None:
         """Start monitoring the cluster, unless it is already monitored."""

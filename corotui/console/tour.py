@@ -100,7 +100,7 @@ def instructions(tour: Tour, state: WorkflowState) -> Instructions:
             topic = help_topic("Overview" if state.step is Step.RING else state.step.title())
             action = "Press Enter to run this step. It prompts before changing a node."
             if state.step is Step.FENCING:
-                action = "The tour skips this step. Press 0 to continue."
+                action = "The tour skips this step. Press 1 to continue."
             return Instructions(topic.title, action, topic.why, "; ".join(topic.commands))
         case TourStage.BREAK:
             action = f"Press Space to make {tour.node}'s firewall drop corosync traffic."
@@ -112,24 +112,24 @@ def instructions(tour: Tour, state: WorkflowState) -> Instructions:
             return Instructions("Break it", action, why, "corotui watch")
         case TourStage.DIAGNOSE:
             why = "Many different faults look like a lost node. The doctor collects evidence to identify the cause."
-            return Instructions("Diagnose", "Press d to run the doctor.", why, "corotui doctor")
+            return Instructions("Diagnose", "Press 3 to run the doctor.", why, "corotui doctor")
         case TourStage.FIX:
             action = "Press Enter to see the fix, then y to run it."
             why = "You see the exact commands before they run. Afterwards, the doctor verifies that the cause is gone."
             return Instructions("Fix it", action, why, f"corotui doctor --fix {FAULT}")
         case TourStage.CHANGE:
-            action = "4, e; add token: 5000 below version: 2; Ctrl+S, Esc, Enter twice, y."
+            action = ":conf Enter, e; add token: 5000 in totem; Ctrl+S, Esc, Enter twice, y."
             why = (
                 "A longer token timeout tolerates longer pauses. "
                 "The plan shows whether a running cluster needs a reload or a restart."
             )
             return Instructions("Change something", action, why, "corotui plan; corotui apply")
         case TourStage.ROLL_BACK:
-            action = "Press 5, then b to see the rollback plan, then y to run it."
+            action = "Type :restore and Enter to see the rollback plan, then y to run it."
             why = "Each rollout is saved as a generation, so you can restore an earlier configuration on all nodes."
             return Instructions("Roll back", action, why, "corotui restore")
         case TourStage.RESOURCES:
-            action = "Press 0, select a service, and press Enter. Space continues the tour."
+            action = "Press 1, select a service, and press Enter. Space continues the tour."
             why = "Pacemaker runs your services on top of corosync. Each plan shows its impact on those resources."
             shell = f"crm_mon -1; corotui practice fault{flag} standby-left {tour.node}"
             return Instructions("Resources", action, why, shell)

@@ -121,9 +121,11 @@ def measure(size: tuple[int, int], idle: float, options: list[str], quiet: float
             found["dialog closes"] = meter.worst(["Esc"])
             found["prompt opens"] = meter.worst(["x"])
             found["prompt closes"] = meter.worst(["Esc"])
-            found["screen switch, first time"] = meter.worst("23456")
-            found["screen switch"] = meter.worst("54321234565")
-            meter.worst(["4", "e", "\x1b[F", "x"])  # modify the comment on the first line
+            forward = ["\x1b[C"] * 4
+            back = ["\x1b[D"] * 4
+            found["screen switch, first time"] = meter.worst([*forward, "2"])
+            found["screen switch"] = meter.worst(["6", *forward, *back, "2", "6"])
+            meter.worst([*forward[:3], "e", "\x1b[F", "x"])  # modify the comment on the first line
             found["key in the editor"] = meter.worst([*"abcdef", "\x7f", "\x7f"])
             meter.worst(["\x1b[B"])
             found["key with a diagnostic"] = meter.worst("abc")

@@ -51,7 +51,7 @@ async def test_commands_mentioned_in_help_exist() -> None:
 async def test_tab_completes_a_command_and_escape_cancels_it() -> None:
     async with console(console_states.fresh()) as ui:
         await ui.press("colon", *"theme l", "tab", "escape")
-        assert ": commands" in ui.lines[-1]
+        assert "? help" in ui.lines[-1]
         await ui.press("colon", *"theme l", "tab", "enter")
         assert ui.app.style_context.palette.theme.name == "light"
 

@@ -25,9 +25,9 @@ FENCE = (FailoverCase.FENCE,)
     ("keys", "request_"),
     [
         (("enter",), FailoverRequest(FENCE)),
-        (("V", "T"), FailoverRequest()),
+        (("5", "T"), FailoverRequest()),
         (
-            ("0", "T", *"link", "tab", "space", "tab", *"h:1", "tab", "tab", *"r.md"),
+            ("1", "T", *"link", "tab", "space", "tab", *"h:1", "tab", "tab", *"r.md"),
             FailoverRequest(
                 (FailoverCase.LINK,), ("node1",), ClientProbe("h", 1), report_path=str(Path.cwd() / "r.md")
             ),

@@ -164,7 +164,10 @@ async def test_removal_runs_only_after_a_confirmation(key: str, request_: Remove
         assert last_request(ui) == request_
 
 
-@pytest.mark.parametrize(("keys", "undo"), [(("enter", "c"), False), (("0", "O", "x"), True), (("5", "enter"), False)])
+@pytest.mark.parametrize(
+    ("keys", "undo"),
+    [(("enter", "c"), False), (("1", "O", "x"), True), (("colon", *"rollout", "enter", "enter"), False)],
+)
 async def test_interrupted_change_can_be_recovered(keys: tuple[str, ...], undo: bool) -> None:
     async with console(fencing_states.interrupted()) as ui:
         await ui.press(*keys, "y")

@@ -48,7 +48,7 @@ async def test_enter_expands_an_operation_from_the_journal(tmp_path) -> None:
     event = replace(LEFT, at=record.began)
     state = replace(console_states.ring(), directory=str(directory.path), ring_events=(event,))
     async with console(state) as ui:
-        await ui.press("6", "end")
+        await ui.press("2", "end")
         assert "by root@bastion" in ui.text
         assert "node1 left" not in ui.text
         await ui.press("enter")

@@ -159,10 +159,10 @@ async def test_cluster_node_is_rejected_as_qnetd_host() -> None:
         assert "plan_device" not in ui.called
 
 
-async def test_ring_footer_shows_stop_and_restart_at_80_columns() -> None:
+async def test_ring_menu_offers_stop_and_restart() -> None:
     async with console(console_states.ring()) as ui:
-        await ui.press("6")
-        assert {"s", "R", "d", "?"} <= set(ui.lines[-1].split())
+        await ui.press("2", "full_stop")
+        assert {"s", "R"} <= {key.key for key in ui.app.screen.offered}
 
 
 async def test_left_and_right_move_between_steps() -> None:
@@ -173,7 +173,7 @@ async def test_left_and_right_move_between_steps() -> None:
         assert ui.step == "nodes"
         await ui.press("left")
         assert "This is the first step." in ui.text
-        await ui.press("6")
+        await ui.press("2")
         assert ui.step == "ring"
         await ui.press("colon", *"net", "enter")
         assert ui.step == "network"
@@ -563,9 +563,9 @@ async def test_step_keeps_cursor_and_filter_while_hidden() -> None:
         await ui.press("slash", *"!node1", "enter", "down")
         selected = ui.pane.selected
         text = ui.text
-        await ui.press("2")
+        await ui.press("colon", *"software", "enter")
         assert not ui.pane.row_list.filter_text
-        await ui.press("4", "1")
+        await ui.press("colon", *"conf", "enter", "6")
         assert selected == "node3"
         assert ui.pane.selected == selected
         assert ui.text == text

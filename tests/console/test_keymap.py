@@ -272,7 +272,7 @@ async def test_remapping_d_and_r_moves_the_doctor_and_refresh_actions_to_the_new
         assert ui.pane.heading != "Doctor"
         await ui.press("f3")
         assert ui.pane.heading == "Doctor"
-        await ui.press("6")
+        await ui.press("2")
         before = len(ui.called)
         await ui.press("f4")
         await ui.session.background.join()

@@ -10,19 +10,23 @@ import pytest
 from corotui.console.app import load_workflow
 from corotui.console.keymap.reader import read_keymap
 from corotui.console.keys import default_key
-from corotui.console.render.grid import GridItem, render_cell
-from corotui.console.render.header import render_header
+from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
+from corotui.console.render.header import known_fencing, render_header
 from corotui.console.render.layout import RenderContext
 from corotui.directory.directory import Directory
+from corotui.pacemaker.cib import FenceDevice
 from corotui.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.pacemaker.scheduler_output import Inspection
+from corotui.pacemaker.status import Failure
 from corotui.ring.overview.grid import GridCell
+from corotui.ring.overview.model import make_overview
 from corotui.rollout.actions.requests import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
 from corotui.rollout.requests import ClientProbe
+from corotui.workflow.fencing_stage import FencingStage
 from corotui.workflow.state import Step
-from tests.support import console_states, overviews
+from tests.support import console_states, fencing_states, overviews
 from tests.support.open_console import Console, console
-from tests.support.overviews import DB, NODES
+from tests.support.overviews import DB, NODES, POWER
 from tests.support.states import NOW
 
 TO_SERVICE = ("down", "down", "down")
@@ -127,10 +131,10 @@ async def test_actions_are_refused_in_readonly_mode_and_without_their_words() ->
 async def test_right_key_visits_every_screen() -> None:
     async with console(console_states.ring()) as ui:
         visited = []
-        for _ in range(10):
+        for _ in range(11):
             await ui.press("right")
             visited.append(ui.pane.heading or ui.step)
-    steps = ["nodes", "software", "network", "configuration", "rollout"]
+    steps = ["nodes", "software", "network", "configuration", "rollout", "fencing"]
     assert visited == ["Ring", "Doctor", "Incidents", "Review", *steps, "Overview"]
 
 
@@ -173,7 +177,7 @@ def test_existing_keys_file_is_not_changed_by_the_new_default_keys(tmp_path: Pat
 
 async def test_overview_is_current_as_soon_as_it_is_shown_again() -> None:
     async with console(overviews.database()) as ui:
-        await ui.press("6")
+        await ui.press("2")
         await ui.become(overviews.failover())
         ui.session.show_extra_pane(None)
         await ui.app.screen.show_current_pane()
@@ -183,3 +187,56 @@ async def test_overview_is_current_as_soon_as_it_is_shown_again() -> None:
 
 def test_fail_count_above_infinity_is_infinite() -> None:
     assert render_cell(GridCell(fail_count=1_000_001)).plain.endswith("INF×")
+
+
+async def test_digits_open_the_tabs_in_their_order() -> None:
+    async with console(overviews.database()) as ui:
+        assert [character for character in ui.lines[1] if character.isdigit()] == list("1234567")
+        visited = []
+        for key in "1234567":
+            await ui.press(key)
+            visited.append(ui.pane.heading or ui.step)
+            assert f"[{key} " in ui.lines[1]
+    assert visited == ["Overview", "Ring", "Doctor", "Incidents", "Review", "nodes", "fencing"]
+
+
+async def test_digits_in_an_existing_keys_file_still_identify_the_setup_steps(tmp_path: Path) -> None:
+    file = tmp_path / "keys.toml"
+    file.write_text('1 = "F1"\n2 = "F2"\n6 = "F6"\ngo-to-configuration = "4"\n')
+    async with console(overviews.database(), keymap=read_keymap(file)) as ui:
+        visited = []
+        for key in ("f1", "f2", "f6", "4"):
+            await ui.press(key)
+            visited.append(ui.pane.heading or ui.step)
+    assert visited == ["nodes", "software", "Ring", "configuration"]
+
+
+async def test_only_working_fence_devices_share_a_row() -> None:
+    devices = (POWER, replace(POWER, name="pdu"), replace(POWER, name="stopped", nodes=()))
+    async with console(overviews.with_services(*devices)) as ui:
+        assert subjects(ui)[-3:] == [None, GridItem("stopped"), FENCE_DEVICES]
+        await ui.press("end", "enter")
+        assert subjects(ui)[-3:] == [FENCE_DEVICES, GridItem("ipmi"), GridItem("pdu")]
+
+
+ONLY_NODE1 = replace(overviews.scores(1, 2, 1), devices=(FenceDevice("ipmi", "fence_ipmilan", ("node1",)),))
+
+
+@pytest.mark.parametrize(
+    ("state", "stage"),
+    [
+        (overviews.database(), FencingStage.UNCHECKED),
+        (overviews.database(age=42), FencingStage.UNREAD),
+        (overviews.with_services(DB, POWER, cib=ONLY_NODE1), FencingStage.FAILING),
+        (
+            overviews.with_services(replace(POWER, nodes=()), failures=(Failure("ipmi", "node1", "start", ""),)),
+            FencingStage.FAILING,
+        ),
+        (fencing_states.without_devices(), FencingStage.NO_DEVICES),
+        (fencing_states.checked(), FencingStage.PROVEN),
+        (fencing_states.outdated(), FencingStage.UNCHECKED),
+        (console_states.ring(), FencingStage.NO_PACEMAKER),
+    ],
+)
+def test_header_reports_only_what_is_known_about_fencing(state, stage: FencingStage) -> None:
+    assert known_fencing(state, make_overview(state.ring), NOW) is stage

@@ -206,3 +206,15 @@ async def test_lasting_outage_comes_first_and_needs_the_typed_word() -> None:
         assert answers == []
         await ui.press("backspace", *OUTAGE_WORD, "enter")
         assert answers == ["y"]
+
+
+async def test_skipped_sudo_prompt_returns_only_after_a_request_of_the_operator() -> None:
+    async with console(console_states.ring()) as ui:
+        await ui.open_prompt(ui.prompter.sudo_password("node1", "admin", ()))
+        await ui.press("escape", "down")
+        retry = await ui.open_prompt(ui.prompter.sudo_password("node1", "admin", ()))
+        assert retry.result() is None
+        await ui.press("r")
+        requested = await ui.open_prompt(ui.prompter.sudo_password("node1", "admin", ()))
+        await ui.press("x", "enter")
+        assert requested.result().nodes == ("node1",)

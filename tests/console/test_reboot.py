@@ -16,6 +16,7 @@ from corotui.console.render.layout import RenderContext, plain_text
 from corotui.console.render.reboot import render_reboot
 from corotui.console.session import READONLY_REASON
 from corotui.rollout.cycle.model import NodeCycle
+from corotui.rollout.cycle.remote_nodes import describe_unpatched_remotes
 from corotui.rollout.reboot.model import RebootRequest, RebootStep
 from corotui.rollout.reboot.record import NodeProgress
 from corotui.rollout.requests import ClientProbe, ServiceRequest
@@ -100,7 +101,7 @@ async def test_reboot_of_another_process_can_be_neither_stopped_nor_started_agai
 
 async def test_escape_stops_only_on_the_overview_and_a_second_stop_is_confirmed() -> None:
     async with console(reboot_states.rebooting()) as ui:
-        await ui.press("6", "escape")
+        await ui.press("2", "escape")
         assert (ui.pane.heading, ui.called.count("interrupt")) == ("Overview", 0)
         await ui.press("escape")
         assert ui.called.count("interrupt") == 1
@@ -119,7 +120,7 @@ async def test_escape_stops_only_on_the_overview_and_a_second_stop_is_confirmed(
         (("O", "c"), ("recover", False)),
         (("colon", *"recover", "enter", "x"), ("recover", True)),
         (("O", "F"), ("forget", "from the console")),
-        (("5", "enter"), ("recover", False)),
+        (("colon", *"rollout", "enter", "enter"), ("recover", False)),
         (("t",), ("execute",)),
         (("S",), ("action",)),
     ],
@@ -201,3 +202,10 @@ def test_large_cluster_with_long_names_shows_the_current_step_in_four_rows() -> 
     assert len(rows) == 4
     assert "database-20" in rows[1].line.plain
     assert RebootStep.RESUME in plain_text(rows)
+
+
+async def test_form_recognizes_a_remote_node() -> None:
+    cib = replace(overviews.scores(1, 2, 1), remote_nodes=("app1",), agents={"app1": "ocf:pacemaker:remote"})
+    async with console(overviews.with_services(overviews.DB, cib=cib)) as ui:
+        await ui.press("O", *"app1", "enter")
+        assert ui.app.screen.problem == describe_unpatched_remotes(["app1"])

@@ -13,8 +13,9 @@ from tests.support import console_states
 from tests.support.recording_driver import RecordedConsole, full_render, run_recorded
 
 KEYS = (
-    *("question_mark", "escape", "3", "down", "5", "4", "1", "a", "x", "escape", "colon", "n", "escape", "l", "l", "l"),
-    *("2", "down", "down", "f", "escape", "slash", "n", "o", "enter", "escape", "4", "e", "down", "x", "tab", "escape"),
+    *("question_mark", "escape", "left", "left", "down", "6", "a", "x", "escape", "full_stop", "down", "escape"),
+    *("colon", "n", "escape", "l", "l", "l", "right", "down", "down", "f", "escape", "slash", "n", "o", "enter"),
+    *("escape", "right", "right", "e", "down", "x", "tab", "escape"),
 )
 
 

@@ -55,7 +55,7 @@ def directory(tmp_path: Path) -> Directory:
 @asynccontextmanager
 async def ring_screen(state: WorkflowState, size: tuple[int, int] = (80, 24)) -> AsyncIterator[Console]:
     async with console(state, size) as ui:
-        await ui.press("6")
+        await ui.press("2")
         yield ui
 
 

@@ -15,7 +15,7 @@ async def test_selected_item_stays_visible_when_rows_are_inserted_above() -> Non
     events = tuple(legacy_event(NOW - 60 + number, f"change {number}") for number in range(9))
     calm = replace(console_states.ring(), ring_events=events)
     async with console(calm) as ui:
-        await ui.press("6", *["down"] * 8)
+        await ui.press("2", *["down"] * 8)
         selected = ui.pane.selected
         assert isinstance(selected, RingEvent)
         assert selected.text in ui.text

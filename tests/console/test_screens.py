@@ -73,7 +73,7 @@ async def test_ascii_mode_shows_only_ascii() -> None:
         for state in SCENES.values():
             await ui.become(state)
             assert ui.text.isascii(), ui.text
-        for key in ("question_mark", "escape", "1", "a"):
+        for key in ("question_mark", "escape", "6", "a"):
             await ui.press(key)
             assert ui.text.isascii(), ui.text
 

@@ -113,7 +113,21 @@ async def test_keys_suggested_by_the_tour_roll_out_a_new_token_timeout() -> None
     guide = render_guide(Tour("node3", TourStage.CHANGE), RING, RenderContext(78, NOW))[1].line.plain
     assert guide.endswith("Ctrl+S, Esc, Enter twice, y.")
     async with console(replace(console_states.planned(), conf=console_states.CONF), screen_type=TourScreen) as ui:
-        await ui.press("4", "e", "down", "end", "enter", *"token: 5000", "ctrl+s", "escape", "enter", "enter", "y")
+        await ui.press(
+            "colon",
+            *"conf",
+            "enter",
+            "e",
+            "down",
+            "end",
+            "enter",
+            *"token: 5000",
+            "ctrl+s",
+            "escape",
+            "enter",
+            "enter",
+            "y",
+        )
         assert "save_conf" in ui.called
         assert "execute" in ui.called
 

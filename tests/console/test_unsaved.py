@@ -65,7 +65,7 @@ def files(folder: Path) -> list[Path]:
 
 async def test_first_change_offers_to_save_and_then_continues(tmp_path: Path) -> None:
     async with unsaved_console() as ui:
-        await ui.press("y", "u", "4", "1", "e")
+        await ui.press("y", "u", "colon", *"conf", "enter", "6", "e")
         assert type(ui.app.screen) is Form
         await ui.press("escape")
         assert files(tmp_path) == []

@@ -192,7 +192,7 @@ def test_doctor_finds_and_fixes_a_firewall_that_blocks_cluster_traffic(ring: Pra
             ui.press("Enter")
             ui.read(lambda: False, 1)
             wait_until_idle(ui)
-            ui.press("6")
+            ui.press("2")
             ui.wait_for("2 of 3 members", LONG)
             ui.press("d")
             ui.wait_for("show the fix", LONG)

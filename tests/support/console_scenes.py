@@ -235,6 +235,7 @@ DIALOGS: tuple[Scene, ...] = (
     Scene("dialog-add-node-error", states.fresh(), ("a", *"bad!", "enter")),
     Scene("dialog-type-network", states.network(), ("a", *"10.99.0.0/16")),
     Scene("dialog-add-qdevice", states.ring(), ("v",)),
+    Scene("dialog-actions", overviews.database(), ("full_stop",)),
     Scene("dialog-move", overviews.database(), ("down", "down", "down", "m")),
     Scene("dialog-maintenance", overviews.database(), ("M",)),
     Scene("dialog-reboot", overviews.database(), ("O",)),

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, MutableMapping
 
-from corotui.cluster.model import Cluster
 from corotui.cluster.option_values import parse_seconds, parse_ticket
 from corotui.cluster.phrasing import format_list
 from corotui.console.dialogs.run_form import PROBE_HINTS, REPORT_HINTS, RunForm
 from corotui.console.widgets import FormFields
 from corotui.failover.model import FailoverCase, FailoverRequest
+from corotui.rollout.cycle.remote_nodes import describe_untested_remotes
+from corotui.workflow.state import WorkflowState
 
 _ALL_CASES = "all cases"
 _DEFAULT_NODES = "default nodes"  # no node can have this name
@@ -31,7 +32,7 @@ class FailoverForm(RunForm):
     def __init__(
         self,
         start: Callable[[FailoverRequest], object],
-        cluster: Cluster,
+        state: WorkflowState,
         draft: MutableMapping[str, str],
         proposal: FailoverRequest,
     ) -> None:
@@ -43,17 +44,17 @@ class FailoverForm(RunForm):
         }
         choices = {
             "cases": (_ALL_CASES, *(case.value for case in FailoverCase)),
-            "nodes": (_DEFAULT_NODES, *(node.name for node in cluster.nodes)),
+            "nodes": (_DEFAULT_NODES, *state.node_names),
         }
         fields = FormFields(_HINTS, values, multiline=("probe command",), choices=choices)
         super().__init__("Failover test", _TEXT, "show the plan", fields, lambda _: start(self._parse()))
-        self.cluster = cluster
+        self.state = state
         self.draft = draft
 
     def _parse(self) -> FailoverRequest:
         return FailoverRequest(
             self._parse_cases(),
-            self.parse_nodes(_DEFAULT_NODES),
+            self.parse_nodes(_DEFAULT_NODES, describe_untested_remotes),
             self.parse_probe(),
             report_path=self.parse_report_path(),
             ticket=self.parse_optional("ticket", parse_ticket) or "",

@@ -107,6 +107,8 @@ class ConsolePrompter:
     def __init__(self) -> None:
         self.accepts_new_host_keys = False
         """True if unknown host keys are accepted without a prompt."""
+        self.skipped_sudo: set[str] = set()
+        """The nodes whose sudo prompt the operator has skipped. The monitoring's retries must not reopen it."""
         self._open_dialog: Callable[..., object] | None = None
         self._lock = asyncio.Lock()
         self._pending_answer: asyncio.Future[Any] | None = None
@@ -132,9 +134,14 @@ class ConsolePrompter:
         return await self._prompt_for_secret("Key passphrase", f"{path} is protected by a passphrase.")
 
     async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
+        if node in self.skipped_sudo:
+            return None
         where = f"You can also use it on {format_list(others)}." if others else f"It is used only on {node}."
         text = f"sudo on {node} requires {user}'s password. The password is kept in memory.\n{where}"
-        return await self._prompt(SecretDialog, f"sudo on {node}", text, (node, *others))
+        answer = await self._prompt(SecretDialog, f"sudo on {node}", text, (node, *others))
+        if answer is None and self._open_dialog is not None:
+            self.skipped_sudo.add(node)
+        return answer
 
     async def confirm(self, question: str, explanation: str) -> bool:
         return await self._prompt(decision_dialog, question, explanation) == "y"

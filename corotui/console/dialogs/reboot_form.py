@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, MutableMapping
 from typing import Final
 
-from corotui.cluster.model import Cluster
 from corotui.cluster.option_values import parse_seconds, parse_ticket
 from corotui.console.dialogs.run_form import PROBE_HINTS, REPORT_HINTS, RunForm
 from corotui.console.widgets import YES_OR_NO, FormFields
+from corotui.rollout.cycle.remote_nodes import describe_unpatched_remotes
 from corotui.rollout.reboot.model import RebootRequest
+from corotui.workflow.state import WorkflowState
 
 ALL_NODES: Final = "all nodes"
 """The value that selects all nodes. No node can have this name."""
@@ -34,7 +35,7 @@ class RebootForm(RunForm):
     def __init__(
         self,
         start: Callable[[RebootRequest], object],
-        cluster: Cluster,
+        state: WorkflowState,
         draft: MutableMapping[str, str],
         *,
         nodes: str = "",
@@ -44,17 +45,17 @@ class RebootForm(RunForm):
 
         The node `selected` is the first alternative that Space offers.
         """
-        names = sorted((node.name for node in cluster.nodes), key=lambda name: name != selected)
+        names = sorted(state.node_names, key=lambda name: name != selected)
         values = {"if needed": "no", "pause": "no", **draft, "nodes": nodes or ALL_NODES}
         choices = {"nodes": (ALL_NODES, *names), "if needed": YES_OR_NO, "pause": YES_OR_NO}
         fields = FormFields(_HINTS, values, multiline=("command", "check", "probe command"), choices=choices)
         super().__init__("Patch and reboot nodes", _TEXT, "show the plan", fields, lambda _: start(self._parse()))
-        self.cluster = cluster
+        self.state = state
         self.draft = draft
 
     def _parse(self) -> RebootRequest:
         return RebootRequest(
-            self.parse_nodes(ALL_NODES),
+            self.parse_nodes(ALL_NODES, describe_unpatched_remotes),
             command=self.parse_command("command"),
             check=self.parse_command("check"),
             if_needed=self.is_yes("if needed"),

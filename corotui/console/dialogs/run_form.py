@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, MutableMapping
+from collections.abc import Callable, MutableMapping, Sequence
 from pathlib import Path
 from typing import TypeVar
 
 from corotui.cluster.commands import operator_command_fault
-from corotui.cluster.model import Cluster
+from corotui.cluster.short_names import full_name
 from corotui.console.dialogs.forms import Form, typed_directory
 from corotui.errors import UsageError
 from corotui.rollout.probe import probe_of
 from corotui.rollout.report.file import check_report_path
 from corotui.rollout.requests import ClientProbe
+from corotui.workflow.fencing_stage import monitored_cib
 from corotui.workflow.reboots import chosen_nodes
+from corotui.workflow.state import WorkflowState
 
 T = TypeVar("T")
 
@@ -31,14 +33,14 @@ REPORT_HINTS = {
 class RunForm(Form):
     """A form for a change, which keeps its values in a draft."""
 
-    cluster: Cluster
+    state: WorkflowState
     draft: MutableMapping[str, str]
 
     def choose(self, key: str) -> None:
         self.draft.update(self.form.values)
         super().choose(key)
 
-    def parse_nodes(self, default: str) -> tuple[str, ...]:
+    def parse_nodes(self, default: str, describe_remotes: Callable[[Sequence[str]], str]) -> tuple[str, ...]:
         """Return the chosen nodes, or none if the field has the value `default`. Raises UsageError."""
         text = self.form.values["nodes"]
         if text == default:
@@ -47,9 +49,15 @@ class RunForm(Form):
         if not words:
             raise self.refuse("nodes", f'Enter node names, or press Space for "{default}".')
         try:
-            return chosen_nodes(self.cluster, words)
+            return chosen_nodes(self.state.cluster, words)
         except UsageError as error:
-            raise self.refuse("nodes", str(error)) from None
+            remotes = self._remote_nodes(words)
+            raise self.refuse("nodes", describe_remotes(remotes) if remotes else str(error)) from None
+
+    def _remote_nodes(self, words: Sequence[str]) -> list[str]:
+        cib = monitored_cib(self.state)
+        remotes = set(cib.remote_machines if cib else ())
+        return sorted(remotes.intersection(full_name(word, remotes) for word in words))
 
     def parse_command(self, field: str) -> str:
         """Return the shell command in a field, which may be empty. Raises UsageError."""

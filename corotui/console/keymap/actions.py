@@ -11,14 +11,14 @@ STEPS = tuple(step.value for step in Step)
 SCREENS = (*STEPS, CLUSTER_LIST)
 """The names of all screens that have their own keys. All screens after the setup use the table "ring"."""
 STEP_KEYS = {
-    Step.NODES: "1",
-    Step.SOFTWARE: "2",
-    Step.NETWORK: "3",
-    Step.CONFIGURATION: "4",
-    Step.ROLLOUT: "5",
-    Step.RING: "6",
+    Step.NODES: "6",
+    Step.SOFTWARE: ":software",
+    Step.NETWORK: ":network",
+    Step.CONFIGURATION: ":configuration",
+    Step.ROLLOUT: ":rollout",
     Step.FENCING: "7",
 }
+"""The default key of each setup step. A step without a tab has its typed command instead, which matches no key."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +57,10 @@ def _global(name: str, key: str, *screens: str) -> BindableAction:
     return BindableAction(name, key, screens, is_global=True)
 
 
+def _go_to(screen: str, key: str, former_key: str = "") -> BindableAction:
+    return BindableAction(f"go-to-{screen}", key, is_global=True, former_key=former_key, is_named_only=not former_key)
+
+
 def _local(name: str, key: str, *screens: str) -> BindableAction:
     return BindableAction(name, key, screens)
 
@@ -84,16 +88,24 @@ _ALL = (
     _global("back", "escape"),
     _global("previous-step", "left"),
     _global("next-step", "right"),
-    *(_global(f"go-to-{step}", key) for step, key in STEP_KEYS.items() if step is not Step.FENCING),
-    BindableAction("go-to-fencing", STEP_KEYS[Step.FENCING], is_global=True, is_named_only=True),
+    _go_to("overview", "1"),
+    _go_to("ring", "2", former_key="6"),
+    _go_to("doctor", "3"),
+    _go_to("incidents", "4"),
+    _go_to("review", "5"),
+    _go_to("nodes", STEP_KEYS[Step.NODES], former_key="1"),
+    _go_to("software", STEP_KEYS[Step.SOFTWARE], former_key="2"),
+    _go_to("network", STEP_KEYS[Step.NETWORK], former_key="3"),
+    _go_to("configuration", STEP_KEYS[Step.CONFIGURATION], former_key="4"),
+    _go_to("rollout", STEP_KEYS[Step.ROLLOUT], former_key="5"),
+    _go_to("fencing", STEP_KEYS[Step.FENCING]),
+    BindableAction("actions", "full_stop", is_global=True, is_named_only=True),
     _global("switch-pane", "tab"),
     _global("next-match", "n"),
     _global("previous-match", "N"),
     _global("copy", "y"),
     _global("doctor", "d", "ring"),
     _global("incidents", "i"),
-    BindableAction("go-to-overview", "0", is_global=True, is_named_only=True),
-    BindableAction("go-to-review", "V", is_global=True, is_named_only=True),
     _global("undo", "u", "configuration"),
     _global("resize-log", "l"),
     _global("save-log", "ctrl+s"),
@@ -147,6 +159,7 @@ _ALL = (
     _action("maintenance", "M"),
     _action("move", "m"),
     _action("clean-up", "C"),
+    _action("clear-constraints", "x"),
     _action("reboot", "O"),
     _action("failover-test", "T", "ring", "fencing"),
     _disruptive("restart", "R", "ring"),

@@ -152,7 +152,7 @@ def _evidence(entry: KeymapEntry) -> Layout | None:
     old = _old_action(entry)
     if old is None:
         return None
-    if parse_key(entry.right) == old.key:
+    if parse_key(entry.right) in old.file_keys:
         return Layout.OLD  # For example r = "R": today, R restarts anyway.
     if not _current_actions(entry) and key not in _EVERY_STEP_KEYS:
         return Layout.OLD

@@ -81,6 +81,11 @@ class StepPane(ConsolePart, Vertical):
         return self.row_list.selected
 
     @property
+    def selection_name(self) -> str:
+        """The heading of the selected item's actions in the menu."""
+        return str(self.selected)
+
+    @property
     def is_typing(self) -> bool:
         """True if a text editor has the focus and consumes most keys."""
         return False
@@ -188,7 +193,7 @@ class StepPane(ConsolePart, Vertical):
     # Keys
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
-        """Return the pane's own keys, the most important first. The screen adds Enter, `?` and `:`.
+        """Return the pane's own keys, the most important first. The screen adds Enter, `.` and `?`.
 
         A binding for "escape" replaces going back. It runs only if there is no filter to clear.
         """
@@ -200,7 +205,7 @@ class StepPane(ConsolePart, Vertical):
         if key is None:
             return False
         if key.disabled_reason:
-            self.console.refuse(key.disabled_reason, partial(self._press_again, key, self.selected))
+            self.console.refuse(key.disabled_reason, partial(self.press_if_unchanged, key, self.selected))
         else:
             self.console.attempt(key.action)
             self.console.render_now()
@@ -210,7 +215,7 @@ class StepPane(ConsolePart, Vertical):
         keys = (self.enter_key(), *self.key_bindings(self.state))
         return next((key for key in keys if key.key == key_name), None)
 
-    def _press_again(self, pressed: KeyBinding, selected: object) -> None:
+    def press_if_unchanged(self, pressed: KeyBinding, selected: object) -> None:
         """Run a key that had to wait, if it still means what the operator saw."""
         key = self._binding(pressed.key)
         if self.display and key is not None and (key.label, self.selected) == (pressed.label, selected):

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from corotui.cluster.model import Node
 from corotui.console.changes import plan_device, plan_request, plan_start
 from corotui.console.dialogs.node_form import NodeForm
-from corotui.console.keys import KeyBinding
+from corotui.console.keys import KeyBinding, KeyScope, selection_scope
 from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import RenderContext, Row, mark
 from corotui.rollout.qdevice.request import DeviceRequest, require_outside
@@ -34,18 +35,19 @@ class ClusterPane(StepPane):
         no_node = busy or ("" if node in state.node_names else "Select a node first.")
         no_ring = busy or ("" if state.ring is not None else "Wait until the cluster state has been read.")
         device = "remove qdevice" if _has_device(state) else "add qdevice"
-        about_device = "add or remove a quorum device; shows the impact first"
+        about_device = "add or remove a quorum device"
         start = partial(self.confirm_change, partial(plan_start, self.console))
 
         def service(key: str, label: str, request: Request, text: str, reason: str = busy) -> KeyBinding:
             confirm = partial(self.confirm_change, partial(plan_request, self.console, request))
-            return KeyBinding(key, label, confirm, f"{text}; shows the impact first", reason)
+            return KeyBinding(key, label, confirm, text, reason, scope=KeyScope.CLUSTER)
 
+        stop = service("s", "stop", ServiceRequest("stop", (node,)), "stop corosync on the selected node", no_node)
         return (
-            service("R", "restart", ServiceRequest("restart"), "restart all nodes, one at a time"),
-            service("s", "stop", ServiceRequest("stop", (node,)), "stop corosync on the selected node", no_node),
-            KeyBinding("t", "start", start, "start corosync on stopped nodes; shows the impact first", no_start),
-            KeyBinding("v", device, self._change_device, about_device, no_ring),
+            service("R", "restart", ServiceRequest("restart"), "restart corosync, one node at a time"),
+            replace(stop, scope=selection_scope(applies=node in state.node_names)),
+            KeyBinding("t", "start", start, "start corosync on stopped nodes", no_start, scope=KeyScope.CLUSTER),
+            KeyBinding("v", device, self._change_device, about_device, no_ring, scope=KeyScope.CLUSTER),
             service("U", "upgrade", UpgradeRequest(), "upgrade corosync, one node at a time"),
             service("A", "new key", KeyRotationRequest(), "replace the authkey on all nodes"),
         )

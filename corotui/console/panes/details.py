@@ -59,6 +59,10 @@ class DetailsPane(ClusterPane):
         self._error = ""
         self.row_list.show_from(0)
 
+    @property
+    def selection_name(self) -> str:
+        return str(self.console.subject)
+
     def summary(self, state: WorkflowState) -> str:
         if self._inspection is None:
             return "reading scores and operations" if self._cib_version and not self._error else ""

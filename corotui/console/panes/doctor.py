@@ -11,12 +11,12 @@ from corotui.console.keys import KeyBinding
 from corotui.console.panes.query import QueryPane
 from corotui.console.panes.ring import render_logs
 from corotui.console.render.findings import find_selected, render_cause, summarize_findings
-from corotui.console.render.layout import RenderContext, Row, mark, sections
+from corotui.console.render.layout import WIDE, RenderContext, Row, mark, sections
 from corotui.console.render.ring import render_events
 from corotui.workflow.state import WorkflowState
 
 _FIX = "show the fix"  # the label of both Enter and f
-_MAX_EVENTS = 10  # recent events shown beside the causes
+_MAX_EVENTS = 10  # recent events shown below the causes
 
 
 def render_doctor(
@@ -41,7 +41,6 @@ class DoctorPane(QueryPane):
     """Shows the diagnosed causes. Enter shows the fix for the selected cause and runs it after a confirmation."""
 
     heading = "Doctor"
-    has_details = True
     _is_brief = True
     _gone: Finding | None = None
     """The finding that was fixed most recently, or None if no fix has been verified."""
@@ -56,9 +55,16 @@ class DoctorPane(QueryPane):
         return state.doctor
 
     def render_result(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        return render_doctor(state, context, self._gone, is_brief=self._is_brief)
+        causes = render_doctor(state, context, self._gone, is_brief=self._is_brief)
+        if self.last_size.width < WIDE:
+            return causes
+        background = self._render_background(state, context)[: self.last_size.height]
+        return sections(causes, [Row(row.line) for row in background])
 
-    def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+    def on_row_list_moved(self) -> None:
+        self.update_content()
+
+    def _render_background(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         """Return the passed checks, the latest events, and the log of the selected cause's node."""
         cause = find_selected(state.doctor or (), self.selected)
         logged = self.console.logged

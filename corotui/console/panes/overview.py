@@ -11,11 +11,11 @@ from textual.containers import Horizontal
 
 from corotui.console.actions import action_keys
 from corotui.console.failover import failover_key
-from corotui.console.keys import KeyBinding, do_nothing
+from corotui.console.keys import KeyBinding, KeyScope, do_nothing
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.panes.details import render_subject
 from corotui.console.reboot import reboot_key
-from corotui.console.render.grid import GridItem, render_grid
+from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_folded_grid
 from corotui.console.render.header import is_planned_work
 from corotui.console.render.layout import BLANK_ROW, WIDE, LazyRow, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.overview import (
@@ -54,7 +54,7 @@ class OverviewPane(ClusterPane):
         super().__init__(console)
         self.title_line.styles.height = 1
         self._toggled: set[object] = set()
-        """The services, and the group of healthy nodes, whose folding the operator has changed."""
+        """The services, and the groups of healthy nodes and fence devices, whose folding the operator has changed."""
         self._grid: tuple[object, list[Row]] = (None, [])
         """The rows of the grid, with everything that they were rendered from."""
         self._above = Horizontal(self.row_list)
@@ -88,13 +88,13 @@ class OverviewPane(ClusterPane):
         ring = state.ring
         overview = self.console.overview
         if ring is None or overview is None:
-            return context.text("Querying the nodes." if state.nodes else "Press 1 to add nodes.")
+            return context.text("Querying the nodes." if state.nodes else "Press 6 to add nodes.")
         reboot = state.reboot
         if reboot is not None:
             ring = replace(ring, findings=tuple(item for item in ring.findings if not is_explained(item, reboot)))
         problems = render_problems(ring, overview, context, most=6 if self._is_tall else 2)
         if any(trouble.kind is HealthKind.COROSYNC_STOPPED for trouble in overview.troubles):
-            problems += context.note("Press t to start corosync, or 1 to set up the cluster.")
+            problems += context.note("Press t to start corosync, or 6 to set up the cluster.")
         is_open = HEALTHY_NODES in self._toggled or bool(self.row_list.filter_text)
         nodes = render_nodes(ring, overview.nodes, context, is_open=is_open, condition=self._render_condition)
         services = self._render_services(ring, overview, context)
@@ -127,7 +127,9 @@ class OverviewPane(ClusterPane):
         inputs = (overview, context.width, frozenset(self._toggled), bool(self.row_list.filter_text), is_stale)
         if inputs != self._grid[0]:
             is_small = sum(1 + len(row.parts) for row in overview.rows) <= _MAX_UNFOLDED_ROWS
-            rows = render_grid(overview, context, partial(self._is_open, is_small=is_small))
+            is_open = partial(self._is_open, is_small=is_small)
+            lists_devices = FENCE_DEVICES in self._toggled or bool(self.row_list.filter_text)
+            rows = render_folded_grid(overview, context, is_open, lists_devices=lists_devices)
             if is_stale:
                 rows = [LazyRow(partial(_dimmed, row), row.about) for row in rows]
             self._grid = (inputs, rows)
@@ -171,7 +173,7 @@ class OverviewPane(ClusterPane):
 
     def enter_key(self) -> KeyBinding:
         selected = self.selected
-        if selected is HEALTHY_NODES:
+        if selected in (HEALTHY_NODES, FENCE_DEVICES):
             return replace(self._fold_key(), key="enter")
         if selected is None:
             return KeyBinding("enter", "", do_nothing, disabled_reason="Wait until the cluster state has been read.")
@@ -187,22 +189,21 @@ class OverviewPane(ClusterPane):
         corosync = [replace(key, label=labels.get(key.key, key.label)) for key in self.corosync_keys(state, node)]
         reboot = reboot_key(self.console, node)
         test = failover_key(self.console)
-        others = (self._fold_key(), *corosync, self.discover_key())
-        if state.running_test is not None:
-            return (test, *actions, reboot, *others)
-        others += (test,)
-        return (reboot, *actions, *others) if state.recoverable else (*actions, reboot, *others)
+        test = replace(test, scope=KeyScope.CLUSTER, is_suggested=state.running_test is not None)
+        refresh = replace(self.discover_key(), scope=KeyScope.CLUSTER)
+        return (reboot, test, *actions, *corosync, refresh, self._fold_key())
 
     def _fold_key(self) -> KeyBinding:
         selected = self.selected
         overview = self.console.overview
         subject: object = None
-        if selected is HEALTHY_NODES:
+        if selected in (HEALTHY_NODES, FENCE_DEVICES):
             subject = selected
         elif isinstance(selected, GridItem) and overview is not None:
             subject = next((row.name for row in overview.rows if row.name == selected.service and row.parts), None)
         reason = "Select a service with several resources first." if subject is None else ""
-        return KeyBinding("space", "fold", partial(self._toggle, subject), "show or hide the members", reason)
+        key = KeyBinding("space", "fold", partial(self._toggle, subject), "show or hide the members", reason)
+        return replace(key, scope=KeyScope.OTHER_SELECTION) if reason else key
 
     def _toggle(self, subject: object) -> None:
         if isinstance(subject, str):

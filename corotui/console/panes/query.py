@@ -104,7 +104,7 @@ class QueryPane(StepPane):
         """A refresh must not clear an error that the operator is reading, or delay a change that is being confirmed."""
         console = self.console
         has_tried = self._query is not None and self._query[0] == console.change_count
-        if not (self.refreshes_itself and self.is_outdated) or has_tried:
+        if not (self.refreshes_itself and self.is_outdated) or has_tried or console.has_skipped_sudo:
             return False
         is_settled = self.style_context.now() - console.changed_at >= SETTLE_TIME
         return is_settled and self.screen.is_current and not self.state.error and not console.background.running

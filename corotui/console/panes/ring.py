@@ -372,7 +372,7 @@ class RingPane(ClusterPane):
             return KeyBinding("enter", "prepare upgrade", self._make_ready, disabled_reason=reason)
         if node := self._selected_node():
             return KeyBinding("enter", "node details", partial(self._show_log, node))
-        reason = "This screen updates automatically. Press d to diagnose the cluster."
+        reason = "This screen updates automatically. Press 3 to diagnose the cluster."
         return KeyBinding("enter", "", do_nothing, disabled_reason=reason)
 
     def _explain(self, line: LoggedLine) -> None:
@@ -392,6 +392,10 @@ class RingPane(ClusterPane):
     def show_at(self, at: float) -> None:
         """Show the cluster state at a Unix time."""
         self.start(self._load_past, at, 0)
+
+    @property
+    def selection_name(self) -> str:
+        return self._selected_node()
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         back = partial(self.start, self._load_past, None, -1)

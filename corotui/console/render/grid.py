@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt, format_count, format_list
@@ -27,6 +28,9 @@ from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.values import INFINITY, format_score
 from corotui.ring.overview.grid import GridCell, GridRow, InstanceState, RowKind
 from corotui.ring.overview.model import Overview
+
+FENCE_DEVICES: Final = object()
+"""The subject of the row that stands for the fence devices that are started and have not failed."""
 
 _GAP = "  "
 _FENCE = " fence"  # marks a fence device if the kinds have no column
@@ -59,10 +63,17 @@ _CELL_LOOKS: dict[InstanceState, tuple[str, str, StyleName]] = {
 
 
 class GridItem(NamedTuple):
-    """The subject of a row: a service, or one of its resources."""
+    """The subject of a row: a service, one of its resources, or leftover constraints."""
 
     service: str
     resource: str = ""
+    constrained: str = ""
+    """For a row of constraints, their key in `GridRow.leftovers`."""
+
+    def __str__(self) -> str:
+        if self.constrained:
+            return f"Constraints of {self.constrained}"
+        return f"{self.resource} in {self.service}" if self.resource else self.service
 
 
 def render_state(state: ServiceState) -> StyledLine:
@@ -159,7 +170,31 @@ def _fit(overview: Overview, width: int) -> _Layout:
     return _Layout(nodes, name, 0, place, cell, labels)
 
 
-def render_grid(overview: Overview, context: RenderContext, is_open: Callable[[GridRow], bool]) -> list[Row]:
+def render_folded_grid(
+    overview: Overview, context: RenderContext, is_open: Callable[[GridRow], bool], *, lists_devices: bool
+) -> list[Row]:
+    """Return the console's grid, in which the working fence devices share one row. `lists_devices` unfolds it."""
+    devices = [row.name for row in overview.rows if row.is_working_device]
+    if len(devices) <= 1:
+        return render_grid(overview, context, is_open, lists_constraints=True)
+    listed = [row for row in overview.rows if not row.is_working_device]
+    if lists_devices:
+        listed += [row for row in overview.rows if row.is_working_device]
+    rows = render_grid(replace(overview, rows=tuple(listed)), context, is_open, lists_constraints=True)
+    position = next((index for index, row in enumerate(rows) if row.about == GridItem(devices[0])), len(rows))
+    summary = StyledLine(mark("up"), f"{len(devices)} fence devices started", faint(" ▾" if lists_devices else " ▸"))
+    rows.insert(position, Row(summary, FENCE_DEVICES))
+    return rows
+
+
+def describe_leftovers(constraints: Sequence[str]) -> str:
+    """Return the sentence about one entry of `GridRow.leftovers`."""
+    return f"A move or ban command left {format_list(constraints, most=6)}."
+
+
+def render_grid(
+    overview: Overview, context: RenderContext, is_open: Callable[[GridRow], bool], *, lists_constraints: bool = False
+) -> list[Row]:
     """Return the heading, and an item for each service. `is_open` decides whose resources are listed too."""
     if not overview.rows:
         return []
@@ -178,6 +213,9 @@ def render_grid(overview: Overview, context: RenderContext, is_open: Callable[[G
         for part in row.parts if shows_parts else ():
             label = StyledLine(("  └ ", "context"), part.name)
             rows.append(LazyRow(partial(_render_row, label, part, layout), GridItem(row.name, part.name)))
+        for resource, constraints in row.leftovers.items() if lists_constraints else ():
+            note = context.text(describe_leftovers(constraints), first=StyledLine("  ", mark("needs")))
+            rows += item(GridItem(row.name, constrained=resource), note)
     return rows
 
 

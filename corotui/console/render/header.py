@@ -1,4 +1,4 @@
-"""Renders the header line: the cluster name, the worst facts, and the quorum. Trouble turns it into a colored bar."""
+"""Renders the header line: the cluster name, the worst facts, quorum and fencing. Trouble makes it a colored bar."""
 
 from __future__ import annotations
 
@@ -19,13 +19,24 @@ from corotui.console.render.layout import (
 from corotui.console.render.overview import stale_services_time
 from corotui.console.render.reboot import describe_reboot, is_planned_outage, without_planned
 from corotui.pacemaker.services import ServiceState
+from corotui.ring.health import HealthKind
 from corotui.ring.model import Ring
 from corotui.ring.overview.grid import RowKind
-from corotui.ring.overview.model import Overview, Trouble, make_overview
+from corotui.ring.overview.model import Overview, Trouble, are_services_unread, make_overview
 from corotui.ring.overview.text import MAX_TROUBLES, describe_trouble
+from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import Step, WorkflowState
 
 _SEPARATOR = " · "
+_FENCING: dict[FencingStage, tuple[str, StyleName]] = {
+    FencingStage.UNREAD: ("fencing unknown", "needs"),
+    FencingStage.NO_DEVICES: ("no fencing", "needs"),
+    FencingStage.DISABLED: ("fencing off", "needs"),
+    FencingStage.FAILING: ("fencing not ready", "broken"),
+    FencingStage.UNCHECKED: ("fencing on", ""),
+    FencingStage.UNPROVEN: ("fencing checked", ""),
+    FencingStage.PROVEN: ("fencing ready", ""),
+}
 
 
 def render_header(
@@ -43,12 +54,16 @@ def render_header(
         nodes = format_count(len(state.cluster.nodes), "node")
         return spread(branded, StyledLine(nodes, faint(_SEPARATOR), _describe_setup(state), " "), context.width)
     overview = overview or make_overview(ring)
-    members = _describe_members(ring)
     stale = _describe_age(ring, context.now)
+    rights = _render_summaries(ring, overview, known_fencing(state, overview, context.now))
     if not stale and not overview.troubles and state.reboot is None and state.running_test is None:
-        left = StyledLine(branded, "   ", mark("up"), "healthy", faint(_describe_unchecked(ring)))
-        right = StyledLine(_describe_services(overview), f"{members} ")
-        return spread(left, right if left.width + right.width < context.width else f"{members} ", context.width)
+        health = StyledLine("   ", mark("up"), "healthy", faint(_describe_unchecked(ring)), " ")
+        left = StyledLine(branded, health)
+        rights.insert(0, StyledLine(_describe_services(overview), rights[0]))
+        if left.width + rights[0].width >= context.width:
+            left = StyledLine(" ", name, health)
+        right = next((right for right in rights if left.width + right.width < context.width), rights[-1])
+        return spread(left, right, context.width)
     troubles: Sequence[Trouble] = overview.troubles
     facts = [stale] if stale else []
     if state.reboot is not None:
@@ -60,10 +75,38 @@ def render_header(
     texts = _describe_troubles(troubles, facts)
     lefts = [StyledLine(" ", name, f"   {GLYPHS[glyph][0]} {text}") for text in texts]
     for left in lefts:
-        if left.width + len(members) + 2 < context.width:
-            return spread(left, f"{members} ", context.width).styled(style)
+        for right in rights:
+            if left.width + right.width + 1 < context.width:
+                return spread(left, right, context.width).styled(style)
     left = next((left for left in lefts if left.width <= context.width), lefts[-1])
     return left.pad(context.width).styled(style)
+
+
+def known_fencing(state: WorkflowState, overview: Overview, now: float) -> FencingStage:
+    """Return `fencing_stage`, unless the monitoring is out of date or has found a node that cannot be fenced."""
+    stage = fencing_stage(state)
+    ring = state.ring
+    if ring is None or ring.cib is None:
+        return stage
+    if _describe_age(ring, now) or are_services_unread(ring):
+        return FencingStage.UNREAD
+    if stage in (FencingStage.NO_DEVICES, FencingStage.DISABLED):
+        return stage
+    if overview.unfenceable:
+        return FencingStage.FAILING
+    return stage if ring.quorate else FencingStage.UNREAD
+
+
+def _render_summaries(ring: Ring, overview: Overview, stage: FencingStage) -> list[StyledLine]:
+    """Return the alternatives for the right side, longest first."""
+    members = _describe_members(ring)
+    short = StyledLine(members, " ")
+    is_headline = any(trouble.kind is HealthKind.FENCING_OFF for trouble in overview.troubles)
+    if stage not in _FENCING or is_headline or not members:
+        return [short]
+    if stage is FencingStage.FAILING:
+        short = StyledLine(_FENCING[stage], " ")
+    return [StyledLine(members, _SEPARATOR, _FENCING[stage], " "), short]
 
 
 def _look(state: WorkflowState, troubles: Sequence[Trouble], *, is_stale: bool) -> tuple[str, StyleName]:

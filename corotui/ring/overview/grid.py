@@ -91,6 +91,13 @@ class GridRow:
     """The nodes that cannot shut down, because a resource of the service cannot stop."""
     resource: str = ""
     """The resource whose cells the row has, or "" if it combines those of its parts."""
+    leftovers: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The constraints that move and ban commands have left, by the resource, group or clone that they restrict."""
+
+    @property
+    def is_working_device(self) -> bool:
+        """True for a fence device that is started and has not failed."""
+        return self.kind is RowKind.FENCE_DEVICE and self.state is ServiceState.UP and not self.needs_attention
 
     @property
     def needs_attention(self) -> bool:
@@ -176,7 +183,10 @@ class _Grid:
             if not ban.promoted_only:
                 self._bans.setdefault(ban.resource, []).append(ban)
         self._rule_attributes: dict[str, str] = {}
+        self._leftovers: dict[str, list[str]] = {}
         for location in self._cib.locations:
+            if location.is_from_command:
+                self._leftovers.setdefault(location.resource, []).append(location.name)
             if len(location.attributes) == 1:
                 self._rule_attributes |= dict.fromkeys((location.name, *location.rule_ids), location.attributes[0])
 
@@ -188,6 +198,7 @@ class _Grid:
         resources = (*service.resources, *service.implicit)
         parts = tuple(self._resource_row(item) for item in resources if not (has_own_cells and item is main))
         names = {item.name for item in resources}
+        ids = [name for item in resources for name in (*item.parents, item.name)]
         return GridRow(
             service.name,
             kind,
@@ -200,6 +211,7 @@ class _Grid:
             blocked_actions=tuple(action for action in self._blocked if action.resource in names),
             blocked_shutdowns=tuple(node for node, held in self._shutdowns.items() if names.intersection(held)),
             resource=main.name if has_own_cells else "",
+            leftovers={name: tuple(self._leftovers[name]) for name in ids if name in self._leftovers},
         )
 
     def device_row(self, device: Resource) -> GridRow:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_count
+from corotui.pacemaker.fencing import failing_devices, fence_coverage
 from corotui.pacemaker.services import ServiceState
 from corotui.pacemaker.status import PacemakerStatus
 from corotui.ring.health import HealthKind, HealthProblem, cluster_health
@@ -52,6 +53,8 @@ class Overview:
     rows: tuple[GridRow, ...]
     troubles: tuple[Trouble, ...]
     """Empty only if everything is known to work."""
+    unfenceable: tuple[str, ...] = ()
+    """The Pacemaker names of the nodes that are known to have no usable fence device."""
 
 
 class OverviewBuilder:
@@ -68,9 +71,11 @@ class OverviewBuilder:
             return self._overview
         nodes = overview_nodes(ring)
         rows = self._overview.rows
+        unfenceable = self._overview.unfenceable
         if last is None or nodes != self._overview.nodes or not _has_same_services(ring, last):
             rows = grid_rows(ring, nodes)
-        overview = Overview(nodes, rows, _troubles(ring, nodes, rows))
+            unfenceable = _unfenceable(ring)
+        overview = Overview(nodes, rows, _troubles(ring, nodes, rows), unfenceable)
         self._ring = ring
         if overview != self._overview:
             self._overview = overview
@@ -80,6 +85,15 @@ class OverviewBuilder:
 def make_overview(ring: Ring) -> Overview:
     """Return the overview of a cluster state."""
     return OverviewBuilder().build(ring)
+
+
+def _unfenceable(ring: Ring) -> tuple[str, ...]:
+    cib = ring.cib
+    if cib is None:
+        return ()
+    failed = failing_devices(ring.pacemaker)
+    targets = dict.fromkeys((*cib.node_names.values(), *cib.remote_machines))
+    return tuple(name for name in targets if fence_coverage(cib, name, ring.pacemaker, failed=failed).gap is not None)
 
 
 def _has_same_services(ring: Ring, other: Ring) -> bool:

@@ -7,7 +7,7 @@ from tests.support.terminal import Terminal
 MOST_KEYS = 20
 PROMPT = "[n "
 """The selected default button of a prompt. It appears once the prompt accepts keys."""
-OVERVIEW = "[0 Overview]"
+OVERVIEW = "[1 Overview]"
 """The navigation line's mark of the screen that follows the setup."""
 _YES_BUTTON = " y yes"
 LONG = 300.0  # seconds; allows for package downloads, or for a cluster forming on a busy machine

@@ -62,7 +62,7 @@ def edit(directory: Path, line: str, *, save: bool = True) -> None:
     """Add an option to the totem section by using the console."""
     with terminal(str(directory), size=(120, 40)) as console:
         console.wait_for("Nodes")
-        console.press("4")
+        console.press(":configuration", "Enter")
         console.wait_for("cluster_name")
         console.press("e", "Down", END, "Enter", line)
         console.wait_for(line)

@@ -58,11 +58,11 @@ def run_console(ground: Ground, directory: str) -> Iterator[tuple[str, bytes]]:
             session.wait_for(text)
             session.answer(*secret.value.decode(), "Enter")
         wait_until_idle(session)
-        for step in (1, 2, 3, 5, 6, 0, "Enter"):  # Enter opens the details of a node
+        for step in (6, ":software\r", ":network\r", ":rollout\r", 2, 1, "Enter"):  # Enter opens the details of a node
             session.press(str(step))
             wait_until_idle(session)
             session.read(lambda: False, 0.5)
-            yield f"screen {step}", session.screen.text.encode()
+            yield f"screen {step!r}", session.screen.text.encode()
         session.press("Esc", "q")
         session.read(lambda: session.process.poll() is not None, 10)
         yield "all bytes", session.output

@@ -1,0 +1,78 @@
+"""The action menu, the footer beside it, and the removal of leftover constraints."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from corotui.cluster.finding import PacemakerChange
+from corotui.console.keymap.reader import read_keymap
+from corotui.console.keys import KeyScope
+from corotui.console.render.grid import GridItem
+from corotui.rollout.actions.requests import StandbyRequest
+from tests.support import overviews
+from tests.support.fake_workflow import FakeFixes
+from tests.support.open_console import console
+from tests.support.overviews import DB, NODES
+
+BAN = GridItem("web", constrained="web")
+
+
+@pytest.mark.parametrize(
+    ("subject", "keys"),
+    [("node1", "SMCs"), (GridItem("pgsql"), "mC"), (GridItem("web"), "mCx"), (BAN, "x"), (GridItem("ipmi"), "C")],
+)
+async def test_menu_offers_the_actions_of_the_selection_and_fits_80x24(subject: object, keys: str) -> None:
+    async with console(overviews.failed_group()) as ui:
+        ui.pane.row_list.select(subject)
+        await ui.press("full_stop")
+        menu = ui.app.screen
+        assert [key.key for key in menu.offered if key.scope is KeyScope.SELECTION] == list(keys)
+        assert {key.key for key in menu.offered if key.scope is KeyScope.CLUSTER} >= set("OTRtvUA")
+        assert len(menu.rows.rows) <= menu.max_body_height
+
+
+@pytest.mark.parametrize("keys", [("enter",), ("down", "up", "enter"), ("down", "f2")])
+async def test_menu_plans_the_chosen_action_and_uses_keys_toml(tmp_path: Path, keys: tuple[str, ...]) -> None:
+    file = tmp_path / "keys.toml"
+    file.write_text('standby = "F2"')
+    async with console(overviews.database(), keymap=read_keymap(file)) as ui:
+        await ui.press("down", "full_stop", *keys)
+        assert ("plan_action", StandbyRequest(("node2",))) in ui.workflow.calls
+        assert "action" not in ui.called
+
+
+async def test_menu_runs_nothing_after_escape_in_readonly_mode_or_if_the_action_has_changed() -> None:
+    async with console(overviews.database(), readonly=True) as ui:
+        await ui.press("full_stop", "enter")
+        ui.session.set_readonly(False)
+        await ui.press("full_stop", "escape", "full_stop")
+        await ui.become(overviews.with_services(DB, nodes=(replace(NODES[0], standby=True), *NODES[1:])))
+        await ui.press("enter")
+        assert "plan_action" not in ui.called
+
+
+async def test_footer_of_a_healthy_overview_has_three_keys() -> None:
+    async with console(overviews.database()) as ui:
+        assert ui.lines[-1].split()[::2] == ["↵", ".", "?"]
+
+
+async def test_leftover_ban_is_cleared_only_after_its_confirmation(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with console(overviews.failed_group()) as ui:
+        remedies = []
+        plan = FakeFixes.plan
+
+        async def record(fixes, findings):
+            remedies.extend(remedy for finding in findings for remedy in finding.remedies)
+            return await plan(fixes, findings)
+
+        monkeypatch.setattr(FakeFixes, "plan", record)
+        ui.pane.row_list.select(BAN)
+        await ui.press("full_stop", "enter")
+        (remedy,) = remedies
+        assert (remedy.pacemaker_change, remedy.pacemaker_subject) == (PacemakerChange.CLEAR_BANS, "web")
+        assert "fix" not in ui.called
+        await ui.press("y")
+        assert ("fix", ("constraint-left-over",)) in ui.workflow.calls
