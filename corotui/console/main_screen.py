@@ -25,7 +25,7 @@ from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.help_topics import help_topic
 from corotui.console.keymap.actions import STEP_KEYS
 from corotui.console.keys import KeyBinding, KeyScope, default_key, with_own_keys
-from corotui.console.navigation import OVERVIEW, SCREEN_ORDER, SETUP_STEPS, TABS, ExtraPane, render_tabs, screen_of
+from corotui.console.navigation import OVERVIEW, SETUP_STEPS, TABS, ExtraPane, render_tabs, screen_of, screen_order
 from corotui.console.panes.base import StepPane
 from corotui.console.reboot import stop_reboot
 from corotui.console.render.header import render_header
@@ -212,7 +212,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.app.call_later(self.show_current_pane)
 
     def show_screen(self, name: str) -> None:
-        """Show an entry of `SCREEN_ORDER`."""
+        """Show an entry of `screen_order`."""
         if name in SETUP_STEPS:
             self.console.go_to_step(Step(name))
         else:
@@ -223,11 +223,11 @@ class MainScreen(ConsolePart, Screen[None]):
         if offset < 0 and self._wanted == Step.NODES and not self.console.state.is_formed:
             self.console.show_message("This is the first step.")
             return
-        index = SCREEN_ORDER.index(screen_of(self._wanted)) + offset
-        self.show_screen(SCREEN_ORDER[index % len(SCREEN_ORDER)])
+        order = screen_order(self.console.state)
+        self.show_screen(order[(order.index(screen_of(self._wanted)) + offset) % len(order)])
 
     def in_pane(self, name: str, act: Callable[[StepPane], object]) -> None:
-        """Show an entry of `SCREEN_ORDER`, then call `act` with its pane."""
+        """Show an entry of `screen_order`, then call `act` with its pane."""
 
         def run() -> None:
             if self.pane is self._panes.get(name):

@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple
 
 from corotui.console.keys import NO_KEY, display_key
 from corotui.console.render.layout import StyledLine
-from corotui.workflow.state import FAILOVER_VIEW, Step
+from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
 ExtraPane = Literal["ring", "doctor", "incidents", "review", "details", "failover"]
 """The panes that are shown in place of the workflow's current step."""
@@ -34,12 +34,16 @@ TABS = (
     Tab(SETUP, "6"),
     Tab(Step.FENCING, "7"),
 )
-SCREEN_ORDER = (*(tab.name for tab in TABS if tab.name not in (SETUP, *SETUP_STEPS)), *SETUP_STEPS)
-"""The screens in the order in which the left and right keys move through them."""
+
+
+def screen_order(state: WorkflowState) -> tuple[str, ...]:
+    """Return the screens in the order in which the left and right keys move through them."""
+    tabs = [tab.name for tab in TABS if tab.name not in (SETUP, Step.FENCING)]
+    return (*tabs, *(step.value for step in state.setup_steps))
 
 
 def screen_of(pane: str) -> str:
-    """Return the entry of `SCREEN_ORDER` to which a pane belongs."""
+    """Return the entry of `screen_order` to which a pane belongs."""
     return {"details": OVERVIEW, FAILOVER_VIEW: "review"}.get(pane, pane)
 
 

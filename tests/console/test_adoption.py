@@ -31,7 +31,7 @@ async def test_adopted_cluster_is_saved_and_opened(here: Path, monkeypatch: pyte
     async with cluster_list(here, (80, 24)) as ui:
         await ui.press("a", *"root@10.77.0.1", "enter", *"web", "enter")
         assert ui.app.screen.problem, "the directory web already exists"
-        await ui.press("6", "right", "enter")
+        await ui.press("2", "enter")
         await ui.until(lambda: isinstance(ui.app.screen, Sheet))
         await ui.press("y")
         await ui.until(lambda: ui.opened)

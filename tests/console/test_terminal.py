@@ -178,7 +178,7 @@ def test_console_starts_with_common_terminal_types(cluster: str, kind: str) -> N
 
 def test_terminal_size_overrides_lines_and_columns_variables(cluster: str) -> None:
     with started(cluster, size=(80, 24), LINES="30", COLUMNS="100") as ui:
-        assert "commands" in ui.screen.lines[-1]
+        assert "help" in ui.screen.lines[-1]
 
 
 def test_console_reports_an_internal_error_and_keeps_running(cluster: str) -> None:
