@@ -83,5 +83,6 @@ async def test_key_waits_for_a_query_unless_another_key_or_an_error_follows(keys
         await ui.press(*keys)
         assert ui.called.count("discover") == before
         await ui.become(replace(idle, error=error))
+        await ui.until(lambda: ui.session.held_key is None)  # a held key runs with the next frame
         await ui.settle()
         assert ui.called.count("discover") == before + runs
