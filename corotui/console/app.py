@@ -7,6 +7,7 @@ import signal
 from typing import TYPE_CHECKING
 
 from corotui.cluster.events import CommandOutput, Event, Note, ProgressState, StepChanged
+from corotui.cluster.suggestions import Target
 from corotui.console.background import BackgroundTasks
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.main_screen import MainScreen
@@ -51,13 +52,21 @@ def run(
 
 
 async def run_unsaved(
-    workflow: UnsavedWorkflow, *, readonly: bool, ascii: bool, slow: bool, mouse: bool, accept_new_host_keys: bool
+    workflow: UnsavedWorkflow,
+    target: Target,
+    *,
+    readonly: bool,
+    ascii: bool,
+    slow: bool,
+    mouse: bool,
+    accept_new_host_keys: bool,
 ) -> int:
     """Like `run`, for a cluster that was discovered through one of its nodes."""
     app = ConsoleApp(terminal_style(ascii=ascii))
     prompter = ConsolePrompter()
     prompter.accepts_new_host_keys = accept_new_host_keys
     workflow.prompts.prompter = prompter
+    app.style_context.target = target
     app.session = Session(app, workflow, prompter, MainScreen, readonly=readonly, slow=slow, save=workflow.save)
     return await run_to_completion(app, mouse=mouse)
 

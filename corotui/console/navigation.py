@@ -26,18 +26,20 @@ class Tab(NamedTuple):
 
 
 TABS = (
-    Tab(OVERVIEW, "0"),
-    Tab("ring", "6"),
-    Tab("doctor", "d"),
-    Tab("incidents", "i"),
-    Tab("review", "V"),
-    Tab(SETUP, "1"),
+    Tab(OVERVIEW, "1"),
+    Tab("ring", "2"),
+    Tab("doctor", "3"),
+    Tab("incidents", "4"),
+    Tab("review", "5"),
+    Tab(SETUP, "6"),
+    Tab(Step.FENCING, "7"),
 )
 
 
 def screen_order(state: WorkflowState) -> tuple[str, ...]:
     """Return the screens in the order in which the left and right keys move through them."""
-    return (*(tab.name for tab in TABS if tab.name != SETUP), *(step.value for step in state.setup_steps))
+    tabs = [tab.name for tab in TABS if tab.name not in (SETUP, Step.FENCING)]
+    return (*tabs, *(step.value for step in state.setup_steps))
 
 
 def screen_of(pane: str) -> str:
@@ -50,7 +52,7 @@ def render_tabs(pane: str, chosen: Mapping[str, str], width: int, *, ascii: bool
 
     `chosen` has the operator's keys. A narrow line shows no keys.
     """
-    current = SETUP if pane in SETUP_STEPS else screen_of(pane)
+    current = SETUP if pane in SETUP_STEPS and pane != Step.FENCING else screen_of(pane)
     parts: list[tuple[str, StyledLine]] = []
     for has_keys in (True, False):
         parts = []
@@ -62,7 +64,7 @@ def render_tabs(pane: str, chosen: Mapping[str, str], width: int, *, ascii: bool
                 label = StyledLine((f"[{shown_key}{title}]", "key"))
             else:
                 label = StyledLine(" ", (shown_key, "accent"), (title, "context"), " ")
-            parts += [(tab.key, label), ("", StyledLine(" " if has_keys else ""))]
+            parts.append((tab.key, label))
         used = sum(line.width for _, line in parts)
         if used < width:
             return [*parts, ("", StyledLine(("─" * (width - used), "rule")))]

@@ -11,6 +11,7 @@ from typing import Any, Protocol
 from textual.screen import Screen
 
 from corotui.cluster.events import Event
+from corotui.cluster.suggestions import NO_TARGET, Target
 from corotui.console.activity_log import ActivityLog, EntryKind, LogEntry
 from corotui.console.background import BackgroundTasks
 from corotui.console.dialogs.confirm import ConfirmDialog, DangerDialog, quit_dialog
@@ -23,6 +24,7 @@ from corotui.console.terminal.app import ConsoleApp
 from corotui.console.terminal.clipboard import Clipboard
 from corotui.directory.known_clusters import user_state_folder
 from corotui.errors import CorotuiError
+from corotui.pacemaker.replica import ReplicaSource
 from corotui.ring.model import LoggedLine, Ring
 from corotui.ring.overview.model import Overview, OverviewBuilder, are_services_unread
 from corotui.rollout.plan_text import PlanText
@@ -39,6 +41,13 @@ _OVERVIEW_HEAD_START = 3.0  # seconds
 _FRAME_INTERVAL = 0.08  # minimum seconds between two frames
 _SLOW_FRAME_INTERVAL = 1.0  # the same with --slow
 _POLL_OTHERS_INTERVAL = 1.0  # seconds between checks for other processes that work on the cluster
+
+
+def _has_database_answers(ring: Ring | None) -> bool:
+    if ring is None or ring.pacemaker is None:
+        return False
+    replicas = [replica for resource in ring.pacemaker.resources for replica in resource.replicas.values()]
+    return any(replica.source is not ReplicaSource.AGENT for replica in replicas)
 
 
 class SessionView(Protocol):
@@ -114,7 +123,10 @@ class Session:
         """The corosync log lines of all nodes. Empty until the Ring screen starts following the logs."""
         state_dir = workflow.directory.state_dir if save is None else user_state_folder()
         self.background = BackgroundTasks(
-            partial(self.show_message, kind="bad"), state_dir / "console.log", partial(workflow.busy, "loading")
+            partial(self.show_message, kind="bad"),
+            state_dir / "console.log",
+            partial(workflow.busy, "loading"),
+            prompter.skipped_sudo.clear,
         )
         """Runs work on nodes, which continues even if the screen closes."""
         self._frame_interval = _SLOW_FRAME_INTERVAL if slow else _FRAME_INTERVAL
@@ -149,6 +161,11 @@ class Session:
         return self._save is None
 
     @property
+    def has_skipped_sudo(self) -> bool:
+        """True if the operator has skipped a sudo prompt, and has requested no work since then."""
+        return bool(self._prompter.skipped_sudo)
+
+    @property
     def stoppable(self) -> bool:
         """True if this process is running an operation that can be stopped."""
         progress = self.state.progress
@@ -165,6 +182,8 @@ class Session:
         """Subscribe to the workflow, and query the nodes after the first frame is drawn."""
         self._unsubscribe = self.workflow.subscribe(self._state_changed, self._event_received)
         self._prompter.attach(self.open_dialog)
+        if self.is_saved:
+            self.style_context.target = Target(self.state.directory)
         self._app.call_after_refresh(self._continue)
 
     def _continue(self) -> None:
@@ -200,7 +219,7 @@ class Session:
         if self.state.runs_corosync:
             self.watch_ring()  # start immediately, because a hung node can delay the facts for seconds
         if self.state.facts and not self.state.busy:
-            self.discover()
+            self.background.start(self._discover, is_automatic=True)
 
     async def _show_first_state(self) -> None:
         """Monitor a cluster that was opened through a node, and gather the facts after the first response."""
@@ -214,7 +233,7 @@ class Session:
         finally:
             unsubscribe()
         if not self.state.busy:
-            self.discover()
+            self.background.start(self._discover, is_automatic=True)
 
     def detach(self) -> None:
         """Stop updating the screen and prompting the operator."""
@@ -222,6 +241,7 @@ class Session:
             self._unsubscribe()
             self._unsubscribe = None
             self._prompter.detach()
+            self.style_context.target = NO_TARGET
 
     async def close(self) -> None:
         """Stop the background monitoring and close the connections to the nodes."""
@@ -262,9 +282,11 @@ class Session:
         self.request_frame()
 
     def _count_change(self, before: Ring | None) -> None:
-        """Count a new overview, unless the previous one lacked the first report of the services."""
+        """Count a new overview, unless the previous one lacked the first report of the services or databases."""
         overview = self.overview
         is_first = before is None or (are_services_unread(before) and before.pacemaker is None and before.ha is None)
+        if _has_database_answers(self.state.ring) and not _has_database_answers(before):
+            is_first = True
         if overview is not self._last_overview and (self.change_count or not is_first):
             self.change_count += 1
             self.changed_at = self.style_context.now()
@@ -371,6 +393,7 @@ class Session:
         def accept(path: Path) -> None:
             save(path)
             self._save = None
+            self.style_context.target = Target(self.state.directory)
             self.clipboard = Clipboard(self._app.write_to_terminal, self.workflow.directory.state_dir)
             self.background.cancel_watch("ring")
             self.watch_ring()  # again, to record the history
@@ -435,7 +458,7 @@ class Session:
         state = self.state
         ready = state.conf is not None and not state.interrupted and all(node.live for node in state.nodes)
         if ready and state.plan is None and not state.busy:
-            self.background.start(self.workflow.rollout.plan)
+            self.background.start(self.workflow.rollout.plan, is_automatic=True)
 
     def watch_ring(self) -> None:
         """Start monitoring the cluster, unless it is already monitored."""

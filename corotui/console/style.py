@@ -18,6 +18,7 @@ from textual.strip import Strip
 from textual.theme import BUILTIN_THEMES, Theme
 
 from corotui.classes import dataclass
+from corotui.cluster.suggestions import NO_TARGET, Target
 from corotui.console.keymap.reader import keymap_file, read_keymap
 from corotui.console.keys import Keymap
 from corotui.console.render.layout import Piece, RenderContext, StyledLine, StyleName, to_ascii
@@ -146,10 +147,12 @@ class StyleContext:
     """The operator's key bindings from keys.toml."""
     ascii: bool = False
     """True if the output must be pure ASCII."""
+    target: Target = NO_TARGET
+    """The open cluster, for suggested commands."""
 
     def render_context(self, width: int) -> RenderContext:
         """Return a context for rendering lines of `width` cells."""
-        return RenderContext(max(1, width), self.now())
+        return RenderContext(max(1, width), self.now(), self.target)
 
     def to_strip(
         self, line: StyledLine, width: int, *, first: Piece | None = None, background: Style | None = None

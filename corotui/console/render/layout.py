@@ -15,6 +15,7 @@ from typing import Literal
 from corotui.classes import dataclass
 from corotui.cluster.known_secrets import KNOWN_SECRETS
 from corotui.cluster.phrasing import format_age
+from corotui.cluster.suggestions import NO_TARGET, Target
 from corotui.cluster.text import display_width, outgoing_line, truncate_to_width
 
 StyleName = Literal["", "accent", "broken", "needs", "context", "strong", "key", "rule", "alarm", "caution", "working"]
@@ -260,6 +261,8 @@ class RenderContext:
     """The maximum width of a line, in cells."""
     now: float
     """The current Unix time on the operator's machine."""
+    target: Target = NO_TARGET
+    """The cluster that suggested commands refer to."""
 
     @property
     def measure(self) -> int:
@@ -279,6 +282,7 @@ class RenderContext:
 
     def text(self, *texts: str, style: StyleName = "", first: Cell = "", indent: int | None = None) -> list[Row]:
         """Return each text as wrapped rows, prefixed with `first`. See `StyledLine.wrap` for `indent`."""
+        texts = tuple(map(self.target.complete, texts))
         start = StyledLine(first)
         return [Row(line) for text in texts for line in start.wrap(text, self.width, style=style, indent=indent)]
 
