@@ -17,6 +17,7 @@ _SUGGESTION = regex(
     r"|recover|report|restart|restore|review|serve-metrics|set-login|standby|start|status|stop|unstandby|upgrade|watch"
     r"|why|(?:fencing|key|link|maintenance|member|qdevice) [a-z]+))((?: [^`]*)?`)"
 )
+_OWN_CONF = "`corotui conf check corosync.conf"  # the cluster directory's file
 _NAMES_ITS_INPUT = regex(r"`corotui (?:doctor|review|why) --from|`corotui doctor HOST| --(?:all|help)[ `]| DIR\b")
 
 
@@ -32,6 +33,7 @@ class Target:
         """Return the text with this cluster in each suggested command that takes one."""
         if self == NO_TARGET or "`corotui " not in text:
             return text
+        text = text.replace(_OWN_CONF, f"`corotui conf check {command(f'{self.place}/corosync.conf')}")
         return _SUGGESTION.sub(self._complete_command, text)
 
     def _complete_command(self, suggestion: re.Match[str]) -> str:

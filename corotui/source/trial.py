@@ -102,7 +102,7 @@ async def check_new_corosync(shell: Shell, tool: str, version: str, packages: Se
         what = f"corosync {version} rejects the cluster's configuration"
         if reason:
             what += f": {reason}"
-        next_step = f"Run `corotui conf check --corosync {upstream_version(version)}` for details."
+        next_step = f"Run `corotui conf check corosync.conf --corosync {upstream_version(version)}` for details."
         if known and known.message.key in ("encryption-required", "knet-required"):
             next_step = "Run `corotui ready --apply` to update the configuration."
     else:

@@ -14,8 +14,6 @@ from corotui.errors import UsageError
 from tests.support.code_structure import CHECKOUT
 
 PLACE = "my clusters/db"
-INCOMPLETE = {("trial.py", "`corotui conf check --corosync X`")}
-"""A known fault: FILE is missing."""
 
 
 def as_text(node):
@@ -54,7 +52,7 @@ def test_each_suggested_command_parses_and_names_the_cluster():
     found = set(suggestions())
     assert len(found) > 200
     faults = []
-    for file, line in sorted(found - INCOMPLETE):
+    for file, line in sorted(found):
         _, name, *words = shlex.split(Target(PLACE).complete(line).strip("`"))
         try:
             COMMANDS[name].parser().parse_words(words)
@@ -73,6 +71,7 @@ def test_each_suggested_command_parses_and_names_the_cluster():
         (Target("db"), "cleanup db", "cleanup db db"),
         (Target("db"), "pull --from node1", "pull db --from node1"),
         (Target("db"), "why --from a.log", "why --from a.log"),
+        (Target("a b"), "conf check corosync.conf --fix", "conf check 'a b/corosync.conf' --fix"),
         (Target("a b"), "member remove node1", "member remove 'a b' node1"),
         (Target("kim@db1", ("--sudo",)), "doctor --fix x", "doctor kim@db1 --sudo --fix x"),
     ],

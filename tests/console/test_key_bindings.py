@@ -17,7 +17,7 @@ from corotui.console.keys import MAX_HINTS, KeyBinding, choose_hints, do_nothing
 from corotui.console.widgets import FormFields, MessageBar
 from corotui.errors import FileError, RefusedError, WorkError
 from corotui.rollout.history.journal import RunState
-from corotui.rollout.impact import Duration, Impact, QuorumEffect, QuorumImpact
+from corotui.rollout.impact import Duration, Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact
 from corotui.rollout.model import KeyAction, Outcome, Plan
 from corotui.rollout.refusal import Override, Refusal
 from corotui.rollout.requests import KeyChoice, KeyRotationRequest, PlanOptions, Request, ServiceRequest, UpgradeRequest
@@ -82,7 +82,7 @@ PROMPTS = {
         "$ nft insert rule inet filter input udp dport 5405 accept",
         ("fix", ("host-firewall",) * 3),
     ),
-    "roll out": ((console_states.planned(), "enter"), " Quorum ", ("execute", None, frozenset())),
+    "roll out": ((console_states.planned(), "enter"), "all nodes will be rolled back", ("execute", None, frozenset())),
     "allow": (
         (refused(Override.PACEMAKER), "enter"),
         "node2: Pacemaker runs there.",
@@ -475,10 +475,11 @@ async def test_completed_rollout_clears_the_undo_stack() -> None:
 async def test_undo_is_refused_during_an_operation_and_in_readonly_mode() -> None:
     async with console(console_states.fresh()) as ui:
         await ui.press("down", "x", "y")
-        ui.workflow.update(busy="rolling out to 3 nodes")
+        ui.workflow.update(busy="rolling out to 3 nodes", progress=console_states.rolling().progress)
         await ui.press("u")
         assert "Still running: rolling out to 3 nodes." in ui.words
-        ui.workflow.update(busy="")
+        assert ui.session.held_key is None
+        ui.workflow.update(busy="", progress=None)
         await ui.press("colon", *"readonly", "enter", "u")
         assert "This console is read-only." in ui.text
         await ui.press("colon", *"undo", "enter")
@@ -696,7 +697,9 @@ async def test_disruptive_key_on_ring_screen_shows_impact_and_defaults_to_cancel
         assert "about 4 s" in ui.words
         await ui.press("enter")
         assert "execute" not in ui.called
-        await ui.press(key, "y")
+        await ui.press(key, "y", "enter")
+        assert "execute" not in ui.called, "a loss of quorum takes the cluster's name"
+        await ui.press("escape", key, *"db", "enter")
         assert ("execute", SERVICE_PLAN, frozenset({Override.QUORUM})) in ui.workflow.calls
 
 
@@ -705,12 +708,13 @@ async def test_prompt_offers_to_move_resources_only_if_quorum_is_kept() -> None:
         ui.workflow.service_plan = all_stop = replace(SERVICE_PLAN, kept_resources=("db",))
         await ui.press("R")
         assert "move resources first" not in ui.text, "without quorum, no node can run them"
-        await ui.press("n")
-        ui.workflow.service_plan = kept = replace(all_stop, keeps_quorum=True)
+        await ui.press("escape")
+        impact = Impact(resources=(ResourceImpact("node1", ("db",), ResourceEffect.MOVED),))
+        ui.workflow.service_plan = kept = replace(all_stop, keeps_quorum=True, impact=impact)
         await ui.press("R", "m")
         assert "move resources first" not in ui.text
         await ui.press("y")
-        assert ("execute", replace(kept, kept_resources=()), frozenset({Override.QUORUM})) in ui.workflow.calls
+        assert ("execute", replace(kept, kept_resources=()), frozenset({Override.PACEMAKER})) in ui.workflow.calls
     planned = console_states.planned()
     async with console(replace(planned, plan=replace(planned.plan, kept_resources=("db",), keeps_quorum=True))) as ui:
         await ui.press("enter", "m")

@@ -98,13 +98,17 @@ REFUSED_AFTER_EDIT = {("key", "node"), ("qdevice", "file")}
 """These commands refuse to plan while files differ, so there is no second prompt."""
 
 
-def answer_once(monkeypatch: pytest.MonkeyPatch, disturb: Callable[[], object], prompts: Path) -> None:
-    """Disturb the cluster during the first prompt and answer yes; answer no to any later prompt."""
+def answer_once(monkeypatch: pytest.MonkeyPatch, disturb: Callable[[], object], prompts: Path, name: str) -> None:
+    """Disturb the cluster during the first prompt, and agree with yes or the cluster's name. Decline later prompts."""
 
     async def confirm(*_: object, **__: object) -> None:
         if count_prompt() > 1:
             raise RefusedError("Declined.")
         disturb()
+
+    async def type_name(*_: object) -> str:
+        await confirm()
+        return name
 
     def count_prompt() -> int:
         return prompts.write_text(prompts.read_text() + "?")  # a file, because the command runs in a child process
@@ -112,6 +116,7 @@ def answer_once(monkeypatch: pytest.MonkeyPatch, disturb: Callable[[], object], 
     prompts.write_text("")
     monkeypatch.setattr(gate, "has_terminal", lambda: True)
     monkeypatch.setattr(gate, "confirm", confirm)
+    monkeypatch.setattr(gate, "prompt_text", type_name)
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -129,7 +134,7 @@ def test_command_runs_nothing_if_conf_changes_during_confirmation_prompt(
         files = (conf.read_text(), (db / "cluster.toml").read_text())
         for kind, disturb in disturbances.items():
             with pytest.MonkeyPatch.context() as monkeypatch:
-                answer_once(monkeypatch, disturb, tmp_path / "prompts")
+                answer_once(monkeypatch, disturb, tmp_path / "prompts", nodes.name)
                 done = corotui(*words)
             assert conf.read_text().endswith(EDIT) is (kind == "file")
             conf.write_text(conf.read_text().removesuffix(EDIT))

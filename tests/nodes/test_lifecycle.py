@@ -185,7 +185,7 @@ esac
 
 @pytest.mark.parametrize(
     ("program", "expected"),
-    [(NEXT_RELEASE_SCRIPT, ("3.2.0-1", "corotui ready --apply")), ("exit 127", ("3.2.0-1", "--to"))],
+    [(NEXT_RELEASE_SCRIPT, ("3.2.0-1", "corotui ready {db} --apply")), ("exit 127", ("3.2.0-1", "--to"))],
 )
 def test_upgrade_to_incompatible_version_is_refused_before_any_node_is_stopped(
     db: Path, practice: PracticeCluster, program: str, expected: tuple[str, str]
@@ -195,7 +195,7 @@ def test_upgrade_to_incompatible_version_is_refused_before_any_node_is_stopped(
     try:
         done = corotui("upgrade", "-C", db, "--yes", timeout=600)
         assert done.returncode == 4, done.stdout + done.stderr
-        assert all(part in done.stderr for part in expected), done.stderr
+        assert all(part.format(db=db) in done.stderr for part in expected), done.stderr
         assert all(part in corotui("ready", db).stdout for part in expected)
         assert on_all(practice, "pidof corosync") == processes
         assert set(on_all(practice, "ls /var/lib/corotui 2>/dev/null || true").values()) == {""}

@@ -163,7 +163,7 @@ def test_removing_unreachable_node_requires_dead_flag(cluster: Path, practice: P
     try:
         refused = corotui("member", "remove", cluster, "node3", "--yes")
         assert refused.returncode == 4, refused.stderr
-        assert "member remove node3 --dead" in refused.stderr
+        assert f"`corotui member remove {cluster} node3 --dead`" in refused.stderr
         assert {name: (cluster / name).read_bytes() for name in before} == before
 
         with QuorumWatch(practice, REST) as watch:

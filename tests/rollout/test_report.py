@@ -103,7 +103,7 @@ def test_first_start_does_not_affect_quorum() -> None:
 
 
 @pytest.mark.parametrize(
-    ("before", "after", "command"), [(3, 3, "restore"), (2, 3, "member remove"), (3, 2, "member add")]
+    ("before", "after", "command"), [(3, 3, "restore"), (2, 3, "member remove node3"), (3, 2, "member add HOST")]
 )
 def test_plan_names_command_that_reverts_it(before: int, after: int, command: str) -> None:
     nodes = everywhere(ring_conf(before), names=NAMES[:before])

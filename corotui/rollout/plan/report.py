@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from enum import StrEnum
 from itertools import groupby, islice
 
+from corotui.cluster.commands import quote
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.redaction import redact
 from corotui.conf.constants import CONF_PATH
@@ -197,7 +198,9 @@ def revert_sentence(conf: bytes, previous: bytes, *, is_proxmox: bool) -> str:
     removed = _only_in(before, after) if after else []
     commands = []
     if added:
-        commands.append(f"`corotui member remove NODE` for {format_list(added)}")
+        first, *others = added
+        remove = f"`corotui member remove {quote(first)}`"
+        commands.append(f"{remove}, and the same for {format_list(others)}" if others else remove)
     if removed and is_proxmox:
         commands.append(f"`pvecm add` on {format_list(removed)} after a reinstallation")
     elif removed:
