@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
+from corotui.cli.prose import Prose
 from corotui.cluster.finding import NODE_UNREACHABLE, PEERS_NOT_CHECKED, Finding, Severity, in_brief
 from corotui.cluster.phrasing import format_count
 from corotui.doctor.causes.services import DISABLED
@@ -38,7 +39,7 @@ def print_diagnosis(
     summary = f"Checked {source or format_count(CAUSE_COUNT, 'possible cause')} in {seconds:.1f} s."
     has_only_notes = all(finding.severity is Severity.INFO for finding in findings)
     if has_only_notes and health is not None and health.state is not HealthState.HEALTHY:
-        out.data(f"{out.mark('warning')} The cluster is not healthy: {describe_problems(health.problems)}.")
+        out.data(Prose(f"{out.mark('warning')} The cluster is not healthy: {describe_problems(health.problems)}."))
     elif has_only_notes and all(finding.code in (DISABLED, PEERS_NOT_CHECKED) for finding in findings):
         result = "No problems found." if shows_state else "The input shows no failure of the cluster."
         out.data(f"{out.mark('ok')} {result} {summary}")
@@ -50,7 +51,7 @@ def print_diagnosis(
     fixable = not source and any(remedy.is_automatic for finding in findings for remedy in finding.remedies)
     if shown != tuple(findings):
         summary += " Use -v for all evidence."
-    out.info(f"{summary} Use `--fix CODE` to review and apply a fix." if fixable else summary)
+    out.info(Prose(f"{summary} Use `--fix CODE` to review and apply a fix." if fixable else summary))
 
 
 def diagnosis_exit_code(findings: Sequence[Finding]) -> int:

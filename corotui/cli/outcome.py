@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
+from corotui.cli.prose import Prose
 from corotui.errors import CorotuiError
 from corotui.ring.health import Health, cluster_health
 from corotui.rollout.model import Outcome
@@ -29,21 +30,21 @@ def print_outcome(out: Output, outcome: Outcome, health: Health | None = None) -
 
     Unless --quiet is set, also print an outage that was longer than planned and the command that reverts the change.
     """
-    out.important(outcome.what)
+    out.important(Prose(outcome.what))
     for node, problem in outcome.problems.items():
-        out.important(f"  {node}: {problem}")
+        out.important(Prose(f"  {node}: {problem}"))
         for line in outcome.recent_logs.get(node, ()):
             out.important(f"      {line}")
     for number, step in enumerate(outcome.manual_steps, 1):
-        out.important(f"{number}. {step.what}")
+        out.important(Prose(f"{number}. {step.what}"))
         for manual in step.commands:
             out.important(f"     {manual.node:10} $ {manual.command}")
     if outcome.next_step:
-        out.important(outcome.next_step)
+        out.important(Prose(outcome.next_step))
     if outcome.overrun:
-        out.info(outcome.overrun)
+        out.info(Prose(outcome.overrun))
     if outcome.revert:
-        out.info(outcome.revert)
+        out.info(Prose(outcome.revert))
     code = exit_code(outcome)
     is_verified = outcome.healthy or code == exit_codes.DONE  # scripts rely on false after other failures
     is_healthy = is_verified and health is not None and health.is_working

@@ -9,6 +9,7 @@ redacts secrets and escapes control characters (`corotui.cluster.text`).
 from __future__ import annotations
 
 import json
+import math
 import os
 import re
 import select
@@ -19,11 +20,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import TextIO
 
+from corotui.cli.prose import Prose, wrap_prose
 from corotui.cluster import events
 from corotui.cluster.events import Event, Note
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RemedyAction, RollOut, Severity
 from corotui.cluster.suggestions import NO_TARGET
-from corotui.cluster.text import outgoing_json, outgoing_line, outgoing_text, visible_bytes
+from corotui.cluster.text import display_width, outgoing_json, outgoing_line, outgoing_text, visible_bytes
 from corotui.console.render.layout import GLYPHS, RenderContext, StyledLine, to_ascii
 from corotui.errors import CorotuiError
 from corotui.manual import manual_hint
@@ -86,7 +88,7 @@ class Output:
     def data(self, line: str = "") -> None:
         """Write one line of the result to stdout, unless --json is set."""
         if not self.json:
-            self._write_data(outgoing_line(self.target.complete(line)))
+            self._write_data(self._prepare(line, sys.stdout))
 
     def lines(self, *groups: Sequence[str]) -> None:
         """Write groups of result lines, separated by empty lines."""
@@ -130,7 +132,19 @@ class Output:
 
         Use this for errors and for text that explains a prompt.
         """
-        self._write_message(outgoing_line(self.target.complete(line)))
+        self._write_message(self._prepare(line, sys.stderr))
+
+    def _prepare(self, line: str, stream: TextIO) -> str:
+        text = outgoing_line(self.target.complete(line))
+        if isinstance(line, Prose) and stream.isatty():
+            return "\n".join(wrap_prose(text, shutil.get_terminal_size().columns))
+        return text
+
+    def rows_needed(self, line: str) -> int:
+        """Return the number of terminal rows that a line of the result takes."""
+        columns = shutil.get_terminal_size().columns
+        parts = self._prepare(line, sys.stdout).split("\n")
+        return sum(max(1, math.ceil(display_width(part) / columns)) for part in parts)
 
     def info_block(self, text: str) -> None:
         """Write a multi-line message to stderr, unless --quiet is set."""
@@ -199,7 +213,7 @@ class Output:
     def error(self, error: CorotuiError) -> None:
         """Write an error to stderr and, with --json, also to stdout as a document."""
         self.document(error.to_json())
-        self.important(str(error))
+        self.important(Prose(error))
 
     def event(self, event: Event) -> None:
         """With --json, write an event to stdout as one line."""
@@ -284,14 +298,14 @@ def finding_lines(finding: Finding, mark: str, *, certainty: bool = False) -> It
     label = finding.code
     if certainty:
         label += ", certain" if finding.certain else ", likely"
-    yield f"{mark} {prefix}{finding.what}  [{label}]"
+    yield Prose(f"{mark} {prefix}{finding.what}  [{label}]")
     if finding.why:
-        yield f"    {finding.why}"
+        yield Prose(f"    {finding.why}")
     for item in finding.evidence:
         source = ", ".join(part for part in (item.node, item.source) if part)
-        yield f"    - {item.text}  ({source})" if source else f"    - {item.text}"
+        yield Prose(f"    - {item.text}  ({source})" if source else f"    - {item.text}")
     for cause in finding.ruled_out:
-        yield f"    ruled out: {cause}"
+        yield Prose(f"    ruled out: {cause}")
     for lines in dict.fromkeys(tuple(_remedy_lines(remedy)) for remedy in finding.remedies):
         yield from lines
 
@@ -301,11 +315,11 @@ def _remedy_lines(remedy: Remedy) -> Iterator[str]:
     node = (
         f" on {remedy.node}" if remedy.node and remedy.node not in remedy.title and not remedy.pacemaker_change else ""
     )
-    yield f"    fix: {remedy.title}{node}"
+    yield Prose(f"    fix: {remedy.title}{node}")
     if remedy.consequence:
-        yield f"      {remedy.consequence.removesuffix('.')}."
+        yield Prose(f"      {remedy.consequence.removesuffix('.')}.")
     if remedy.manual:
-        yield f"      {remedy.manual}"
+        yield Prose(f"      {remedy.manual}")
     prompt = f"{remedy.node or 'all'} {'#' if remedy.privileged else '$'}"
     if remedy.action is not None:
         yield f"      {remedy.node or 'all'}: {action_text(remedy.action)}"
@@ -340,6 +354,6 @@ def print_note(out: Output, event: Event) -> None:
     if isinstance(event, Note):
         text = f"{event.node}: {event.text}" if event.node else event.text
         if event.is_warning:
-            out.important(f"{out.mark('error')} {text}")
+            out.important(Prose(f"{out.mark('error')} {text}"))
         else:
-            out.info(text)
+            out.info(Prose(text))

@@ -6,8 +6,10 @@ import shutil
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import groupby
 
 from corotui.cli.output import Output
+from corotui.cli.prose import Prose
 from corotui.cluster.text import lines_of
 from corotui.rollout.approval import gate_json, refusals_of
 from corotui.rollout.model import Plan, PlanStep
@@ -27,28 +29,40 @@ def warning_lines(out: Output, text: PlanText) -> list[str]:
     lines = [f"{out.mark('error')} {outage}" for outage in text.outages]
     if text.effects:
         lines.append(" ".join(text.effects))
-    return lines + [f"{out.mark('warning')} {risk}" for risk in text.risks]
+    lines += [f"{out.mark('warning')} {risk}" for risk in text.risks]
+    return [Prose(line) for line in lines]
 
 
 def print_text(out: Output, text: PlanText, *more: Sequence[str]) -> None:
-    """Print a plan on stdout, with further paragraphs after its steps. Programs search it, so it is not wrapped."""
+    """Print a plan on stdout, with further paragraphs after its steps."""
     groups = _paragraphs(out, text, more)
+    if sys.stdout.isatty() and not _fits_terminal(out, groups):
+        groups = _paragraphs(out, replace(text, steps=_run_together(text.steps)), more)
     out.lines(*groups)
-    out.unseen_warnings = [] if _fits_terminal(groups) else warning_lines(out, text)
+    out.unseen_warnings = [] if _fits_terminal(out, groups) else warning_lines(out, text)
 
 
 def _paragraphs(out: Output, text: PlanText, more: Sequence[Sequence[str]]) -> list[Sequence[str]]:
-    assurances = [" ".join(text.assurances)] if text.assurances else []
+    steps = [Prose(step) for step in text.steps]
+    assurances = [Prose(" ".join(text.assurances))] if text.assurances else []
     details = text.details if out.verbose else ()
-    return [warning_lines(out, text), text.steps, *more, details, assurances]
+    return [warning_lines(out, text), steps, *more, details, assurances]
 
 
-def _fits_terminal(groups: Sequence[Sequence[str]]) -> bool:
-    columns, rows = shutil.get_terminal_size()
+def _run_together(steps: Sequence[str]) -> list[str]:
+    """Join successive steps into a paragraph. The indented items of a list keep their lines."""
+    lines: list[str] = []
+    for is_item, group in groupby(steps, key=lambda step: step.startswith(" ")):
+        successive = list(group)
+        lines += successive if is_item else [" ".join(successive)]
+    return lines
+
+
+def _fits_terminal(out: Output, groups: Sequence[Sequence[str]]) -> bool:
     needed = 0
     for group in filter(None, groups):
-        needed += 1 + sum(1 + len(line) // columns for line in group)
-    return sys.stdout.isatty() and needed <= rows
+        needed += sum(map(out.rows_needed, group)) + 1  # an empty line follows, or the prompt
+    return sys.stdout.isatty() and needed <= shutil.get_terminal_size().lines
 
 
 def print_plan(out: Output, plan: FixPlan, *, heading: Sequence[str] = (), is_preview: bool = False) -> None:
@@ -76,8 +90,8 @@ def print_plan(out: Output, plan: FixPlan, *, heading: Sequence[str] = (), is_pr
         refusals = refusals_of(plan)
         refused = {refusal.sentence for refusal in refusals}
         text = replace(text, risks=[risk for risk in text.risks if risk not in refused])
-        more.append([f"{out.mark('error')} {refusal.sentence} {refusal.next_step}".rstrip() for refusal in refusals])
-    elif more and sys.stdout.isatty() and not out.verbose and not _fits_terminal(_paragraphs(out, text, more)):
+        more.append([Prose(f"{out.mark('error')} {item.sentence} {item.next_step}".rstrip()) for item in refusals])
+    elif more and sys.stdout.isatty() and not out.verbose and not _fits_terminal(out, _paragraphs(out, text, more)):
         text = replace(text, steps=(*text.steps, "Use -v to see the new lines of corosync.conf."))
         more = []
     print_text(out, text, *more)

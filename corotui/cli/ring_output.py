@@ -9,7 +9,7 @@ from itertools import takewhile
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.cluster.text import lines_of
-from corotui.console.render.grid import render_grid
+from corotui.console.render.grid import render_folded_grid
 from corotui.console.render.layout import RenderContext, plain_text, sections
 from corotui.console.render.overview import render_nodes
 from corotui.console.render.ring import render_ring
@@ -37,16 +37,17 @@ def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     summary = [*headline, *describe_votes(ring)]
     if ring.pacemaker and (untested := describe_untested(ring.pacemaker.version)):
         summary.append(untested)
-    out.lines(summary, _overview_lines(ring, context), lines_of(plain_text(rows).rstrip()))
+    out.lines(summary, _overview_lines(ring, context, out.verbose), lines_of(plain_text(rows).rstrip()))
 
 
-def _overview_lines(ring: Ring, context: RenderContext) -> list[str]:
-    """Return the nodes and the grid with nothing folded, or no lines if the cluster has no services."""
+def _overview_lines(ring: Ring, context: RenderContext, lists_devices: bool) -> list[str]:
+    """Return the nodes and the grid with all resources, or no lines if the cluster has no services."""
     overview = make_overview(ring)
     if not overview.rows:
         return []
     nodes = render_nodes(ring, overview.nodes, context, is_open=True)
-    return lines_of(plain_text(sections(nodes, render_grid(overview, context, lambda _: True))))
+    grid = render_folded_grid(overview, context, lambda _: True, lists_devices=lists_devices)
+    return lines_of(plain_text(sections(nodes, grid)))
 
 
 def ring_summary(ring: Ring) -> str:

@@ -7,6 +7,7 @@ import time
 from collections.abc import Sequence
 
 from corotui.cli.output import Output
+from corotui.cli.prose import Prose
 from corotui.cluster.events import (
     CommandEnded,
     CommandOutput,
@@ -109,7 +110,7 @@ class StepReporter:
         last, printed_at = self._last_wait
         if wait.what != last or now - printed_at >= NEXT_LINE_AFTER:
             self._last_wait = (wait.what, now)
-            self._out.info(line)
+            self._out.info(Prose(line))
         else:
             self._out.show_status(line)
 
@@ -191,4 +192,4 @@ class StepReporter:
             return
         severity, meaning = _ENDED.get(state, ("warning", "did not finish"))
         text = ": ".join(filter(None, (format_list(names, most=FEW_NAMES), meaning, detail))) or state.value
-        self._out.info(f"{self._out.mark(severity)} {title:{_COLUMN}}  {text}  {format_duration(seconds)}")
+        self._out.info(Prose(f"{self._out.mark(severity)} {title:{_COLUMN}}  {text}  {format_duration(seconds)}"))

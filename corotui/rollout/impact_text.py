@@ -40,7 +40,7 @@ _ROLLBACK = {
     Rollback.FAILED_NODE: "If a node does not rejoin, it will get its previous packages, and the upgrade will stop.",
     Rollback.CONSTRAINT: "If the move fails, its constraint will be removed, and Pacemaker will place the service.",
     Rollback.STOP: "After a failure, no further node will be changed until you run `corotui recover`.",
-    Rollback.FAULT: "After a surprise, the fault will be removed and the test will stop. Services are not moved back.",
+    Rollback.FAULT: "If a case fails, its fault will be removed and the test will stop. Services are not moved back.",
     Rollback.NONE: "There is no automatic rollback.",
 }
 _QUIET_QUORUM = (QuorumEffect.UNAFFECTED, QuorumEffect.NOT_RUNNING, QuorumEffect.NOT_COUNTED)

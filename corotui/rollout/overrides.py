@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from corotui.classes import dataclass
+from corotui.cluster.commands import quote
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.data_loss import describe_data
@@ -110,7 +111,8 @@ def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
         elif resources.effect is not ResourceEffect.UNMANAGED:
             affected.append(resources)
     proceed = "Use --allow-pacemaker to proceed."
-    move_first = "Move the resources first with `corotui standby NODE`, or use --allow-pacemaker to proceed."
+    node = quote(affected[0].node) if len(affected) == 1 else "NODE"  # several nodes in standby could be an outage
+    move_first = f"Move the resources first with `corotui standby {node}`, or use --allow-pacemaker to proceed."
     if outages := [outage.service for outage in impact.lasting_outages]:
         proceed = f"Use --allow-pacemaker to accept the outage of {format_list(outages, most=6)}."
         move_first = proceed  # no other node can take over

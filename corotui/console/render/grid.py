@@ -173,14 +173,14 @@ def _fit(overview: Overview, width: int) -> _Layout:
 def render_folded_grid(
     overview: Overview, context: RenderContext, is_open: Callable[[GridRow], bool], *, lists_devices: bool
 ) -> list[Row]:
-    """Return the console's grid, in which the working fence devices share one row. `lists_devices` unfolds it."""
+    """Return the grid, in which the working fence devices share one row. `lists_devices` unfolds it."""
     devices = [row.name for row in overview.rows if row.is_working_device]
     if len(devices) <= 1:
-        return render_grid(overview, context, is_open, lists_constraints=True)
+        return render_grid(overview, context, is_open)
     listed = [row for row in overview.rows if not row.is_working_device]
     if lists_devices:
         listed += [row for row in overview.rows if row.is_working_device]
-    rows = render_grid(replace(overview, rows=tuple(listed)), context, is_open, lists_constraints=True)
+    rows = render_grid(replace(overview, rows=tuple(listed)), context, is_open)
     position = next((index for index, row in enumerate(rows) if row.about == GridItem(devices[0])), len(rows))
     summary = StyledLine(mark("up"), f"{len(devices)} fence devices started", faint(" ▾" if lists_devices else " ▸"))
     rows.insert(position, Row(summary, FENCE_DEVICES))
@@ -192,9 +192,7 @@ def describe_leftovers(constraints: Sequence[str]) -> str:
     return f"A move or ban command left {format_list(constraints, most=6)}."
 
 
-def render_grid(
-    overview: Overview, context: RenderContext, is_open: Callable[[GridRow], bool], *, lists_constraints: bool = False
-) -> list[Row]:
+def render_grid(overview: Overview, context: RenderContext, is_open: Callable[[GridRow], bool]) -> list[Row]:
     """Return the heading, and an item for each service. `is_open` decides whose resources are listed too."""
     if not overview.rows:
         return []
@@ -213,7 +211,7 @@ def render_grid(
         for part in row.parts if shows_parts else ():
             label = StyledLine(("  └ ", "context"), part.name)
             rows.append(LazyRow(partial(_render_row, label, part, layout), GridItem(row.name, part.name)))
-        for resource, constraints in row.leftovers.items() if lists_constraints else ():
+        for resource, constraints in row.leftovers.items():
             note = context.text(describe_leftovers(constraints), first=StyledLine("  ", mark("needs")))
             rows += item(GridItem(row.name, constrained=resource), note)
     return rows

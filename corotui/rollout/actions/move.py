@@ -117,7 +117,7 @@ class Move:
         release = Scenario(removes_constraints=tuple(item.name for item in reversed(change.adds_constraints)))
         steps = (
             ActionStep(CHANGE, f"{what} with a temporary constraint.", change),
-            ActionStep(RELEASE, "Remove the constraint, even if the move fails.", release),
+            ActionStep(RELEASE, "Remove the constraint.", release),
         )
         warnings: tuple[str, ...] = ()
         if self.request.service not in (name, *self.resource.parents):

@@ -62,7 +62,7 @@ async def plan_addition(request: AddDevicesRequest, inputs: FencingInputs) -> Fe
 
     changed = tuple(device for device in devices if device.parameters != _parameters_of(family, device.name))
     files = tuple(_script_files(devices, scripts))
-    summary = [*_describe_scripts(files), *(_describe_device(device, family) for device in changed)]
+    summary = [*_describe_scripts(files), *_describe_devices(changed, family)]
     steps = []
     if changed:
         steps.append(FencingStep(DEVICES, FenceEdit(changed)))
@@ -173,16 +173,32 @@ def _describe_scripts(files: Sequence[ScriptFile]) -> list[str]:
     return [f"Write the password to {place} on {nodes}, readable only by root."]
 
 
-def _describe_device(device: DeviceDefinition, family: DeviceFamily) -> str:
-    before = _parameters_of(family, device.name)
+def _describe_devices(devices: Sequence[DeviceDefinition], family: DeviceFamily) -> Iterator[str]:
+    """Yield the new devices, with their common parameters once, and then the changes of existing devices."""
+    new = [device for device in devices if _parameters_of(family, device.name) is None]
+    if len(new) == 1:
+        yield f"Create the device {new[0].name} ({new[0].agent}) with {_describe_changes(new[0].parameters, {})}."
+    elif new:
+        common = dict(new[0].parameters)
+        for device in new:
+            common = {name: value for name, value in common.items() if device.parameters.get(name) == value}
+        with_common = f" with {_describe_changes(common, {})}" if common else ""
+        yield f"Create {len(new)} devices ({new[0].agent}){with_common}:"
+        for device in new:
+            yield f"  {device.name}: {_describe_changes(device.parameters, common)}"
+    for device in devices:
+        before = _parameters_of(family, device.name)
+        if before is not None:
+            yield f"Change the device {device.name} to {_describe_changes(device.parameters, before)}."
+
+
+def _describe_changes(parameters: Mapping[str, str], before: Mapping[str, str]) -> str:
     changes = []
-    for name in dict.fromkeys((*device.parameters, *(before or ()))):
-        value = device.parameters.get(name)
-        if value != (before or {}).get(name):
+    for name in dict.fromkeys((*parameters, *before)):
+        value = parameters.get(name)
+        if value != before.get(name):
             changes.append(f"no {name}" if value is None else f"{name}={value}")
-    if before is None:
-        return f"Create the device {device.name} ({device.agent}) with {', '.join(changes)}."
-    return f"Change the device {device.name} to {', '.join(changes)}."
+    return ", ".join(changes)
 
 
 def _inverse(changed: Sequence[DeviceDefinition], family: DeviceFamily) -> FenceEdit:
