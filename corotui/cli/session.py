@@ -21,6 +21,13 @@ from corotui.errors import CorotuiError, RefusedError, UsageError, is_known_erro
 from corotui.workflow.workflow import Workflow
 
 
+def open_directory(args: argparse.Namespace, out: Output) -> Directory:
+    """Open `args.directory`, and name it in the commands that the output suggests."""
+    directory = Directory.open(args.directory)
+    out.target = Target(str(args.directory))
+    return directory
+
+
 @asynccontextmanager
 async def open_workflow(
     args: argparse.Namespace, out: Output, *, show_waiting: bool = False, evaluate: bool = True
@@ -33,8 +40,7 @@ async def open_workflow(
     Raises FileError if cluster.toml is missing or invalid, and UsageError if there is no node to query.
     """
     prompter = TerminalPrompter(out, accept_new_host_keys=args.accept_new_host_keys)
-    workflow = Workflow(Directory.open(args.directory), prompter=prompter)
-    out.target = Target(str(args.directory))
+    workflow = Workflow(open_directory(args, out), prompter=prompter)
     workflow.load(evaluate=evaluate)
     remember_cluster(Path(args.directory))
     async with running_workflow(workflow, args, out, show_waiting=show_waiting):

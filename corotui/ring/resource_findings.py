@@ -135,7 +135,7 @@ def _why_stopped(state: Pacemaker, resource: Resource, failures: list[Failure]) 
         names = format_list(sorted({ban.name for ban in bans if ban.node in available}), most=3)
         return f"Location constraints or their rules ({names}) exclude {format_list(sorted(available), most=4)}."
     if failures:
-        return failures[0].reason
+        return f"Its {failures[0].task} operation has failed. Run `corotui doctor` to see the cause."
     if state.fences and not state.fence_devices and not state.may_use_watchdog:
         return "Fencing is enabled, so Pacemaker does not start resources until a fence device is configured."
     if earlier := _stopped_group_member(state, resource):

@@ -52,8 +52,10 @@ _BRIEF_TIMEOUT = 15.0
 """The timeout for diagnosing a failed change before it is rolled back, in seconds."""
 _LOG_TIMEOUT = 20.0
 """Seconds for which the search for incidents may run on a node, and may outlast the diagnosis."""
-_LOG_GRACE = 8.0
-"""Seconds for which the search may delay a diagnosis that has found an error."""
+_PRELIMINARY_AFTER = 1.0
+"""Seconds after which a slow search causes a preliminary result. The final result usually repeats it."""
+_LOG_GRACE = 7.0
+"""Further seconds for which the search may delay a diagnosis that has found an error."""
 _ANALYSIS_GRACE = 3.0
 """Further seconds for analyzing the logs of the nodes that have responded."""
 
@@ -113,6 +115,7 @@ class Doctor(Operations):
                 found = await self._examine(shells, on_early=has_result.set)
                 has_result.set()
                 findings = self.state.doctor or ()
+                await asyncio.wait([reading], timeout=_PRELIMINARY_AFTER)
                 if not reading.done():
                     problems = [finding for finding in findings if finding.code != PEERS_NOT_CHECKED]
                     first = problems[0].what if problems else "No current problem. Searching the logs for incidents."

@@ -10,6 +10,7 @@ import pytest
 
 from corotui.cli.definitions import COMMANDS
 from corotui.cluster.suggestions import Target
+from corotui.directory.directory import Directory
 from corotui.errors import UsageError
 from tests.support.code_structure import CHECKOUT
 
@@ -82,3 +83,10 @@ def test_cluster_follows_the_command(target, line, completed):
 
 def test_general_option_may_precede_the_command(run):
     assert run("--json", "conf", "explain", "token").out == run("conf", "explain", "token", "--json").out
+
+
+@pytest.mark.parametrize(("words", "code"), [(("history",), 1), (("fencing", "remove"), 2)])
+def test_command_that_queries_no_node_names_the_cluster(words, code, run, tmp_path):
+    directory = Directory.create(tmp_path / "db", "db").path
+    messages = run(*words, str(directory), code=code).err
+    assert re.search(rf"[Rr]un `corotui [a-z ]+ {directory}[ `]", messages), messages

@@ -12,6 +12,7 @@ from corotui.cli.output import Output, has_terminal
 from corotui.cli.plan_output import print_text
 from corotui.cli.session import open_workflow, take_directory
 from corotui.cluster.short_names import full_name
+from corotui.cluster.suggestions import Target
 from corotui.errors import UsageError
 from corotui.rollout.fencing.advice import SBD_ADVICE, refuse_agent
 from corotui.rollout.fencing.form import FormProblemKind, form_error
@@ -35,6 +36,7 @@ async def add_devices(args: argparse.Namespace, out: Output) -> int:
             next_step="Use --prompt password or --password-file FILE, and clear your shell's history.",
         )
     words = take_directory(args, args.words)
+    out.target = Target(str(args.directory))
     if not words:
         return await _list_agents(args, out)
     agent, *parameters = words
@@ -52,10 +54,9 @@ async def add_devices(args: argparse.Namespace, out: Output) -> int:
 
 async def remove_devices(args: argparse.Namespace, out: Output) -> int:
     devices = take_directory(args, args.words)
+    out.target = Target(str(args.directory))
     if not devices:
-        raise UsageError(
-            "`corotui fencing remove` takes at least one device.", next_step="Run `corotui fencing status`."
-        )
+        raise UsageError("No device was named.", next_step="Run `corotui fencing status`.")
     request = RemoveDevicesRequest(devices, args.disable_fencing)
 
     async def work(gate: Gate) -> Outcome:

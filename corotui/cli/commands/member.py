@@ -14,10 +14,10 @@ from corotui.cli.gate import Change, Gate, overrides_from, run_command
 from corotui.cli.node_arguments import listed_nodes
 from corotui.cli.output import Output
 from corotui.cli.parser import is_cluster
+from corotui.cli.session import open_directory
 from corotui.cluster.destination import DESTINATION_ADVICE, NodeEntry
 from corotui.cluster.node_list import NodeList
 from corotui.cluster.phrasing import format_datetime
-from corotui.directory.directory import Directory
 from corotui.errors import NOTHING_CHANGED, CorotuiError, UsageError, leaves
 from corotui.rollout.members import MemberRegistry
 from corotui.rollout.model import Outcome
@@ -148,7 +148,7 @@ async def _rotate_key(gate: Gate, out: Output, removal: Outcome, removed: str) -
 
 
 def _list(args: argparse.Namespace, out: Output) -> int:
-    registry = MemberRegistry(Directory.open(args.directory))
+    registry = MemberRegistry(open_directory(args, out))
     records = registry.records()
     pending = {change.node: change.generation for change in registry.pending_changes()}
     members = []

@@ -18,7 +18,7 @@ from corotui.cli import exit_codes
 from corotui.cli.host import open_cluster
 from corotui.cli.output import Output, print_note
 from corotui.cli.ring_output import print_ring, ring_exit_code
-from corotui.cli.session import open_workflow
+from corotui.cli.session import open_directory, open_workflow
 from corotui.cluster.phrasing import format_age, format_clock, format_datetime
 from corotui.cluster.redaction import redact, redact_json
 from corotui.cluster.text import lines_of
@@ -115,7 +115,7 @@ async def history(args: argparse.Namespace, out: Output) -> int:
         raise UsageError("--read-logs cannot be combined with --at.", changed="")
     now = time.time()
     moment = parse_past(args.since if args.at is None else args.at, now)
-    directory = Directory.open(args.directory)
+    directory = open_directory(args, out)
     is_recorded = history_path(directory).exists()
     if not is_recorded and not args.read_logs:
         next_step = f"To record it, run `corotui watch --record` or keep the console open. {_READ_LOGS_HINT}"

@@ -13,7 +13,7 @@ from corotui.cli.gate import PROCEED, Change, Gate, options_from, run_command
 from corotui.cli.output import Output, has_terminal
 from corotui.cli.plan_output import as_fix_plan, plan_document, print_plan
 from corotui.cli.prompts import confirm
-from corotui.cli.session import open_workflow, take_directory
+from corotui.cli.session import open_directory, open_workflow, take_directory
 from corotui.cluster.phrasing import format_datetime
 from corotui.conf.document import parse
 from corotui.conf.semantic_diff import diff_documents
@@ -32,7 +32,7 @@ from corotui.workflow.workflow import Workflow
 
 async def plan(args: argparse.Namespace, out: Output) -> int:
     """Print what `apply` would do."""
-    open_run = describe_interrupted(Directory.open(args.directory))
+    open_run = describe_interrupted(open_directory(args, out))
     if open_run:
         out.data(f"{out.mark('warning')} {open_run}")
     async with open_workflow(args, out, show_waiting=True) as workflow:
@@ -132,7 +132,7 @@ async def restore(args: argparse.Namespace, out: Output) -> int:
     """Roll out an earlier configuration, or list the generations."""
     generation = _generation(take_directory(args, args.positionals))
     if args.list:
-        return _list_generations(Directory.open(args.directory), out)
+        return _list_generations(open_directory(args, out), out)
 
     async def prepare(workflow: Workflow) -> Change[Plan]:
         request = workflow.rollout.generation(generation)
