@@ -178,6 +178,8 @@ def describe_effects(impact: Impact) -> Iterator[str]:
     noticed = [service for service in impact.services if not _is_unnoticed(service)]
     if impact.services and impact.spares_services:
         yield "No service will be interrupted."
+    if not impact.services:  # quorum is then all that the cluster's users can notice
+        yield from _quorum_assurance(impact.quorum)
     yield from _service_sentences([item for item in noticed if item.effect is not ServiceEffect.STAYS_DOWN], impact)
     switches_over = any(service.effect is ServiceEffect.SWITCHES_OVER for service in noticed)
     if switches_over and not impact.has_exact_nodes and len(impact.restarted) > 1:
@@ -221,11 +223,15 @@ def describe_risks(impact: Impact) -> Iterator[str]:
         yield f"A rollback is not harmless. {describe_resets(group)}"
 
 
-def describe_assurances(impact: Impact) -> Iterator[str]:
-    """Yield the sentences about quorum (unless that is a risk), maintenance mode, the duration and the rollback."""
-    quorum = impact.quorum
+def _quorum_assurance(quorum: QuorumImpact) -> Iterator[str]:
     if quorum.effect not in _QUIET_QUORUM and not quorum.is_lost and not quorum.is_taken:
         yield f"Quorum will be {describe_quorum(quorum)}."
+
+
+def describe_assurances(impact: Impact) -> Iterator[str]:
+    """Yield the sentences about quorum (unless that is a risk), maintenance mode, the duration and the rollback."""
+    if impact.services:
+        yield from _quorum_assurance(impact.quorum)
     kept = [entry for entry in impact.resources if entry.effect is ResourceEffect.UNMANAGED]
     if names := tuple(dict.fromkeys(name for entry in kept for name in entry.resources)):
         yield describe_resources(ResourceImpact("", names, ResourceEffect.UNMANAGED))

@@ -78,3 +78,12 @@ def test_unclear_group_or_encrypted_host_is_refused(group: str | None) -> None:
     assert inventory_list(group_hosts(inventory, "db")).only().node == Node("a", "a")
     with pytest.raises(UsageError):
         inventory_list(group_hosts(inventory, group))
+
+
+def test_key_and_sudo_become_the_defaults_for_later_members(tmp_path: Path, run: CommandLine) -> None:
+    key = tmp_path / "key"
+    key.touch()
+    run("new", tmp_path / "db", "kim@h1:2222", "kim@h2:2222", "--sudo", "--key", key)
+    cluster = Directory.open(tmp_path / "db").read_cluster()
+    assert cluster.ssh == Ssh(sudo=True, key=str(key))
+    assert {node.ssh for node in cluster.nodes} == {Ssh("kim", 2222, sudo=True, key=str(key))}

@@ -16,20 +16,23 @@ from corotui.cli.steps import StepReporter
 from corotui.cluster.commands import command
 from corotui.cluster.destination import is_named_by_address, parse_destination
 from corotui.cluster.events import ignore_event
-from corotui.cluster.model import Node
+from corotui.cluster.model import Node, Ssh
 from corotui.cluster.node_list import without_link_addresses
 from corotui.cluster.phrasing import format_count
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
 from corotui.errors import NodeUnreachableError
 from corotui.workflow import clusters
+from corotui.workflow.peer_hosts import shared_settings
 
 
 async def new(args: argparse.Namespace, out: Output) -> int:
     """Create a cluster directory with the given nodes."""
     entries = await listed_nodes(args.nodes, args, out, prefer_separate=True)
     nodes = without_link_addresses(entries)
-    directory = Directory.create(args.directory, args.name or Path(args.directory).resolve().name, nodes)
+    shared = shared_settings(nodes)
+    defaults = Ssh(sudo=shared.sudo, key=shared.key)  # a later member or a qnetd host inherits them
+    directory = Directory.create(args.directory, args.name or Path(args.directory).resolve().name, nodes, ssh=defaults)
     remember_cluster(directory.path)
     out.document({"directory": str(directory.path), "nodes": [node.name for node in nodes]})
     out.info(f"Created the cluster directory {directory.path} with {format_count(len(nodes), 'node')}.")

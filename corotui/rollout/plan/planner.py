@@ -131,8 +131,12 @@ def make_plan(given: PlanInputs) -> Plan:
     plan = with_impact(plan, inputs, quorum_during_rollout(inputs, plan.nodes, plan.order), rollback)
 
     steps = plan_steps(plan)
-    sentences = [version_raise.sentence] if version_raise else []
-    sentences += describe_settings(actions.changes)
+    changes = actions.changes
+    sentences = []
+    if version_raise:
+        sentences.append(version_raise.sentence)
+        changes = tuple(change for change in changes if change.what != "totem.config_version")
+    sentences += describe_settings(changes)
     sentences += step_sentences(step for step in steps if step.nodes != (DIRECTORY,))
     revert = ""
     if inputs.current_conf is not None and any(node.gets_conf for node in plan.nodes):
