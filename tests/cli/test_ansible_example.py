@@ -16,7 +16,7 @@ from corotui.cli.outcome import exit_code
 from corotui.rollout.model import Outcome
 from corotui.rollout.status import RolloutStatus
 
-PAGE = Path(__file__).parents[2] / "corotui/guide/patching.md"
+PAGE = Path(__file__).parents[2] / "corotui/guide/ansible.md"
 RESULTS = {
     "web": RolloutStatus.NOTHING,
     "db": RolloutStatus.DONE,

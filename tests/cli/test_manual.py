@@ -42,7 +42,7 @@ def test_page_fits_80_columns_with_all_words_and_working_links(
 
 
 def test_section_includes_only_its_subsections(run: CommandLine) -> None:
-    markdown = run.json("man", "incidents/reading-the-answer")["markdown"]
+    markdown = run.json("man", "incidents-details/reading-the-answer")["markdown"]
     assert re.findall(r"(?m)^##? .*", markdown) == ["## Reading the answer"]
     assert "\n### " in markdown
 

@@ -215,7 +215,9 @@ def shown_commands(page: Path) -> Iterator[str]:
     for line in page.read_text(encoding="utf-8").splitlines():
         if line.strip().startswith("```"):
             in_block = not in_block
-        elif in_block and (command := line.strip().removeprefix("python3 -m ")).startswith("corotui "):
+        elif in_block and (command := line.strip().removeprefix("$ ").removeprefix("python3 -m ")).startswith(
+            "corotui "
+        ):
             yield re.split(r" [|>] ", command)[0]
         elif not in_block:
             for command in re.findall(r"`(?:python3 -m )?(corotui [^`]*)`", line):
