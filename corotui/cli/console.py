@@ -106,7 +106,9 @@ async def _open_host(seed: Node, args: argparse.Namespace, out: Output, style: M
     is_like_command = bool(get_close_matches(args.directory or "", COMMANDS, 1, cutoff=0.75))
     not_a_host = partial(unknown_word, args.directory)
     workflow = await discover_cluster(seed, args, out, not_a_host, is_like_command=is_like_command)
-    return await run_unsaved(workflow, host_target(args), accept_new_host_keys=args.accept_new_host_keys, **style)
+    return await run_unsaved(
+        workflow, host_target(args, workflow), accept_new_host_keys=args.accept_new_host_keys, **style
+    )
 
 
 def _open_list(style: Mapping[str, bool]) -> int:

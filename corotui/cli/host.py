@@ -115,9 +115,10 @@ async def discover_cluster(
     return workflow
 
 
-def host_target(args: argparse.Namespace) -> Target:
+def host_target(args: argparse.Namespace, workflow: Workflow) -> Target:
     """Return the host and its login options, for suggested commands."""
-    return Target(args.directory or ".", tuple(login_options(sudo=args.sudo, key=args.key)))
+    options = login_options(sudo=args.sudo, key=args.key)
+    return Target(args.directory or ".", tuple(options), unused_directory(workflow.state.cluster.name))
 
 
 def reject_login_options(args: argparse.Namespace) -> None:
@@ -149,7 +150,7 @@ async def open_cluster(
             yield workflow
         return
     unsaved = await discover_cluster(seed, args, out, partial(missing_directory, args.directory))
-    out.target = host_target(args)
+    out.target = host_target(args, unsaved)
     async with running_workflow(unsaved, args, out, show_waiting=True):
         if needs_directory:
             raise UsageError(f"{needs_directory} needs a cluster directory.", next_step=_describe_saving(unsaved, args))

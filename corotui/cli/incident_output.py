@@ -91,7 +91,7 @@ def _selection(
         if incident.number == args.incident:
             return report, incident
     what = f"There is no incident {args.incident}{_scope(args)}."
-    raise UsageError(what, changed="", next_step="Use -v to list all incidents.")
+    raise UsageError(what, changed="", next_step="Use --planned to list all incidents.")
 
 
 def _scope(args: argparse.Namespace) -> str:

@@ -21,7 +21,9 @@ def reject_host(command: Command, words: Sequence[str]) -> None:
     except UsageError:
         return
     given = vars(args)
-    places = [given.get("directory"), *given.get("nodes", ())[:1], *given.get("positionals", ())[:1]]
+    places = [given.get("directory")]
+    for name in ("nodes", "positionals", "words"):
+        places += given.get(name, ())[:1]
     host = next((place for place in places if place not in (None, ".")), "")
     if command.name != "new" and not is_cluster(".") and (is_destination(host) or may_be_host_name(host)):
         step = describe_saving(host, sudo=login.sudo, key=login.key)

@@ -17,6 +17,7 @@ _SUGGESTION = regex(
     r"|recover|report|restart|restore|review|serve-metrics|set-login|standby|start|status|stop|unstandby|upgrade|watch"
     r"|why|(?:fencing|key|link|maintenance|member|qdevice) [a-z]+))((?: [^`]*)?`)"
 )
+_ACCEPTS_HOST = regex(r"`corotui (?:doctor|fencing status|report|review|status|watch|why)\b(?!.* --record)")
 _OWN_CONF = "`corotui conf check corosync.conf"  # the cluster directory's file
 _NAMES_ITS_INPUT = regex(r"`corotui (?:doctor|review|why) --from|`corotui doctor HOST| --(?:all|help)[ `]| DIR\b")
 
@@ -28,6 +29,8 @@ class Target:
     place: str = "."
     """A directory or a host."""
     login_options: tuple[str, ...] = ()
+    new_directory: str = ""
+    """For a host: the directory in which a suggested change first saves the cluster."""
 
     def complete(self, text: str) -> str:
         """Return the text with this cluster in each suggested command that takes one."""
@@ -39,8 +42,13 @@ class Target:
     def _complete_command(self, suggestion: re.Match[str]) -> str:
         if _NAMES_ITS_INPUT.search(suggestion[0]):
             return suggestion[0]
+        if self.new_directory and not _ACCEPTS_HOST.match(suggestion[0]):
+            host = "localhost" if self.place == "." else self.place
+            save = command("corotui", "adopt", self.new_directory, host, *self.login_options)
+            return f"`{save} && {suggestion[1][1:]} {command(self.new_directory)}{suggestion[2]}"
         place = [] if self.place == "." else [self.place]
-        return f"{suggestion[1]} {command(*place, *self.login_options)}{suggestion[2]}"
+        words = command(*place, *self.login_options)
+        return f"{suggestion[1]} {words}{suggestion[2]}" if words else suggestion[0]
 
 
 NO_TARGET = Target()

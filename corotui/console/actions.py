@@ -116,6 +116,8 @@ def action_keys(console: Session, subject: object) -> Sequence[KeyBinding]:
     """Return the keys of the actions. `subject` is the selected node name or `GridItem`."""
     overview = console.overview or Overview((), (), ())
     refusal = console.refusal() if _has_pacemaker(console) else "This needs a running Pacemaker."
+    if console.state.ring is None:
+        refusal = "Wait until the cluster state has been read."
     node = next((node for node in overview.nodes if node.name == subject), None)
     selected = subject if isinstance(subject, GridItem) else GridItem("")
     row = next((row for row in overview.rows if row.name == selected.service), None)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from importlib import import_module
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from textual import events
 from textual.app import ComposeResult
@@ -35,6 +35,9 @@ from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import CommandInput, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine, TabLine
 from corotui.workflow.state import FAILOVER_VIEW, Step, StepState, WorkflowState
+
+if TYPE_CHECKING:
+    from corotui.console.dialogs.action_menu import ActionMenu
 
 STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
 LOG_MIN_HEIGHT = 14  # lines below which the log and the rules are hidden
@@ -78,6 +81,7 @@ class MainScreen(ConsolePart, Screen[None]):
         super().__init__()
         self.console = console
         self._extra_pane: ExtraPane | None = None
+        self._menu: ActionMenu | None = None
         self._panes: dict[str, StepPane] = {}  # panes are kept so that they retain their cursor and text
         self.pane = self._find_pane(self._wanted)
         """The pane that is shown."""
@@ -262,10 +266,12 @@ class MainScreen(ConsolePart, Screen[None]):
         selected = pane.selected
 
         def run(key: KeyBinding | None) -> None:
+            self._menu = None
             if key is not None:
                 pane.press_if_unchanged(key, selected)
 
-        self.console.open_dialog(ActionMenu(self._pane_keys(), pane.selection_name, pane.heading or pane.title()), run)
+        self._menu = ActionMenu(self._pane_keys(), pane.selection_name, pane.heading or pane.title())
+        self.console.open_dialog(self._menu, run)
 
     def on_resize(self) -> None:
         self._apply_breakpoints()
@@ -311,6 +317,8 @@ class MainScreen(ConsolePart, Screen[None]):
         if self.log_pane.is_line is not was_line:
             self._apply_breakpoints()
         self.update_key_hints()
+        if self._menu is not None and self._menu.is_mounted:
+            self._menu.update_reasons(self._pane_keys())
 
     def _render_change(self, state: WorkflowState) -> None:
         """Show the last error, and the deviations and the wait of a running change, unless the pane shows them."""

@@ -15,6 +15,7 @@ from corotui.failover.power import refuse_power_problems
 from corotui.failover.text import plan_sentences
 from corotui.pacemaker.data_loss import DataImpact, crash_impacts, worst_data_impacts
 from corotui.pacemaker.placement import instance_node, leading_resource
+from corotui.pacemaker.services import is_connection
 from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.cycle.model import NodeCycle
@@ -163,7 +164,9 @@ def _service_impacts(cases: Sequence[CasePlan], inputs: FailoverInputs) -> Itera
     moving = {move.service for case in cases for move in (*case.moves, *case.returning)}
     for service in inputs.sample.state.services if inputs.sample else ():
         if service.is_working:
-            effect = ServiceEffect.SWITCHES_OVER if service.name in moving else ServiceEffect.KEEPS_RUNNING
+            # The services of a remote node keep running while another member takes its connection over.
+            is_interrupted = service.name in moving and not is_connection(service.main)
+            effect = ServiceEffect.SWITCHES_OVER if is_interrupted else ServiceEffect.KEEPS_RUNNING
             writes_wait = service.name not in moving and any(service.name in case.waiting_writes for case in cases)
             yield ServiceImpact(service.name, effect, writes_wait=writes_wait)
 

@@ -31,6 +31,8 @@ _OUTLIVED = 3.0
 """Seconds by which the target must outlive another node, which is more than the time between two queries."""
 _SILENCE = 12.0
 """Seconds without a response after which another node counts as lost, if the target still responds."""
+_TIME_ERROR = 3.0
+"""Seconds by which a recovery can seem to precede the fencing: Pacemaker records whole seconds, and queries lag."""
 _IDLE_LIMIT = 60.0
 """Seconds for which Pacemaker may do nothing while a service is down. Some agents elect a primary in later monitors."""
 
@@ -320,6 +322,8 @@ class CaseWatch:
                 last_ends[outage.service] = outage.until
         ends = [end for name, end in last_ends.items() if end is not None and name in self._leaving]
         recovered_at = max(ends) if ends and not self._unrecovered() else None
+        if recovered_at is not None and self.fenced_at is not None and self.fenced_at - recovered_at < _TIME_ERROR:
+            recovered_at = max(recovered_at, self.fenced_at)
         events = (self.detected_at, self.fenced_at, recovered_at, self.rejoined_at)
         return CaseTimes(*(None if at is None else round(max(0.0, at - self.began), 1) for at in events))
 

@@ -175,7 +175,8 @@ def _fencing(target: str, events: Sequence[LogEvent]) -> Fencing:
         outcome = FenceOutcome.UNKNOWN
         at = events[0].at
 
-    decisions = of(*BEGINNINGS)
+    requester = _requester(events)
+    deciders = [event.node for event in of(*BEGINNINGS)]
     results = sorted(of(LogKind.FENCE_RESULT, LogKind.FENCED_WHILE_RUNNING), key=lambda event: event.ok is False)
     relevant = executed[-1:] if successes else by_device
     method = _method(events)
@@ -186,8 +187,8 @@ def _fencing(target: str, events: Sequence[LogEvent]) -> Fencing:
         at=at,
         confidence=Confidence.UNKNOWN if method in WATCHDOG_METHODS else Confidence.CERTAIN,
         action=_first(event.action for event in (*results, *events)),
-        decided_by=_first([*(event.node for event in decisions), *(event.origin for event in results)]),
-        requested_by=_requester(events),
+        decided_by=_origin(events, requester) or _first([*deciders, *(event.origin for event in results)]),
+        requested_by=requester,
         reason=_first(event.detail for event in of(LogKind.FENCE_DECIDED, LogKind.FENCE_SCHEDULED)),
         executed_by=_first(
             [
@@ -201,6 +202,13 @@ def _fencing(target: str, events: Sequence[LogEvent]) -> Fencing:
         error=_first(event.detail for event in failures),
         evidence=tuple(dict.fromkeys((*events[:50], *(event for event in successes if event.at == at)))),
     )
+
+
+def _origin(events: Sequence[LogEvent], client: str) -> str:
+    """Return the node on which a program requested the fencing. The DC can have decided on it as well."""
+    own = [event for event in events if client and event.client == client]
+    requests = [event.node for event in own if event.kind is LogKind.FENCE_REQUESTED]
+    return _first([*(event.origin for event in own), *requests])
 
 
 def _requester(events: Sequence[LogEvent]) -> str:

@@ -80,6 +80,7 @@ def read_locations(root: ET.Element, aliases: Aliases) -> Iterator[Location]:
                 tuple(dict.fromkeys(name for name in used if name and (name[0] != "#" or name.startswith("#health")))),
                 for_promotion=any(_is_promoted(part, "role") for part in element.iter()),
                 is_probed=element.get("resource-discovery") != "never",
+                is_exclusive=element.get("resource-discovery") == "exclusive",
                 has_date=element.find(".//date_expression") is not None,
                 is_recurring=any("years" not in part.attrib for part in element.iter("date_spec")),
                 rules=rules,

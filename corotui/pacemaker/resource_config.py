@@ -69,6 +69,8 @@ class Location:
     """True if the constraint or one of its rules applies only to the promoted role."""
     is_probed: bool = True
     """False if the constraint has resource-discovery=never."""
+    is_exclusive: bool = False
+    """True if the constraint has resource-discovery=exclusive."""
     has_date: bool = False
     """True if a rule depends on the date or the time of day."""
     is_recurring: bool = False

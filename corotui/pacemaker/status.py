@@ -367,6 +367,9 @@ class Pacemaker:
         words = [f"{online} of {len(self.members)} online"]
         if self.maintenance:
             words.insert(0, "maintenance mode")
+        remote = [node for node in self.nodes if node.is_remote and not node.host_resource]
+        if remote:
+            words.append(f"{sum(node.online for node in remote)} of {len(remote)} remote online")
         words += [f"{node.name} unclean" for node in self.nodes if node.unclean]
         words += [f"{node.name} in {node.state}" for node in self.nodes if node.state in ("standby", "maintenance")]
         conditions = self.problems | self.impaired | self.unsettled

@@ -70,7 +70,11 @@ def with_table_names(outcomes: Sequence[FailureOutcome]) -> list[FailureOutcome]
             failure=replace(failure, subject=label(failure.subject), survivors=tuple(map(label, failure.survivors))),
             fencing=tuple(fencing),
             resets=tuple(replace(item, node=label(item.node)) for item in outcome.resets),
-            services=tuple(replace(item, node=label(item.node)) for item in outcome.services),
+            services=tuple(
+                # The connection to a remote node has that node's name.
+                replace(item, service=label(item.service), node=label(item.node))
+                for item in outcome.services
+            ),
         )
 
     return list(map(shorten, outcomes))

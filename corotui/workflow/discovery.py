@@ -105,7 +105,8 @@ async def query_seed(connections: Connections, seed: Node) -> tuple[Node, NodeFa
         next_step = "Name a node that runs corosync. Its answers include the remote nodes."
         raise WorkError(what, node=seed.name, next_step=next_step)
     named = _named(seed, hostname, conf)
-    seed = connections.identify(seed, name=named.name, sudo=seed.ssh.sudo or access == "sudo")
+    uses_sudo = access == "sudo" or (seed.ssh.sudo and access != "refused")
+    seed = connections.identify(seed, name=named.name, sudo=uses_sudo)
     seed = replace(seed, host=named.host)
     await connections.use_nodes([seed])
     shell = await connections.shell(seed.name)

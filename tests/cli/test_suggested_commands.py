@@ -75,6 +75,10 @@ def test_each_suggested_command_parses_and_names_the_cluster():
         (Target("a b"), "conf check corosync.conf --fix", "conf check 'a b/corosync.conf' --fix"),
         (Target("a b"), "member remove node1", "member remove 'a b' node1"),
         (Target("kim@db1", ("--sudo",)), "doctor --fix x", "doctor kim@db1 --sudo --fix x"),
+        (Target("db1", ("--sudo",), "./db"), "fencing status", "fencing status db1 --sudo"),
+        (Target("db1", ("--sudo",), "./db"), "fencing add", "adopt ./db db1 --sudo && corotui fencing add ./db"),
+        (Target(".", (), "./db"), "recover --undo", "adopt ./db localhost && corotui recover ./db --undo"),
+        (Target(".", (), "./db"), "doctor", "doctor"),
     ],
 )
 def test_cluster_follows_the_command(target, line, completed):

@@ -76,3 +76,15 @@ async def test_leftover_ban_is_cleared_only_after_its_confirmation(monkeypatch: 
         assert "fix" not in ui.called
         await ui.press("y")
         assert ("fix", ("constraint-left-over",)) in ui.workflow.calls
+
+
+async def test_open_menu_enables_its_actions_when_a_query_ends() -> None:
+    async with console(replace(overviews.database(), busy="gathering facts")) as ui:
+        await ui.press("full_stop")
+        menu = ui.app.screen
+        listed = [key.key for key in menu.offered]
+        assert next(key for key in menu.offered if key.key == "R").disabled_reason
+        await ui.become(overviews.database())
+        assert [key.key for key in menu.offered] == listed
+        assert not next(key for key in menu.offered if key.key == "R").disabled_reason
+        assert "gathering facts" not in ui.words

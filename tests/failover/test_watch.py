@@ -250,3 +250,10 @@ def test_swapped_devices_are_named_although_both_nodes_switch_themselves_off(tar
     assert first_kind(watch, 15) is None
     problem = watch.find_problem((), 30)
     assert [item.kind for item in watch.final_problems(problem) if problem] == kinds
+
+
+@pytest.mark.parametrize(("seen_fenced", "recovery"), [(16, 16), (40, 15)])
+def test_late_query_does_not_put_the_recovery_before_the_fencing(seen_fenced: int, recovery: int) -> None:
+    watch = fenced_and_recovered()
+    watch.fenced_at = seen_fenced
+    assert watch.times.recovery == recovery

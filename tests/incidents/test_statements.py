@@ -395,3 +395,13 @@ def test_node_that_most_others_lose_is_the_lost_one() -> None:
         """
     )
     assert incident.trigger.node == "c"
+
+
+def test_requested_fencing_names_the_node_of_the_request_and_not_the_dc() -> None:
+    incident = only_incident(
+        """
+        0 c schedulerd Scheduling node b for fencing
+        1 c fenced Operation 'reboot' targeting b by c for stonith_admin.9@a: OK (complete)
+        """
+    )
+    assert [(item.requested_by, item.decided_by) for item in incident.fencings] == [("stonith_admin", "a")]

@@ -162,3 +162,9 @@ async def test_missing_failover_is_reported_only_if_no_standby_can_be_promoted(
             text = edited(text, f"status/node_state[@id='{number + 1}']//lrm_resource[@id='db']", id=f"db:{number}")
     assert [finding.code for finding in await tools.diagnose(text)] == codes
     assert bool((await tools.simulate(text, failing=("node2",))).outages) == bool(codes)
+
+
+async def test_exclusive_discovery_is_the_reason_on_the_other_nodes(tools: Tools) -> None:
+    only = element("rsc_location", rsc="db", node="node1", score="100", resource_discovery="exclusive")
+    diagnosis = await examine(tools, tools.started(cib(DB, only, standby="node1")))
+    assert diagnosis.causes == {"db": ("db", {ObstacleKind.NOT_DISCOVERED, ObstacleKind.STANDBY})}

@@ -116,3 +116,13 @@ async def test_cib_of_a_newer_pacemaker_is_reviewed_with_a_limit(tools: Tools) -
     assert [finding.code for finding in newer.findings] == [finding.code for finding in usual.findings]
     assert len((await tools.load(newer_text)).limits) == 1
     assert len(newer.outcomes) == len(NODES)
+
+
+async def test_failure_that_will_expire_needs_no_cleanup(tools: Tools) -> None:
+    now = int(time.time())
+    failed = {"node1": {"fail-count-db#start_0": "INFINITY", "last-failure-db#start_0": now}}
+    text = tools.started(cib(primitive("db", failure_timeout="1h"), nodes=1, attributes=failed))
+    text = with_result(text, "db", "node1", "start", 1)
+    text = edited(text, ".//lrm_rsc_op[@id='db_last_failure_0']", last_rc_change=now)
+    diagnosis = await examine(tools, tools.started(text))
+    assert any("failure-timeout=1h" in text for text in diagnosis.explanations), diagnosis

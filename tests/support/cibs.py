@@ -226,6 +226,7 @@ class Diagnosis:
     """The severity, code and place of each finding."""
     causes: dict[str, tuple[str, set[ObstacleKind]]]
     """For each resource that is down, the resource that has the actual problem, and its obstacles."""
+    explanations: list[str]
 
 
 async def examine(tools: Tools, text: str) -> Diagnosis:
@@ -242,4 +243,5 @@ async def examine(tools: Tools, text: str) -> Diagnosis:
         {service.name: service.state for service in cluster.state.services},
         [(finding.severity, finding.code, finding.place) for finding in findings],
         causes,
+        [finding.why for finding in findings],
     )

@@ -22,8 +22,17 @@ class ActionMenu(Dialog[KeyBinding | None]):
         """`selection` and `screen` are the headings of the actions for the selected item and for the screen."""
         super().__init__("Actions", {"esc": "back", "enter": "select"})
         self._headings = {KeyScope.SELECTION: selection, KeyScope.CLUSTER: "Cluster", KeyScope.SCREEN: screen}
-        self.offered = [key for key in keys if key.scope in self._headings and key.key not in ("enter", "escape")]
+        self.offered = self._listed(keys)
         self.rows.can_focus = True
+
+    def _listed(self, keys: Sequence[KeyBinding]) -> list[KeyBinding]:
+        return [key for key in keys if key.scope in self._headings and key.key not in ("enter", "escape")]
+
+    def update_reasons(self, keys: Sequence[KeyBinding]) -> None:
+        """Show why each action is disabled now. The entries stay the same, so that none changes under the cursor."""
+        current = {(key.key, key.label): key for key in self._listed(keys)}
+        self.offered = [current.get((key.key, key.label), key) for key in self.offered]
+        self.update_content()
 
     def body(self, context: RenderContext) -> Sequence[Row]:
         rows = []

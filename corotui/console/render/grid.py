@@ -151,7 +151,7 @@ def _fit(overview: Overview, width: int) -> _Layout:
     """Return the widest layout that fits. The place of a service is never cut to make room for cells."""
     nodes = tuple(node.name for node in overview.nodes)
     labels = table_labels(nodes)
-    names = [display_width(row.name) + 4 for row in overview.rows]
+    names = [display_width(labels.get(row.name, row.name)) + 4 for row in overview.rows]
     names += [display_width(row.name + _FENCE) + 2 for row in overview.rows if row.kind is RowKind.FENCE_DEVICE]
     names += [display_width(part.name) + 4 for row in overview.rows for part in row.parts]
     name = min(max(len("service") + 2, *names), _MAX_NAME, width // 3)
@@ -201,7 +201,8 @@ def render_grid(overview: Overview, context: RenderContext, is_open: Callable[[G
     for row in overview.rows:
         shows_parts = bool(row.parts) and is_open(row)
         fold = faint(" ▾" if shows_parts else " ▸") if row.parts else EMPTY_LINE
-        name = StyledLine((row.name, "" if row.kind is RowKind.FENCE_DEVICE else "strong"))
+        title = layout.labels.get(row.name, row.name)  # the connection to a remote node has that node's name
+        name = StyledLine((title, "" if row.kind is RowKind.FENCE_DEVICE else "strong"))
         label = StyledLine(state_mark(row.state), name.truncate(layout.name - 2 - fold.width), fold)
         if row.kind is RowKind.FENCE_DEVICE and not layout.kind and label.width + len(_FENCE) <= layout.name:
             label = StyledLine(label, faint(_FENCE))

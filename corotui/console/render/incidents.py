@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from corotui.cluster.phrasing import format_datetime
+from corotui.cluster.short_names import table_labels
 from corotui.console.render.layout import RenderContext, Row, StyledLine, StyleName, faint, item, mark, sections
 from corotui.incidents import text
 from corotui.incidents.coverage_text import coverage_text
@@ -48,7 +49,7 @@ def render_coverage(report: IncidentReport, context: RenderContext) -> list[Row]
 
 def timeline_heading(incident: Incident, width: int) -> StyledLine:
     """Return the line with the day and the names of the timeline's columns."""
-    nodes = timeline_nodes(incident)
+    nodes = list(table_labels(timeline_nodes(incident)).values())
     column = _column_width(nodes, width)
     day = faint(format_datetime(incident.start)[:10]).pad(_TIME_WIDTH)
     if column is None:
@@ -99,12 +100,14 @@ def _beside(left: Sequence[Row], right: Sequence[StyledLine], width: int) -> lis
 
 
 def _entry(entry: TimelineEntry, incident: Incident, names: Mapping[int, str], context: RenderContext) -> list[Row]:
-    nodes = timeline_nodes(incident)
+    labels = table_labels(timeline_nodes(incident))
+    nodes = list(labels.values())
+    node = labels.get(entry.event.node, entry.event.node)
     column = _column_width(nodes, context.width)
     if column is None:
-        place = StyledLine(StyledLine(entry.event.node).pad(_name_width(nodes) - 2), "  ")
+        place = StyledLine(StyledLine(node).pad(_name_width(nodes) - 2), "  ")
     else:
-        place = StyledLine((("│".ljust(column)) * nodes.index(entry.event.node), "rule"))
+        place = StyledLine((("│".ljust(column)) * nodes.index(node), "rule"))
     words = text.entry_text(entry, names)
     if entry.role is not EntryRole.RECOVERY and entry.role in ROLE_LABELS:
         words = f"{ROLE_LABELS[entry.role]}: {words}"

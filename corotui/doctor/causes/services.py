@@ -20,8 +20,8 @@ from corotui.doctor.pacemaker.reasons import Explanation, explain, unmanaged_obs
 from corotui.doctor.pacemaker.unwatched import can_check, is_unwatched
 from corotui.doctor.pacemaker.view import PacemakerView
 from corotui.pacemaker.resource import Resource
-from corotui.pacemaker.services import is_container
-from corotui.pacemaker.values import INFINITY, PROBE
+from corotui.pacemaker.services import is_connection, is_container
+from corotui.pacemaker.values import INFINITY, PROBE, parse_seconds
 from corotui.ring.resource_findings import monitor_findings
 
 DISABLED = "resource-disabled"
@@ -136,7 +136,7 @@ def _consequences(view: PacemakerView, root: Resource, obstacles: Sequence[Obsta
         fencing = "" if view.state.fences else " and fencing is disabled"
         yield f"The resource may still be active{fencing}, so Pacemaker does not start it on another node."
     elif tasks and not root.nodes and not view.will_start(root):
-        yield "Pacemaker does not try again until the failure is cleaned up."
+        yield _describe_retry(view, root)
     for node in view.state.nodes:
         if node.host_resource == root.name and not root.is_implicit and not node.online:
             yield f"The guest node {node.name} is therefore offline."
@@ -144,6 +144,18 @@ def _consequences(view: PacemakerView, root: Resource, obstacles: Sequence[Obsta
         yield "corotui does not evaluate dates. This is the result of Pacemaker's scheduler."
     if obstacles[0].kind is ObstacleKind.TICKET:
         yield "This is normal at a standby site."
+
+
+def _describe_retry(view: PacemakerView, resource: Resource) -> str:
+    config = view.config(resource)
+    expiries = {
+        "reconnect_interval": config.parameters.get("reconnect_interval", "") if is_connection(resource) else "",
+        "failure-timeout": config.meta_value("failure-timeout"),
+    }
+    for name, value in expiries.items():
+        if parse_seconds(value):
+            return f"Pacemaker tries again when the failure expires ({name}={value}), or after a cleanup."
+    return "Pacemaker does not try again until the failure is cleaned up."
 
 
 def _severity(view: PacemakerView, outage: ServiceOutage) -> Severity:

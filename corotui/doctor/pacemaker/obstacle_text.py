@@ -44,6 +44,7 @@ _CLAUSES = {
     ObstacleKind.CONSTRAINT: "{subject} is banned from {nodes} by {constraints}",
     ObstacleKind.SHUTDOWN_LOCK: "shutdown-lock reserves it for {nodes}, which was shut down",
     ObstacleKind.NOT_ALLOWED: "symmetric-cluster is false and no location constraint allows it on {nodes}{details}",
+    ObstacleKind.NOT_DISCOVERED: "resource-discovery=exclusive in {subject} excludes {nodes}",
     ObstacleKind.COLOCATION: "{detail} requires it to run with {subject}, which is not on {nodes}",
     ObstacleKind.LOOP: "the constraints of {detail} form a loop",
     ObstacleKind.INVALID_CONFIGURATION: "of its configuration: {detail}",
@@ -72,6 +73,7 @@ _ADVICE = {
     ObstacleKind.SHUTDOWN_LOCK: "Start the node, or release the lock with `crm_resource --refresh --resource NAME "
     "--node NODE`.",
     ObstacleKind.NOT_ALLOWED: "Add a location constraint with a score of at least 0 for each node that may run it.",
+    ObstacleKind.NOT_DISCOVERED: "Add such a location constraint for each node that may run it.",
     ObstacleKind.LOOP: "Remove one of the constraints.",
     ObstacleKind.INVALID_CONFIGURATION: "Correct the configuration, and check it with `crm_verify --live-check -V`.",
     ObstacleKind.ACTION_IN_PROGRESS: "Check on the node what the agent or service is waiting for. Pacemaker continues "

@@ -50,6 +50,7 @@ class ObstacleKind(IntEnum):
     CONSTRAINT = auto()
     SHUTDOWN_LOCK = auto()
     NOT_ALLOWED = auto()
+    NOT_DISCOVERED = auto()
     COLOCATION = auto()
     REPLICA = auto()
     LOOP = auto()
@@ -61,7 +62,7 @@ class ObstacleKind(IntEnum):
     UNKNOWN = auto()
 
 
-DELIBERATE = (ObstacleKind.TIME_RULE, ObstacleKind.CONSTRAINT, ObstacleKind.NOT_ALLOWED)
+DELIBERATE = (ObstacleKind.TIME_RULE, ObstacleKind.CONSTRAINT, ObstacleKind.NOT_ALLOWED, ObstacleKind.NOT_DISCOVERED)
 """The kinds that exclude a node on purpose."""
 
 
@@ -83,6 +84,7 @@ class Obstacle:
 def start_obstacles(view: PacemakerView, resource: Resource, node: PacemakerNode) -> list[Obstacle]:
     """Return everything that keeps a resource from running on a node, the most likely cause first."""
     placement = [*_bans(view, resource, node.name, promoted=False), *_not_allowed(view, resource, node.name)]
+    placement += _not_discovered(view, resource, node.name)
     # A node that is excluded on purpose often lacks the software, and its probe fails.
     if deliberate := [item for item in placement if item.kind in DELIBERATE]:
         return deliberate
@@ -226,6 +228,18 @@ def _connectivity_attributes(view: PacemakerView) -> dict[str, Resource]:
         if name := connectivity_attribute(resource.agent, view.config(resource).parameters):
             sources[name] = resource
     return sources
+
+
+def _not_discovered(view: PacemakerView, resource: Resource, node: str) -> Iterator[Obstacle]:
+    """With resource-discovery=exclusive, a resource runs only on those nodes (Pacemaker Explained)."""
+    exclusive = [item for item in view.locations(resource) if item.is_exclusive]
+    if not exclusive or any(item.node == node for item in exclusive):
+        return
+    allowed = view.scheduler.allowed_nodes
+    has_rule = any(item.rule for item in exclusive)
+    if has_rule and (allowed is None or node in allowed.get(resource.name, ())):
+        return  # only the scheduler evaluates rules
+    yield Obstacle(ObstacleKind.NOT_DISCOVERED, node, exclusive[0].name)
 
 
 def _not_allowed(view: PacemakerView, resource: Resource, node: str) -> Iterator[Obstacle]:

@@ -14,6 +14,7 @@ from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import MAX_NAMES, format_list
+from corotui.cluster.short_names import short_name
 from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.moves import MoveConstraint, move_constraints, watched_fail_counts
@@ -120,7 +121,7 @@ class Move:
             ActionStep(RELEASE, "Remove the constraint.", release),
         )
         warnings: tuple[str, ...] = ()
-        if self.request.service not in (name, *self.resource.parents):
+        if self.request.service not in (name, short_name(name), *self.resource.parents):
             warnings = (f"{self.request.service} is a part of the service {name}, which moves as a whole.",)
         if any(constraint.is_ban for constraint in change.adds_constraints):
             warnings += (
@@ -244,7 +245,7 @@ def refuse_unreached(move: Move) -> Refusal:
         reason = f", because {format_list(unfit, most=MAX_NAMES)}" if unfit else ""
         return Refusal("no-target", f"No other node can take over {name}{reason}.", next_step=_DOCTOR)
     what = f"Pacemaker would not place {name} on {move.target}, even with a constraint."
-    next_step = "Check its colocations, its dependencies and the node's capacity, or choose another node."
+    next_step = "Check its constraints, its dependencies and the node's capacity, or choose another node."
     return Refusal("target-not-reached", what, next_step=next_step)
 
 

@@ -33,6 +33,9 @@ def named_service(sample: Sample, word: str) -> PacemakerService:
     for resource in sample.state.service_resources:
         if word in (resource.name, *resource.parents):
             return sample.state.service_of(resource)
+    remote = full_name(word, sample.cib.config.remote_machines)  # a connection has its remote node's name
+    if remote != word:
+        return named_service(sample, remote)
     if any(device.name == word for device in sample.state.fence_devices):
         raise UsageError(f"{word} is a fence device, not a service. It can fence from any node.", changed="")
     raise _unknown("service", word, [service.name for service in sample.state.services])

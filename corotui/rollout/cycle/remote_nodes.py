@@ -9,8 +9,9 @@ from corotui.cluster.phrasing import FEW_NAMES, format_list
 
 
 def describe_unpatched_remotes(names: Sequence[str]) -> str:
+    standby = command("corotui", "standby", names[0] if len(names) == 1 else "NODE")
     return (
-        f"corotui does not patch or reboot {_subject(names)}. Move the services away with `corotui standby NODE`, "
+        f"corotui does not patch or reboot {_subject(names)}. Move the services away with `{standby}`, "
         "then do that by hand."
     )
 
