@@ -20,7 +20,13 @@ html_copy_source = False
 html_show_copyright = False
 html_use_index = False
 
-_PROJECT_PAGES = ["About </README>", "/CHANGELOG", "/corotui/README", "/corotui/console/README"]
+_PROJECT_PAGES = [
+    "About </README>",
+    "/CHANGELOG",
+    "/corotui/README",
+    "/corotui/console/README",
+    "/corotui/doctor/README",
+]
 
 
 def _toctree(caption: str, pages: list[str]) -> str:
