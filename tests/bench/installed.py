@@ -4,7 +4,8 @@
 
 Needs root for the practice cluster, and a package registry. The wheel is built from the working tree, and the git URL
 gives the last commit. Each installer resolves the newest allowed libraries. The downgrades replace an installation of
-the last commit with a released commit. Prints one JSON document for each trial, and exits with 1 if any trial failed.
+the last commit with a released commit. The trial "debian" installs the package on this machine, and removes it again.
+Prints one JSON document for each trial, and exits with 1 if any trial failed.
 """
 
 from __future__ import annotations
@@ -40,13 +41,19 @@ class Trial:
     """Shell commands that run in an empty directory."""
     environment: str
     """The virtual environment that the commands create, relative to that directory."""
+    program: str = ""
+    """The installed program, if it is not in that environment."""
+    has_manual: bool = False
 
 
 def trials() -> Iterator[Trial]:
     venv = "python3 -m venv venv"
     package = shlex.quote(str(CHECKOUT / ".ci/package"))
-    yield Trial("wheel", f"{package} dist; {venv}; venv/bin/pip install dist/*.whl", "venv")
-    yield Trial("git-url", f"uv tool install {URL}", "uv/corotui")
+    yield Trial("wheel", f"{package} dist; {venv}; venv/bin/pip install dist/*.whl", "venv", has_manual=True)
+    yield Trial("git-url", f"uv tool install {URL}", "uv/corotui", has_manual=True)
+    yield Trial("single-file", f"{package} dist", "", "dist/corotui.pyz", has_manual=True)
+    remove = "trap 'dpkg -r corotui' EXIT"
+    yield Trial("debian", f"{package} dist; {remove}; dpkg -i dist/*.deb", "", "/usr/bin/corotui", has_manual=True)
     for commit in ("fe718a0b", "fba7141e", "16498472"):
         pin = "" if commit == "fe718a0b" else f"--with {OLD_ASYNCSSH}"
         yield Trial(f"uv-{commit}", f"uv tool install {URL}; uv tool install {URL}@{commit} {pin}", "uv/corotui")
@@ -85,13 +92,16 @@ def run_trial(trial: Trial, practice: PracticeCluster, tools: Path, folder: Path
         "UV_CACHE_DIR": f"{tools.parent}/cache",
         "UV_TOOL_BIN_DIR": f"{folder}/bin",
         "UV_TOOL_DIR": f"{folder}/uv",
+        "XDG_CACHE_HOME": f"{folder}/cache",
         "XDG_STATE_HOME": f"{folder}/state",
     }
     folder.mkdir()
     wipe(practice)
     directory(practice, folder / "db")
-    program = f"{trial.environment}/bin/corotui"
+    program = trial.program or f"{trial.environment}/bin/corotui"
     script = f"{trial.commands}; {program} apply db --yes; {program} status db"
+    if trial.has_manual:
+        script += f"; {program} man troubleshooting | grep 'A node was fenced'"
     done = subprocess.run(["sh", "-ec", script], cwd=folder, env=environment, capture_output=True, text=True)
     found = (path.stem.split("-") for path in (folder / trial.environment).glob("lib/*/site-packages/*.dist-info"))
     counts = [members(practice, node.name) for node in practice.nodes]
