@@ -19,6 +19,7 @@ COMMAND_PAGES = ("failover-test", "practice", "review")
 FINDING_PAGES = {
     "no-quorum": "majority-lost quorum-forced quorum-unknown separate-rings split-brain waits-for-all",
     "recovery": "change-",
+    "troubleshooting": "resource-failed resource-stopped",
     "incidents": "incident lost-lately",
     "replication": "replica- replication- resource-standby-unfit writes-blocked",
     "review": "already-degraded bond-lacp-slow bond-mode constraint-left-over fail-count-left-over failover-suspended "

@@ -20,6 +20,7 @@ from corotui.directory.directory import Directory
 from corotui.directory.hosts import is_cluster_node, is_destination
 from corotui.directory.known_clusters import clusters_named, describe_missing, known_clusters, remember_cluster
 from corotui.errors import UsageError
+from corotui.manual import search_manual
 
 
 def open_console(args: argparse.Namespace, out: Output) -> int:
@@ -92,6 +93,8 @@ def unknown_word(word: str, ssh_failure: str = "") -> UsageError:
         step = f"Did you mean `corotui {similar[0]}`?"
     else:
         step = f"{describe_missing(word).removesuffix('.')}. Run `corotui --help` to list the commands."
+        if search_manual(word):
+            step = f"Run `{command('corotui', 'man', word)}` to search the manual. {step}"
     if ssh_failure:
         step += f" SSH to {word} failed: {ssh_failure}"
     return UsageError(f"{word!r} is not a command, an existing directory or a known host.", changed="", next_step=step)

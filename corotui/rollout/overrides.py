@@ -9,7 +9,7 @@ from corotui.cluster.commands import quote
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.data_loss import describe_data
-from corotui.rollout.impact import Impact, ResourceEffect
+from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect
 from corotui.rollout.impact_text import (
     describe_actions,
     describe_blocked,
@@ -121,9 +121,11 @@ def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
         proceed = "No service would be interrupted. Use --allow-harmless to proceed."
         move_first = proceed
     if actions := [action for action in impact.actions if action.interrupts and action.resource]:
+        is_rolling = len(impact.restarted) > 1 and impact.quorum.effect is QuorumEffect.KEPT
+        subject = "As each node has its turn, Pacemaker" if is_rolling else "Pacemaker"
         yield Refusal(
             "pacemaker",
-            f"Pacemaker would {describe_actions(actions)}.",
+            f"{subject} would {describe_actions(actions)}.",
             node=affected[0].node if len(affected) == 1 else None,
             next_step=move_first if affected and affected[0].effect is ResourceEffect.MOVED else proceed,
             override=Override.PACEMAKER,

@@ -97,3 +97,10 @@ def test_allow_harmless_runs_a_harmless_plan_and_leaves_nothing_to_inherit():
 def test_allow_harmless_allows_no_harm(changes):
     with pytest.raises(RefusedError):
         approve(plan_with(**changes), ALLOW_HARMLESS)
+
+
+def test_refusal_ends_with_all_flags_that_the_plan_needs():
+    plan = plan_with(resets=DANGERS["resets"])
+    with pytest.raises(RefusedError) as refused:
+        approve(plan, NO_OVERRIDES)
+    assert refused.value.next_step.endswith(f"`{' '.join(required_flags(plan))}`.")

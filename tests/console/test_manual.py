@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from corotui.cluster.suggestions import Target
 from tests.support import console_states
 from tests.support.open_console import console
 
 
 async def test_search_opens_page_at_matching_section_and_returns_to_matches() -> None:
     async with console(console_states.ring()) as ui:
+        ui.session.style_context.target = Target("orders")  # an example must keep its own cluster
         await ui.press("question_mark", "m")
         assert "Troubleshooting" in ui.text
         await ui.press(*"fenced", "enter")

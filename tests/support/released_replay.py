@@ -159,6 +159,8 @@ def _upgrade_node_stack(old: Json) -> Json:
 
 def _upgrade_review_evidence(old: Json) -> Json:
     """Move the leftovers into each node's CIB."""
+    if "leftovers" not in old:
+        return old
     leftovers = old["leftovers"]
     moved = {
         "locations": [{"name": name, "resource": resource} for name, resource in leftovers["constraints"].items()],

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from textual.widgets import Input
 
+from corotui.cluster.suggestions import NO_TARGET
 from corotui.console.dialogs.base import Dialog
 from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.render.layout import BLANK_ROW, RenderContext, Row
@@ -55,6 +57,7 @@ class ManualPageDialog(Dialog[None]):
         self._section_row = 0
 
     def body(self, context: RenderContext) -> Sequence[Row]:
+        context = replace(context, target=NO_TARGET)  # the examples have their own cluster
         rows: list[Row] = []
         for section in read_page(self._section.page):
             if section == self._section:

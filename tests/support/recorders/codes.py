@@ -33,6 +33,7 @@ Call = tuple[str, dict[str, Any]]
 CHECKS = {
     "doctor.diagnose:diagnose": "doctor",
     "prerequisites:findings": "prerequisites",
+    "prerequisites.checks:findings": "prerequisites",
     "network.findings:findings": "network",
     "network.causes.report.probe_report:report_probe": "probe",
     "network.probe_report:report_probe": "probe",
@@ -65,7 +66,9 @@ CLASSES = (
     "cluster.finding:Finding",
     "rollout.model:Refusal",
     "rollout.overrides:Refusal",
+    "rollout.refusal:Refusal",
     "stack.risks:StackRisk",
+    "stack.consequences:StackRisk",
 )
 """The classes that have a code. A release has only some of them."""
 
