@@ -123,7 +123,7 @@ def test_at_option_reports_that_the_cluster_was_not_monitored_at_that_time(
 def test_history_fails_without_recorded_data(watched: tuple[str, float], tmp_path: Path, run: CommandLine) -> None:
     assert run.json("history", watched[0], "--at", "2d", code=1)["error"] == "WorkError"
     other = Directory.create(tmp_path / "other", "other")
-    assert "corotui watch --record" in run("history", other.path, code=1).err
+    assert f"corotui watch {other.path} --record" in run("history", other.path, code=1).err
     assert not other.state_dir.joinpath("history.db").exists()
 
 

@@ -224,5 +224,5 @@ def test_invalid_cluster_toml_is_reported_before_the_screen_opens(cluster: str) 
     (Path(cluster) / "cluster.toml").write_text("[cluster]\nname = 7\n")
     with terminal(cluster) as ui:
         assert ui.end() == 2
-        assert b"cluster.toml:2: " in ui.output
+        assert b"cluster.toml:2: cluster.name" in b" ".join(ui.output.split())
         assert b"\x1b[?1049h" not in ui.output

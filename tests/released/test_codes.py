@@ -34,11 +34,35 @@ WITHOUT_INPUT = {
     ),
     **dict.fromkeys(
         (
-            *("address-not-loaded", "bond-degraded", "cpu-limited", "dlm-cluster-name", "dlm-freezes", "link-latency"),
+            *("address-not-loaded", "bond-degraded", "cpu-limited", "dlm-cluster-name"),
             *("pacemaker-configuration-invalid", "resource-action-slow", "resource-not-monitored"),
             "sbd-settings-differ",
         ),
         "The inputs come from the release's tests without nodes, and none of them triggers it.",
+    ),
+    **dict.fromkeys(
+        (
+            *("fence-address", "fence-agent-missing", "fence-agent-unsupported", "fence-credentials"),
+            *("fence-devices-edited", "fence-level-split", "fence-node-absent", "fence-not-queried"),
+            *("fence-not-testable", "fence-parameters", "fence-plug", "fence-plug-shared", "fence-query-failed"),
+            *("fence-reports-off", "fence-single-node", "fence-timeout", "fence-tls", "fencing-no-quorum"),
+        ),
+        "It comes from a query or a plan of fence devices. See tests/fencing/ and tests/simulation/.",
+    ),
+    **dict.fromkeys(
+        (
+            *("moves-back", "needs-registration", "needs-repair", "pacemaker-untested", "replication-address-stops"),
+            *("service-not-found", "shutdown-blocked"),
+        ),
+        "It comes from a plan that needs Pacemaker's tools. See tests/pacemaker/ and tests/simulation/.",
+    ),
+    **dict.fromkeys(
+        ("fence-attempt-failed", "link-failed", "logged-error", "problems-ended", "unit-down"),
+        "It needs log files as its input. See tests/cli/test_doctor_any_input.py.",
+    ),
+    **dict.fromkeys(
+        ("change-interrupted", "change-record-damaged", "change-running"),
+        "It needs a journal or the nodes' record of a change. See tests/rollout/test_change_record.py.",
     ),
     "changed-on-nodes": "It needs a cluster directory with the last rolled-out nodelist. See tests/doctor/.",
     "incident": "Its inputs are the reports and incidents in test_stored_data.py.",

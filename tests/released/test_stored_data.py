@@ -86,6 +86,18 @@ OPENED = {
         "draft": "window_size: 60, max_messages: 20, token: 5000",
         "undo": ["token: 5000", "-", "none"],
     },
+    "0.3.0/applied": {"generations": ["-"], "file": "-", "undo": ["none"]},
+    "0.3.0/edited": {
+        "generations": ["-"],
+        "file": "max_messages: 20, token: 5000",
+        "undo": ["token: 5000", "-", "none"],
+    },
+    "0.3.0/draft": {
+        "generations": ["-"],
+        "file": "max_messages: 20, token: 5000",
+        "draft": "window_size: 60, max_messages: 20, token: 5000",
+        "undo": ["token: 5000", "-", "none"],
+    },
 }
 KILLED = {
     "16498472/first-killed": ("start", "none", "-"),
@@ -112,6 +124,13 @@ KILLED = {
         "max_messages: 20, token: 5000",
         "join: 70, window_size: 60, max_messages: 20, token: 5000",
     ),
+    "0.3.0/first-killed": ("commit", "none", "-"),
+    "0.3.0/killed-commit": ("commit", "-", "max_messages: 20, token: 5000"),
+    "0.3.0/killed-start": (
+        "start",
+        "max_messages: 20, token: 5000",
+        "join: 70, window_size: 60, max_messages: 20, token: 5000",
+    ),
 }
 """For each directory: the step in which the rollout was killed, and corosync.conf before and after the rollout."""
 
@@ -119,9 +138,10 @@ MEMBERS_AFTER_EVENTS = {
     "fba7141e": [("node1", "node2"), ("node1", "node2", "node3")],
     "fe718a0b": [("node1", "node2", "node3")],  # monitoring began after node3 had left
     "869c02f2": [("node1", "node2"), ("node1", "node2", "node3")],
+    "0.3.0": [("node1", "node2"), ("node1", "node2", "node3")],
 }
 
-ON_DEBIAN_13 = ("fe718a0b", "869c02f2")
+ON_DEBIAN_13 = ("fe718a0b", "869c02f2", "0.3.0")
 
 PACKAGE_CONF = b"the package's\n"
 RELOAD = 'for node in "$ROOT"/../node?; do cp "$node/etc/corosync/corosync.conf" "$node/running"; done'
@@ -167,7 +187,7 @@ async def test_cluster_directory_written_by_earlier_release_opens_with_all_data(
     versions = {node.name: node.facts.corosync.version for node in state.nodes if node.facts}
     assert versions == dict.fromkeys(("node1", "node2", "node3"), "3.1.9" if name.startswith(ON_DEBIAN_13) else "3.1.7")
     # These releases saved the facts of node3 just before they started that node.
-    has_stopped_node = name in ("fe718a0b/applied", "869c02f2/applied")
+    has_stopped_node = name in ("fe718a0b/applied", "869c02f2/applied", "0.3.0/applied")
     is_applied = expected["generations"][-1] == expected["file"] and not has_stopped_node
     rollout = next(step for step in state.steps if step.step.value == "rollout")
     assert (rollout.state in (StepState.DONE, StepState.STALE)) == is_applied
@@ -226,7 +246,10 @@ async def test_interrupted_rollout_is_finished_or_rolled_back(
         loaded = [(machine.root / "running").read_bytes() for machine in machines.values() if machine.running]
         return replace(ring, healthy=False, quorate=False, members=()) if PACKAGE_CONF in loaded else ring
 
-    if name == "869c02f2/first-killed":  # earlier releases recorded that a first rollout may lose quorum
+    if name in (
+        "869c02f2/first-killed",
+        "0.3.0/first-killed",
+    ):  # earlier releases recorded that a first rollout may lose quorum
         monkeypatch.setattr(ring_query, "query_ring", query_ring)
     directory, (step, before, after) = copied(name), KILLED[name]
     await restore_node_state(directory, machines, step)
@@ -309,7 +332,7 @@ def test_doctor_diagnoses_report_written_by_earlier_release(
 ) -> None:
     assert main(["doctor", "--from", str(RECORDINGS / release / file), "--json"]) == 1
     finding, *others = json.loads(capsys.readouterr().out)["findings"]
-    assert [other["code"] for other in others] == (["incident"] if release == "869c02f2" else [])
+    assert [other["code"] for other in others] == (["incident"] if release in ("869c02f2", "0.3.0") else [])
     assert (finding["code"], finding["node"]) == ("host-firewall", "node3")
     from_statistics = {item["node"] for item in finding["evidence"] if "corosync-cmapctl" in item["source"]}
     assert from_statistics == {"node1", "node2", "node3"}

@@ -114,7 +114,7 @@ def offer_build(tools: Path, script: str) -> None:
         ("next-unencrypted", "exit 0", ()),
         ("next-default", "exit 0", (NEW, READY)),
         ("3.1.9", f"echo '{UDPU}'; exit 8", ("Invalid transport type. Should be knet", READY)),
-        ("3.1.9", "exit 8", (NEW, "`corotui conf check --corosync 3.1.8`")),
+        ("3.1.9", "exit 8", (NEW, "`corotui conf check corosync.conf --corosync 3.1.8`")),
         ("", "exit 0", ("libknet.so.9: cannot open", "--to")),
     ],
 )

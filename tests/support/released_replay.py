@@ -154,7 +154,8 @@ def _upgrade_plan_inputs(old: Json) -> Json:
 
 
 def _upgrade_node_stack(old: Json) -> Json:
-    return old | {"unreadable": [StackQuery[name.upper()] for name in old.get("unreadable", ())]}
+    """0.1.0 recorded the names of the queries, and later releases their values."""
+    return old | {"unreadable": [StackQuery.__members__.get(word.upper(), word) for word in old.get("unreadable", ())]}
 
 
 def _upgrade_review_evidence(old: Json) -> Json:

@@ -61,7 +61,7 @@ def make_neutral(out: Path) -> None:
 def edit(directory: Path, line: str, *, save: bool = True) -> None:
     """Add an option to the totem section by using the console."""
     with terminal(str(directory), size=(120, 40)) as console:
-        console.wait_for("Nodes")
+        console.wait_for("Overview")
         console.press(":configuration", "Enter")
         console.wait_for("cluster_name")
         console.press("e", "Down", END, "Enter", line)

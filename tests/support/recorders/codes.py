@@ -210,7 +210,8 @@ def _evaluate(check: str, name: str, arguments: dict[str, Any]) -> tuple[set[str
     if check == "review":
         arguments = {"evidence": arguments["evidence"], "simulations": list(arguments["simulations"].items())}
     found = result.refusals if hasattr(result, "refusals") else getattr(result, "findings", result)
-    return {item.code for item in found}, _encode(arguments)
+    passed_on = arguments["ring"].findings if check == "pacemaker" else ()  # the recording omits them
+    return {item.code for item in found if item not in passed_on}, _encode(arguments)
 
 
 def _evaluate_report(context: Any) -> tuple[set[str], object]:
