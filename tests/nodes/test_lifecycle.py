@@ -196,7 +196,7 @@ def test_upgrade_to_incompatible_version_is_refused_before_any_node_is_stopped(
         done = corotui("upgrade", "-C", db, "--yes", timeout=600)
         assert done.returncode == 4, done.stdout + done.stderr
         assert all(part.format(db=db) in done.stderr for part in expected), done.stderr
-        assert all(part in corotui("ready", db).stdout for part in expected)
+        assert all(part.format(db=db) in corotui("ready", db).stdout for part in expected)
         assert on_all(practice, "pidof corosync") == processes
         assert set(on_all(practice, "ls /var/lib/corotui 2>/dev/null || true").values()) == {""}
     finally:

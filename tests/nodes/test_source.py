@@ -154,7 +154,7 @@ def test_build_resumes_after_connection_to_build_node_is_lost(cluster: BuildClus
     with gate(cluster.practice, "node1", Gated.COMPILE):
         process = cluster.started()
         events_until(process, at("libqb", "make;"))
-        inside(cluster.practice, "node1", "kill -9 $(pgrep -u ec2-user,corotui-build)")
+        inside(cluster.practice, "node1", "pkill -9 -u ec2-user,corotui-build")
         last = remaining_events(process)[-1]
     assert (process.returncode, last["node"]) == (3, "node1")
     assert last["next"]

@@ -13,6 +13,7 @@ from corotui.cli.gate import Change, run_command
 from corotui.cli.output import Output
 from corotui.cli.prompts import TerminalPrompter
 from corotui.cluster.commands import command
+from corotui.cluster.suggestions import Target
 from corotui.directory.known_clusters import known_clusters
 from corotui.errors import UsageError
 from corotui.ring.ready import Need
@@ -34,7 +35,8 @@ async def ready(args: argparse.Namespace, out: Output) -> int:
     clusters = [cluster async for cluster in survey(directories, prompter, on_disk=True)]
     codes = print_overview(clusters, out)
     for cluster in clusters:
-        out.lines(cluster.on_disk)
+        target = Target(str(cluster.directory))
+        out.lines([target.complete(note) for note in cluster.on_disk])
         apply = command("corotui", "ready", str(cluster.directory), "--apply")
         if cluster.need is Need.COROSYNC_3:
             stop = command("corotui", "stop", str(cluster.directory), "--allow-quorum-loss")
