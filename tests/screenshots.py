@@ -230,7 +230,8 @@ async def take_fencing(camera: Camera, cluster: PracticeCluster) -> None:
     await camera.press("y")
     await camera.press("enter")
     await camera.press("enter")
-    await camera.begin("y")
+    await camera.press(*cluster.name)  # a reset takes the cluster's name
+    await camera.begin("enter")
     await camera.until(lambda state: state.failover is not None and len(state.failover.results) == 3)
     await camera.take("failover-test")
     await camera.idle()
