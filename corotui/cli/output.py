@@ -316,8 +316,8 @@ def _remedy_lines(remedy: Remedy) -> Iterator[str]:
         f" on {remedy.node}" if remedy.node and remedy.node not in remedy.title and not remedy.pacemaker_change else ""
     )
     yield Prose(f"    fix: {remedy.title}{node}")
-    if remedy.consequence:
-        yield Prose(f"      {remedy.consequence.removesuffix('.')}.")
+    if remedy.full_consequence:
+        yield Prose(f"      {remedy.full_consequence.removesuffix('.')}.")
     if remedy.manual:
         yield Prose(f"      {remedy.manual}")
     prompt = f"{remedy.node or 'all'} {'#' if remedy.privileged else '$'}"

@@ -70,7 +70,7 @@ def print_plan(out: Output, plan: FixPlan, *, heading: Sequence[str] = (), is_pr
 
     `is_preview` is for `corotui plan`. It adds the refusals, and never omits a file to fit the terminal.
     """
-    warnings: list[str] = []
+    warnings = list(plan.warnings)
     files: dict[str, str] = {}
     details = command_lines(plan.commands)
     rollout = plan.rollout

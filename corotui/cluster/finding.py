@@ -53,6 +53,12 @@ PEERS_NOT_CHECKED = "peers-not-checked"
 """Code of the note that corotui runs on a node, and knows some members only from the view of that node."""
 COROSYNC_MISSING = "corosync-missing"
 """Finding code reported when corosync is not installed on a node."""
+NOT_ROOT = "not-root"
+"""Finding code reported when corotui has no root access on a node."""
+RUNNING_CLUSTER = "running-cluster"
+"""Code of the finding, and of the refusal, that a node is a member of another cluster."""
+SAMPLE_RUNNING = "corosync-sample-running"
+"""Finding code for a node that runs the default configuration of its package."""
 RESPONSE_PENDING = "not-answered-yet"
 """Code of the finding, in a preliminary diagnosis, that a node or a network probe has not responded yet."""
 CHANGED = "recent change"
@@ -147,6 +153,8 @@ class Remedy:
     """True if a rollout starts corosync-qdevice after `commands`."""
     service_commands: tuple[str, ...] = ()
     """How an operator would start the daemons by hand. corotui only shows these commands, and uses a rollout."""
+    undo: str = ""
+    """A sentence with the commands that revert the remedy. It is shown only together with `commands`."""
 
     @property
     def starts_daemon(self) -> bool:
@@ -168,10 +176,16 @@ class Remedy:
         """The commands with which an operator could apply the remedy by hand."""
         return (*self.commands, *self.service_commands)
 
+    @property
+    def full_consequence(self) -> str:
+        """The consequence, and how to revert the remedy."""
+        return f"{self.consequence} {self.undo}".strip()
+
     def to_json(self) -> dict[str, object]:
         """Return the remedy as a JSON object. Its `commands` are complete, because programs may run them."""
         document: dict[str, object] = encode(self)
-        del document["starts_device"], document["service_commands"]
+        del document["starts_device"], document["service_commands"], document["undo"]
+        document["consequence"] = self.full_consequence
         document["commands"] = list(self.shown_commands)
         document["action"] = "" if self.action is None else self.action.to_json()
         return document

@@ -6,7 +6,7 @@ The same command on several nodes is shown as one entry.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import field
+from dataclasses import field, replace
 from functools import partial
 from typing import Literal
 
@@ -32,6 +32,7 @@ _MERGE_DEPTH = 24  # number of recent entries that are candidates for merging
 
 _SCRIPTS = {
     "action-errors": "read the errors of a failed action on",
+    "basics": "collected facts from",
     "evidence": "collected evidence from",
     "facts": "collected facts from",
     "fencing": "read the fencing setup on",
@@ -74,6 +75,8 @@ class LogEntry:
     """An identifier that is equal for the same command on different nodes, so that their log entries can be merged."""
     is_summary: bool = False
     """True if `text` summarizes a script instead of quoting the command."""
+    purpose: str = "command on"
+    """What is shown before the node names, instead of the command, unless the operator has asked for commands."""
 
     @property
     def failed(self) -> str:
@@ -111,12 +114,16 @@ class ActivityLog:
     def __init__(self) -> None:
         self.entries: list[LogEntry] = []
         self._running: dict[tuple[str, int], LogEntry] = {}
+        self._steps: dict[str | None, str] = {}  # the running step of each node; None is the whole cluster
 
     def add_event(self, event: Event) -> None:
         """Add an event to the log.
 
         This method must be fast, because it is called for every line that a build prints.
         """
+        if isinstance(event, StepChanged):
+            is_active = event.state in (ProgressState.RUNNING, ProgressState.WAITING)
+            self._steps[event.node] = event.step if is_active else ""
         match event:
             case CommandStarted():
                 self._command_started(event)
@@ -167,6 +174,8 @@ class ActivityLog:
                 text += f"  (+{len(lines_of(event.script))} lines)" if event.script else ""
             entry = LogEntry("command", event.at, text, (event.node,), full_command=full_command, merge_key=merge_key)
             entry.is_summary = bool(summary)
+            if step := self._steps.get(event.node) or self._steps.get(None):
+                entry.purpose = f'step "{step}" on'
             self.append(entry)
         entry.running.add(run)
         self._running[run] = entry
@@ -212,9 +221,10 @@ def render_log(entries: Sequence[LogEntry], context: RenderContext, node_count: 
 
 def _render_line(entry: LogEntry, context: RenderContext, node_count: int, name_width: int) -> StyledLine:
     names = format_node_names(entry.nodes, node_count)
-    if entry.is_summary:
+    if entry.is_summary or (entry.kind == "command" and not context.shows_commands):
+        text = entry.text if entry.is_summary else entry.purpose
         names = f"{node_count} nodes" if names == "all" else names
-        return StyledLine(faint(f"{entry.text} {names}  "), _render_outcome(entry, context))
+        return StyledLine(faint(f"{text} {names}  "), _render_outcome(entry, context))
     nodes = StyledLine(StyledLine(names).pad(name_width), "  ")
     if entry.kind == "command":
         return spread(StyledLine(nodes, entry.text), _render_outcome(entry, context), context.width)
@@ -254,7 +264,7 @@ _MIN_HEIGHT = 3  # lines of the log while it has the focus or shows a failure
 
 
 class LogPane(RowList):
-    """Shows the last command on one line, and grows if that command failed or the log has the focus.
+    """Describes the last command on one line. It grows if that command failed, and shows the commands once opened.
 
     The operator can also enlarge the log to half or nearly all of the screen.
     """
@@ -294,7 +304,8 @@ class LogPane(RowList):
         """Show the newest entries. `node_count` is the number of nodes in the cluster."""
         if self.display:
             context = self.style_context.render_context(self.content_width - (not self.is_enlarged))
-            entries = activity_log.entries if self.is_enlarged or self.has_focus else activity_log.commands()
+            context = replace(context, shows_commands=self.is_enlarged or self.has_focus)
+            entries = activity_log.entries if context.shows_commands else activity_log.commands()
             last = next((entry for entry in reversed(entries) if entry.kind == "command"), None)
             self.shows_failure = last is not None and bool(last.failures)
             self.set_rows(render_log(entries, context, node_count))

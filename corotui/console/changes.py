@@ -15,6 +15,7 @@ from corotui.console.render.findings import remedy_title
 from corotui.console.session import Session
 from corotui.errors import UsageError
 from corotui.rollout.approval import Approved
+from corotui.rollout.plan_text import command_lines, describe_plan
 from corotui.rollout.requests import Request, ServiceRequest
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
@@ -260,11 +261,15 @@ async def fix(
         remedies = [remedy for finding in chosen for remedy in finding.chosen_remedies]
         titles = {remedy_title(remedy) for remedy in remedies}
         lines = [finding.what for finding in chosen]
+        if len(titles) > 1:
+            lines += [f"{remedy_title(remedy)}." for remedy in remedies]
         lines += [remedy.consequence for remedy in remedies if remedy.consequence]
         for part in plan.parts:
             lines += part.summary
         warnings = [warning for part in plan.parts for warning in part.warnings]
         title = titles.pop() if len(titles) == 1 else "Run these fixes"
-        return PlanDialog(title, plan, execute, tuple(dict.fromkeys(lines)), warnings, commands=plan.commands)
+        details = [*command_lines(plan.commands), *dict.fromkeys(remedy.undo for remedy in remedies if remedy.undo)]
+        text = describe_plan(plan, tuple(dict.fromkeys(lines)), warnings, details)
+        return PlanDialog(title, plan, execute, text=text)
 
     await plan_and_confirm(console, prepare)

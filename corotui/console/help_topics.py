@@ -37,13 +37,19 @@ TOPICS = (
         node_commands=("cat /etc/os-release", "hostname", "corosync -v"),
     ),
     HelpTopic(
+        "Prerequisites",
+        about="Checks each node for what corosync needs, and fixes the errors on all nodes at once. A check that could "
+        'not run is shown as "not tested".',
+        why="Missing prerequisites often keep a cluster from forming, and corosync rarely logs the reason.",
+        commands=("corotui check",),
+        node_commands=("timedatectl", "nft list ruleset", "ss -ulnp", "df /var/lib/corosync"),
+    ),
+    HelpTopic(
         "Software",
-        about="Checks name resolution, clock, firewall and disk space on each node, and shows how to fix each problem. "
-        "It then installs corosync from the distribution's package or from source.",
-        why="Missing prerequisites often keep a cluster from forming, and corosync rarely logs the reason. "
-        "All nodes should run the same corosync version.",
-        commands=("corotui check", "corotui apply", "corotui build --list"),
-        node_commands=("getent ahosts node2", "timedatectl", "nft list ruleset", "df /var/lib/corosync"),
+        about="Installs corosync from the distribution's package, or builds it from a release archive.",
+        why="All nodes should run the same corosync version.",
+        commands=("corotui apply", "corotui build --list"),
+        node_commands=("corosync -v",),
     ),
     HelpTopic(
         "Network",

@@ -23,7 +23,7 @@ from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.help import HelpDialog
 from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.help_topics import help_topic
-from corotui.console.keymap.actions import STEP_KEYS
+from corotui.console.keymap.actions import STEP_KEYS, key_table
 from corotui.console.keys import KeyBinding, KeyScope, default_key, with_own_keys
 from corotui.console.navigation import OVERVIEW, SETUP_STEPS, TABS, ExtraPane, render_tabs, screen_of, screen_order
 from corotui.console.panes.base import StepPane
@@ -257,7 +257,7 @@ class MainScreen(ConsolePart, Screen[None]):
         own = self._pane_keys()
         taken = {key.shown_key for key in own}
         others = [key for key in self.global_keys if key.shown_key not in taken]
-        self.console.open_dialog(HelpDialog(topic, self.pane.step.value, own, others))
+        self.console.open_dialog(HelpDialog(topic, key_table(self.pane.step), own, others))
 
     def _show_actions(self) -> None:
         from corotui.console.dialogs.action_menu import ActionMenu  # imported late to speed up the first frame
@@ -325,7 +325,8 @@ class MainScreen(ConsolePart, Screen[None]):
         progress = state.rollout_progress
         is_in_pane = progress is not None and self._wanted == progress.shown_in and state.reboot is None
         warnings = progress.warnings if progress else ()
-        is_shown = (is_in_pane and self._wanted == Step.ROLLOUT and state.error in warnings) or _is_end_of_reboot(state)
+        is_result = is_in_pane and progress is not None and state.error in (progress.error, *warnings)
+        is_shown = (is_result and self._wanted == Step.ROLLOUT) or _is_end_of_reboot(state)
         self.message_bar.failure = "" if is_shown else state.error
         hidden = (
             progress if progress and progress.running and (not is_in_pane or self._wanted == FAILOVER_VIEW) else None
@@ -342,11 +343,11 @@ class MainScreen(ConsolePart, Screen[None]):
 
     @property
     def _chosen_pane_keys(self) -> Mapping[str, str]:
-        return self.style_context.keymap.screen_keys.get(self.pane.step.value, {})
+        return self.style_context.keymap.screen_keys.get(key_table(self.pane.step), {})
 
     @property
     def _chosen_global_keys(self) -> Mapping[str, str]:
-        return self.style_context.keymap.global_keys.get(self.pane.step.value, {})
+        return self.style_context.keymap.global_keys.get(key_table(self.pane.step), {})
 
     @property
     def global_keys(self) -> tuple[KeyBinding, ...]:

@@ -30,7 +30,7 @@ from corotui.ring.overview.model import Overview, OverviewBuilder, are_services_
 from corotui.rollout.plan_text import PlanText
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import wait_for_event
-from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.state import ProgressKind, Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 
 READONLY_REASON = "This console is read-only. Use :allow changes to enable changes."
@@ -169,7 +169,9 @@ class Session:
     def stoppable(self) -> bool:
         """True if this process is running an operation that can be stopped."""
         progress = self.state.progress
-        return progress is not None and progress.running and progress.in_this_process
+        if progress is None or progress.kind is ProgressKind.PROBE:  # a probe is a short query
+            return False
+        return progress.running and progress.in_this_process
 
     @property
     def is_working(self) -> bool:

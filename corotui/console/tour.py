@@ -33,7 +33,7 @@ _LABEL = 7  # width of the label column, as in the help
 class TourStage(Enum):
     """A stage of the tour."""
 
-    SET_UP = auto()  # the six steps, up to a running cluster
+    SET_UP = auto()  # the steps, up to a running cluster
     BREAK = auto()
     NOTICE = auto()
     DIAGNOSE = auto()
@@ -115,7 +115,7 @@ def instructions(tour: Tour, state: WorkflowState) -> Instructions:
             return Instructions("Diagnose", "Press 3 to run the doctor.", why, "corotui doctor")
         case TourStage.FIX:
             action = "Press Enter to see the fix, then y to run it."
-            why = "You see the exact commands before they run. Afterwards, the doctor verifies that the cause is gone."
+            why = "You see the plan before it runs. Afterwards, the doctor verifies that the cause is gone."
             return Instructions("Fix it", action, why, f"corotui doctor --fix {FAULT}")
         case TourStage.CHANGE:
             action = ":conf Enter, e; add token: 5000 in totem; Ctrl+S, Esc, Enter twice, y."

@@ -5,6 +5,7 @@ These types hold only data; higher layers interpret it. Text that the parsers do
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import field, replace
 from functools import lru_cache
@@ -196,6 +197,11 @@ class Os:
     """Machine type as `uname -m` prints it."""
     kernel: str = ""
     """Kernel release as `uname -r` prints it."""
+
+    @property
+    def short_name(self) -> str:
+        """The name without its details, such as "Debian 12"."""
+        return re.sub(r"\s*\(.*\)|GNU/Linux ", "", self.name)
 
 
 @dataclass(frozen=True, slots=True)

@@ -174,6 +174,7 @@ class Symptom(StrEnum):
     NO_ROUTE = "no-route"  # the sender has no route
     BLOCKED = "blocked"  # packets are silently dropped
     REJECTED = "rejected"  # a host rejects the packets with an ICMP error
+    MULTICAST = "multicast"  # unicast packets arrive, but multicast packets do not
     RING_LINK = "ring-link"  # corosync reports the link as down, although other ports are reachable
     SOURCE = "source"  # packets arrive with an unexpected source address
     LOSS = "loss"  # some packets are lost
@@ -384,6 +385,9 @@ def _causes(path: PathPairs, facts: Mapping[str, NodeFacts]) -> Iterator[Cause]:
         for region in path.explain(cells):
             yield Cause(symptom, region, (path.key,), owner, host, by, rule)
     yield from _silent(path, silent)
+    without_multicast = {cell for cell in path.open_cells if path.pairs[cell].multicast is False}
+    for region in path.explain(without_multicast, path.open_cells - without_multicast):
+        yield path.cause(Symptom.MULTICAST, region)
     yield from _lossy(path)
     missing = {
         cell: seen.wanted - seen.largest if seen.wanted and seen.is_limited else 0
@@ -455,8 +459,8 @@ def _dropping_rule(path: ProbePath, cell: Cell, facts: Mapping[str, NodeFacts]) 
             (receiver.address,),
             frozenset({end.interface}),
             outgoing=not incoming,
-            # Both nodes send from their listening port, so a stateful filter treats incoming packets as replies.
-            is_reply=incoming,
+            # If both nodes send from their listening port, a stateful filter treats incoming packets as replies.
+            is_reply=incoming and path.probed_transport.source_port(path.probed_port) == path.probed_port,
         )
         for firewall in facts[end.node].firewalls if end.node in facts else ():
             for outcome in filter_packet(firewall.tool, firewall.rules, packet) if firewall.is_whole else ():

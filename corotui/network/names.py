@@ -163,9 +163,9 @@ def correct_names_remedy(node: str, addresses: Mapping[str, str]) -> Remedy:
             "[ -e /etc/hosts.corotui ] || cp -p /etc/hosts /etc/hosts.corotui",
             *(_set_names(same, address) for address, same in names.items()),
         ),
-        consequence="The original file is saved as /etc/hosts.corotui. To undo, run `cp /etc/hosts.corotui "
-        "/etc/hosts`. "
+        consequence="The original file is saved as /etc/hosts.corotui. "
         "If cloud-init has manage_etc_hosts enabled, it will overwrite the change at boot.",
+        undo="To undo, run `cp /etc/hosts.corotui /etc/hosts`.",
         verify=" && ".join(checks),
     )
 

@@ -144,6 +144,8 @@ def sentence(cause: Cause, all_paths: Sequence[PathKey]) -> str:
                 "all incoming packets" if cause.node == node and cause.region.scope is Scope.INTO else f"packets {side}"
             )
             return f"{cause.node or cause.by} rejects {what} on {on}."
+        case Symptom.MULTICAST:
+            return f"Multicast packets {side} do not arrive on {on}, but the udp transport needs them."
         case Symptom.SOURCE:
             return f"Packets {side} on {on} have the source address {cause.by}, which corosync rejects."
         case Symptom.LOSS:
@@ -211,6 +213,12 @@ def remedies_for(cause: Cause, paths: Sequence[ProbePath], facts: Mapping[str, N
         case Symptom.NO_ROUTE | Symptom.SOURCE:
             test = f"Run `ip route get {others[0].address}` on {cause.node} to see the route and source address."
             yield Remedy(f"correct the routes of {cause.node}", manual=f"{test} A NAT rule may also change the source.")
+        case Symptom.MULTICAST:
+            hint = (
+                "Set `transport` in corosync.conf to knet, or to udpu before corosync 3. Neither needs multicast. "
+                "Otherwise, allow multicast in the firewalls, switches and routers; each router needs 1 more in `ttl`."
+            )
+            yield Remedy("use a transport without multicast", manual=hint)
         case Symptom.SIZE:
             size = (
                 f"Set MTU {cause.amount:.0f} on all interfaces of the link, or find the device that drops "
@@ -296,6 +304,10 @@ def untested_findings(observations: Observations) -> Iterator[Finding]:
             place=", ".join(f"link {link}" for link in sorted({end.link for end in ends})),
             remedies=(Remedy("repeat the probe", manual="A complete probe requires python3 or perl on every node."),),
         )
+    for path in observations.paths:
+        if not path.transport.is_udp:
+            what = f"Link {path.link} uses {path.transport.name}, but the probe can test only UDP."
+            yield Finding(Severity.INFO, "udp-unproven", what, place=f"link {path.link}")
     other = [path for path in observations.paths if path.probed_port != path.port]
     if other:
         listed = format_list([f"{path.probed_port} instead of {path.port}" for path in other])
@@ -343,6 +355,7 @@ CODES = {
     Symptom.NO_ROUTE: "no-route",
     Symptom.BLOCKED: "udp-blocked",
     Symptom.REJECTED: "udp-rejected",
+    Symptom.MULTICAST: "multicast-blocked",
     Symptom.RING_LINK: "ring-link-down",
     Symptom.SOURCE: "source-address",
     Symptom.LOSS: "packets-lost",
@@ -350,6 +363,8 @@ CODES = {
     Symptom.DELAY: "slow-network",
 }
 """The finding code for each symptom."""
+_DEGRADATIONS = frozenset({Symptom.RING_LINK, Symptom.LOSS, Symptom.SIZE, Symptom.DELAY})
+_LINK_DOWN_CODES = frozenset(code for symptom, code in CODES.items() if symptom not in _DEGRADATIONS)
 _PAIRS_SHOWN = 6
 
 
@@ -397,6 +412,8 @@ def _impact(cause: Cause, timing: RingTiming, others: Sequence[PathPairs]) -> tu
 
 def _owner(cause: Cause) -> str:
     """Describe where the packets are dropped and what the evidence is."""
+    if cause.symptom is Symptom.MULTICAST:
+        return "Unicast packets arrive."  # the firewall rules were not evaluated for the group
     match cause.owner:
         case Owner.FIREWALL:
             known_by = cause.rule.location if cause.rule else "reported by its kernel"
@@ -429,6 +446,8 @@ def pair_text(seen: PairObservation) -> str:
         words.append(f"{seen.arrived} of {seen.sent} packets arrived")
     if seen.milliseconds is not None:
         words.append(f", {format_latency(seen.milliseconds.minimum)} round trip")
+    if seen.multicast is False:
+        words.append(", no multicast")
     if seen.is_limited:
         words.append(f", at most {seen.largest} of {seen.wanted} bytes")
     return "".join(words)
@@ -451,6 +470,23 @@ class ProbeReport:
         """True if no fault was found and connectivity was verified for every pair of nodes."""
         paths = pairs_by_path(self.observations)
         return bool(paths) and not self.causes and all(path.is_verified for path in paths)
+
+    @property
+    def tested_links(self) -> frozenset[int]:
+        """The links on which every node sent as corosync would, whatever the result."""
+        absent = {end.link for end in self.observations.ends if end.state in _UNTESTED_REASONS}
+        return frozenset(path.link for path in self.observations.paths if path.is_exact) - absent
+
+    @property
+    def blockers(self) -> tuple[Finding, ...]:
+        """The findings for which a rollout would fail. It waits for every link, even if another link works."""
+        if not all(path.is_exact for path in self.observations.paths):
+            return ()  # a firewall may be open only for what corosync sends
+        return tuple(
+            finding
+            for finding in self.findings
+            if finding.severity is Severity.ERROR or finding.code in _LINK_DOWN_CODES
+        )
 
     @property
     def latency_ms(self) -> float | None:
@@ -513,5 +549,7 @@ def _summary(path: PathPairs) -> str:
         return f"{port}: no pair could be tested"
     which = f"all {len(passing)} pairs" if path.is_verified else f"{len(passing)} of {len(path.all_cells)} pairs"
     words = f"{port} passes between {which}"
+    if any(seen.multicast is False for seen in passing):
+        words += ", but multicast does not"
     words += f", {format_latency(max(trips))}" if trips else ""
     return words + (f", up to {max(lost):.0%} lost" if lost and max(lost) >= 0.005 else "")

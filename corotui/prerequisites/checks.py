@@ -13,13 +13,17 @@ from corotui.prerequisites.corosync import is_installed
 
 
 def findings(
-    facts: Mapping[str, NodeFacts], install: Install, ports: Sequence[int] = (BASE_PORT,)
+    facts: Mapping[str, NodeFacts], install: Install, ports: Sequence[int] = (BASE_PORT,), transport: str = ""
 ) -> tuple[Finding, ...]:
     """Return a finding for each unmet prerequisite, most severe first. All remedy commands are idempotent.
 
-    `ports` are the cluster's UDP ports.
+    `ports` are the cluster's UDP ports, and `transport` is its transport, if known.
     """
-    found = [*node.findings(facts, ports), *corosync.findings(facts, install), *firewalls.findings(facts, ports)]
+    found = [
+        *node.findings(facts, ports),
+        *corosync.findings(facts, install),
+        *firewalls.findings(facts, ports, transport),
+    ]
     if install.method is InstallMethod.SOURCE and not all(map(is_installed, facts.values())):
         found += packages.findings(facts, install)
     return by_severity(found)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 
 from corotui.cluster.commands import ServiceManager, command
-from corotui.cluster.finding import COROSYNC_MISSING, Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import COROSYNC_MISSING, SAMPLE_RUNNING, Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.cluster.phrasing import excerpt, format_count
 from corotui.conf.check import check
@@ -31,6 +31,13 @@ OLDEST_RELEASE = Version(1, 4)
 def is_installed(facts: NodeFacts) -> bool:
     """Return True if corosync is installed and `corosync -v` works."""
     return bool(facts.corosync.version)
+
+
+def has_sample_conf(facts: NodeFacts) -> bool:
+    """Return True if the node has a package's default corosync.conf, which belongs to no cluster."""
+    corosync = facts.corosync
+    conf = (corosync.conf or "").encode("latin-1", "replace")
+    return corosync.sample or summarize(conf, corosync.release or DEFAULT_RELEASE).is_package_sample
 
 
 def findings(facts: Mapping[str, NodeFacts], install: Install) -> Iterator[Finding]:
@@ -168,10 +175,10 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
                 ),
             ),
         )
-    if corosync.running and corosync.sample:
+    if corosync.running and has_sample_conf(facts):
         yield Finding(
             Severity.INFO,
-            "corosync-sample-running",
+            SAMPLE_RUNNING,
             f"{node} is running the package's default configuration (one node, 127.0.0.1). The rollout will "
             "replace it.",
             node=node,

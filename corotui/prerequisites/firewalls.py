@@ -63,16 +63,21 @@ class FirewallBlock:
     """The interfaces through which the packets reach these zones."""
 
 
-def findings(facts: Mapping[str, NodeFacts], ports: Sequence[int] = (BASE_PORT,)) -> Iterator[Finding]:
+def findings(
+    facts: Mapping[str, NodeFacts], ports: Sequence[int] = (BASE_PORT,), transport: str = ""
+) -> Iterator[Finding]:
     """Yield a `host-firewall` finding for each node whose firewall blocks a cluster port.
 
     The finding is an error if the firewall prevents the node from joining the cluster. knet sends from its listening
     port, so two nodes open each other's stateful firewall. A corosync 3 cluster (verified with 3.1.7) therefore forms
-    even with a drop policy on all nodes. udpu in 1.x and 2.x sends from other ports.
+    even with a drop policy on all nodes. udpu and udp send from other ports. Without `transport`, each node is
+    assumed to use the default of its release.
     """
     for node, node_facts in facts.items():
         release = node_facts.corosync.release
         knet = release is None or release.major >= 3
+        if transport:
+            knet = transport == "knet"
         for blocked in find_blocks(node, facts, ports):
             prevents_joining = blocked.certain and not (blocked.replies_pass and knet)
             effect = "blocks" if blocked.certain else "may block"
@@ -84,7 +89,7 @@ def findings(facts: Mapping[str, NodeFacts], ports: Sequence[int] = (BASE_PORT,)
                 node=node,
                 place=blocked.location,
                 why="The firewall treats knet packets as replies, so the cluster may still form. With udpu it cannot."
-                if blocked.replies_pass
+                if blocked.replies_pass and knet
                 else f"The cluster uses {_udp(ports)}. A node that receives no packets cannot join and logs no error.",
                 evidence=(Evidence(blocked.rule, node, blocked.location),),
                 remedies=(blocked.remedy,) if blocked.remedy else (),
@@ -276,7 +281,7 @@ def firewalld_remedy(node: str, zones: Sequence[str], ports: PortRange) -> Remed
     usual = ports == BASE_PORT_RANGE
     what = f"service={FIREWALLD_SERVICE}" if usual else f"port={_span(ports)}/udp"
     places = [[f"--zone={zone}"] if zone else [] for zone in zones]
-    covers = f"The service covers UDP {_span(ports)} and the TCP ports of cluster services. " if usual else ""
+    covers = f"The service covers UDP {_span(ports)} and the TCP ports of cluster services." if usual else ""
     undo = " && ".join(command("firewall-cmd", *where, f"--remove-{what}") for where in places)
     return Remedy(
         f"open UDP {_span(ports)} in {_name_zones(zones) if any(zones) else 'firewalld'} on {node}",
@@ -286,7 +291,8 @@ def firewalld_remedy(node: str, zones: Sequence[str], ports: PortRange) -> Remed
             for where in places
             for permanent in ((), ("--permanent",))
         ),
-        consequence=f"{covers}To undo, run `{undo}`, then repeat it with --permanent.",
+        consequence=covers,
+        undo=f"To undo, run `{undo}`, then repeat it with --permanent.",
         verify=" && ".join(command("firewall-cmd", *where, f"--query-{what}") for where in places),
     )
 
@@ -300,12 +306,13 @@ def ufw_remedy(node: str, networks: Sequence[IpNetwork], ports: PortRange, *, in
         else ("allow", "out", "proto", "udp", "to", peers, "port", port)
         for peers in [str(network) for network in networks] or ["any"]
     ]
-    only = "The rules apply only to the other nodes' networks. " if networks else ""
+    only = "The rules apply only to the other nodes' networks." if networks else ""
     return Remedy(
         f"open UDP {_span(ports)} in ufw on {node}",
         node,
         tuple(command("ufw", *rule) for rule in rules),
-        consequence=f"{only}To undo, run `{' && '.join(command('ufw', 'delete', *rule) for rule in rules)}`.",
+        consequence=only,
+        undo=f"To undo, run `{' && '.join(command('ufw', 'delete', *rule) for rule in rules)}`.",
     )
 
 
@@ -345,9 +352,9 @@ def chain_remedy(
         f"allow {'incoming' if incoming else 'outgoing'} UDP {_span(ports)} in nftables chain {chain} on {node}",
         node,
         (*live, _persist_command(path, rules)),
-        consequence="The rule persists across reboots if the table is defined in nftables.conf. To undo, run "
-        f"`{numbers} | xargs -rn1 {command('nft', 'delete', 'rule', *path, 'handle')}`, and delete the lines with "
-        f"`{_MARK}` at the end of nftables.conf.",
+        consequence="The rule persists across reboots if the table is defined in nftables.conf.",
+        undo=f"To undo, run `{numbers} | xargs -rn1 {command('nft', 'delete', 'rule', *path, 'handle')}`, "
+        f"and delete the lines with `{_MARK}` at the end of nftables.conf.",
         verify=f"{listed} | grep -qF {quote(rules[0])}",
     )
 
@@ -378,6 +385,6 @@ def _iptables_remedy(
         f"allow UDP {_span(ports)} in {tool} chain {chain} on {node}",
         node,
         (*lines, save),
-        consequence=f"The rule persists across reboots if netfilter-persistent or the {tool} service is installed. "
-        f"To undo, run `{' && '.join(command(tool, '-D', *rule) for rule in rules)}`.",
+        consequence=f"The rule persists across reboots if netfilter-persistent or the {tool} service is installed.",
+        undo=f"To undo, run `{' && '.join(command(tool, '-D', *rule) for rule in rules)}`.",
     )

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from ipaddress import ip_address
 from statistics import median_low
 
-from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import NOT_ROOT, Evidence, Finding, Remedy, Severity
 from corotui.cluster.limits import beyond_limits, hung_tools
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import CONF_DIR, STATE_DIR
@@ -49,7 +49,7 @@ def _privileges(node: str, facts: NodeFacts) -> Iterator[Finding]:
     if not facts.root:
         yield Finding(
             Severity.ERROR,
-            "not-root",
+            NOT_ROOT,
             f"corotui cannot change anything on {node} because it is running as "
             f"{facts.user or 'an unprivileged user'}, not as root.",
             node=node,
@@ -57,7 +57,7 @@ def _privileges(node: str, facts: NodeFacts) -> Iterator[Finding]:
                 Remedy(
                     f"get root access on {node}",
                     node,
-                    manual="Log in as root, or set sudo = true with `corotui set-login --sudo` or :use sudo.",
+                    manual="Log in as root, or turn on sudo with `corotui set-login --sudo`.",
                 ),
             ),
         )

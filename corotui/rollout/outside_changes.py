@@ -15,7 +15,7 @@ from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import MAX_NAMES, format_list
-from corotui.conf.document import ConfNode, conf_nodes, config_version, parse
+from corotui.conf.document import ConfNode, cluster_name, conf_nodes, config_version, parse
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.ring.membership import SURPLUS_MEMBER, VOTES_DIFFER
@@ -39,11 +39,13 @@ class Nodelist:
     entries: tuple[ConfNode, ...] = ()
     version: int = 0
     """The config_version, or 0 if it is not set."""
+    cluster: str | None = None
+    """The cluster's name, or None if it is unknown."""
 
     @classmethod
     def of(cls, conf: bytes | None) -> Nodelist:
         document = parse(conf or b"")
-        return cls(conf_nodes(document), config_version(document) or 0)
+        return cls(conf_nodes(document), config_version(document) or 0, cluster_name(document))
 
     def has(self, entry: ConfNode) -> bool:
         """True if an entry of another nodelist is also in this one.
@@ -173,6 +175,8 @@ def find_outside_changes(on_nodes: Nodelist | None, baseline: Baseline) -> Outsi
     if on_nodes is None or not any(map(local.has, on_nodes.entries)):
         return OutsideChanges()  # there is no nodelist to compare, or the nodes belong to another cluster
     synced = baseline.synced
+    if synced is None and on_nodes.cluster not in (None, local.cluster):
+        return OutsideChanges()  # a member of another cluster was listed; a pull would import that cluster
     if synced is None and on_nodes.version > local.version:
         synced = local
     only_on_nodes = [entry for entry in on_nodes.entries if not local.has(entry)]

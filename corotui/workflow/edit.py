@@ -73,7 +73,7 @@ class Edit(Operations):
         require_usable(self.state, networks)
         chosen = tuple(dict.fromkeys(networks))
         self.saved.save_links(chosen)
-        self.store.update(chosen_links=chosen, probe=None)
+        self.store.update(chosen_links=chosen)
         self.local.evaluate()
 
     def set_plan_options(self, options: PlanOptions) -> None:

@@ -2,43 +2,55 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 
-from corotui.cluster.finding import NAMES_ALIKE, SIMILAR_NAMES_EXPLANATION, Finding, Severity, by_severity
+from corotui.cluster.finding import (
+    NAMES_ALIKE,
+    NOT_ROOT,
+    RUNNING_CLUSTER,
+    SIMILAR_NAMES_EXPLANATION,
+    Finding,
+    Severity,
+    by_severity,
+)
 from corotui.cluster.lookalikes import lookalike_messages
 from corotui.cluster.model import Install
 from corotui.conf.constants import BASE_PORT
 from corotui.conf.document import conf_nodes, parse, ring_addresses
-from corotui.conf.effects import effective_ip_version
+from corotui.conf.effects import effective_ip_version, effective_transport
 from corotui.conf.summary import ring_ports, summarize
 from corotui.facts.model import NodeFacts
 from corotui.network import findings as network
 from corotui.network.proposals import propose_links
 from corotui.network.shared_interfaces import shared_interface_findings
 from corotui.prerequisites import checks as prerequisites
+from corotui.prerequisites import other_clusters
 from corotui.prerequisites.bonds import bond_findings
 from corotui.prerequisites.corosync import conf_diagnostics
+from corotui.prerequisites.table import PREREQUISITE_CODES
 from corotui.rollout.model import Plan
 from corotui.rollout.refusal import Override, Refusal
 from corotui.source.oldest_release import release_for
 from corotui.workflow.link_selection import chosen_link_findings, link_addresses, links_of_conf
+from corotui.workflow.probe_paths import current_probe, paths_to_probe
 from corotui.workflow.state import StateChanges, Step, WorkflowState
 
 
-def evaluate_state(state: WorkflowState) -> StateChanges:
+def evaluate_state(state: WorkflowState, known_digests: Collection[str] = ()) -> StateChanges:
     """Return the possible links and the findings, derived from the node facts, the cluster directory's files, the
-    operator's choices and the last network probe."""
+    operator's choices and the last network probe. `known_digests` are the checksums of the generations."""
     facts = state.facts
     conf = state.conf
     install = state.cluster.install
-    probe = state.probe
     if not facts and conf is None:
-        return {"links": (), "chosen_links": (), "conf_links": {}, "findings_by_step": {}}
+        return {"links": (), "chosen_links": (), "conf_links": {}, "findings_by_step": {}, "probe": None}
     links = propose_links(facts, state.chosen_links) if facts else ()
     conf_links = links_of_conf(conf, facts, links, release_for(facts, install))
     known = {link.network for link in (*links, *conf_links.values())}
     chosen = tuple(network for network in state.chosen_links if network in known)
+    paths = paths_to_probe(replace(state, links=links, chosen_links=chosen, conf_links=conf_links))
+    probe = current_probe(state.probe, paths)
     is_complete = all(node.facts is not None for node in state.nodes)
     # A node without facts seems to have no address, which would make every link unusable.
     unusable = chosen_link_findings(links, chosen) if is_complete else ()
@@ -49,8 +61,25 @@ def evaluate_state(state: WorkflowState) -> StateChanges:
         (*(probe.findings if probe is not None else ()), *unusable),
         latency_ms=probe.latency_ms if probe is not None else None,
         is_complete=is_complete,
+        proposed_ports=tuple(path.port for path in paths),
     )
-    return {"links": links, "chosen_links": chosen, "conf_links": conf_links, "findings_by_step": findings}
+    for finding in other_clusters.findings(facts, state.cluster.name, conf, known_digests):
+        step = _step_of(finding)
+        findings[step] = by_severity([*findings[step], finding])
+    return {
+        "links": links,
+        "chosen_links": chosen,
+        "conf_links": conf_links,
+        "findings_by_step": findings,
+        "probe": probe,
+    }
+
+
+def _step_of(finding: Finding) -> Step:
+    """Return the step that handles a finding about a node."""
+    if finding.code in (NOT_ROOT, RUNNING_CLUSTER):  # these need another login, or another node
+        return Step.NODES
+    return Step.PREREQUISITES if finding.code in PREREQUISITE_CODES else Step.SOFTWARE
 
 
 def collect_findings(
@@ -61,11 +90,13 @@ def collect_findings(
     *,
     latency_ms: float | None = None,
     is_complete: bool = True,
+    proposed_ports: tuple[int, ...] = (),
 ) -> dict[Step, tuple[Finding, ...]]:
     """Return all findings, grouped by step. Within each step, the most severe findings come first.
 
     `probe_findings` come from the last UDP probe and from the chosen links. `latency_ms` is the longest round-trip time
-    in that probe. `is_complete` is True if `facts` covers every node of the cluster.
+    in that probe. `is_complete` is True if `facts` covers every node of the cluster. `proposed_ports` are checked
+    if there is no corosync.conf yet.
     """
     document = parse(conf or b"")
     release = release_for(facts, install)
@@ -73,10 +104,13 @@ def collect_findings(
     ip_version = effective_ip_version(document.cmap(release), release)
     names_and_links = network.findings(facts, used, is_complete=is_complete, ip_version=ip_version) if facts else ()
     shared = shared_interface_findings(facts, link_addresses(document, facts))
-    ports = ring_ports(summarize(conf, release)) if conf is not None else ()
-    node_findings = prerequisites.findings(facts, install, ports or (BASE_PORT,)) if facts else ()
+    ports = ring_ports(summarize(conf, release)) if conf is not None else proposed_ports
+    transport = effective_transport(document.cmap(release), release)
+    by_step: dict[Step, tuple[Finding, ...]] = {Step.NODES: (), Step.PREREQUISITES: (), Step.SOFTWARE: ()}
+    for finding in prerequisites.findings(facts, install, ports or (BASE_PORT,), transport):
+        by_step[_step_of(finding)] += (finding,)
     return {
-        Step.SOFTWARE: by_severity(node_findings),
+        **by_step,
         Step.NETWORK: by_severity([*names_and_links, *bond_findings(facts, used), *shared, *probe_findings]),
         Step.CONFIGURATION: conf_findings(conf, facts, install, latency_ms),
     }

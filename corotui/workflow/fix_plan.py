@@ -55,6 +55,9 @@ class FixPlan:
     """The (node, command) pairs of remedies and installations, as far as they are known in advance."""
     observed: Fingerprint = field(default_factory=dict)
     """The state of the directory and of the affected nodes when the plan was made."""
+    setup_refusals: tuple[Refusal, ...] = ()
+    """The errors of the setup steps that this plan does not fix."""
+    warnings: tuple[str, ...] = ()
 
     @property
     def remedies(self) -> tuple[Remedy, ...]:
@@ -74,7 +77,7 @@ class FixPlan:
     @property
     def failed_checks(self) -> tuple[Refusal, ...]:
         """The plan's refusals that are not derived from its impact, such as the refusal of an invalid configuration."""
-        return tuple(refusal for part in self.parts for refusal in part.failed_checks)
+        return (*self.setup_refusals, *(refusal for part in self.parts for refusal in part.failed_checks))
 
     @property
     def impact(self) -> Impact:

@@ -26,7 +26,7 @@ from corotui.errors import (
     raise_all,
 )
 from corotui.remedies import run_remedies
-from corotui.rollout.approval import Approved, verify
+from corotui.rollout.approval import Approved, raise_refusals, verify
 from corotui.rollout.change.conflicts import intent_of
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
 from corotui.rollout.execute.rollback import UNCHANGED
@@ -56,9 +56,10 @@ from corotui.workflow.operations import Operations
 from corotui.workflow.rollout import Rollout
 from corotui.workflow.setup_errors import (
     fixable_errors,
+    network_notes,
     other_installations,
-    raise_unfixable_errors,
     remedy_commands,
+    setup_refusals,
 )
 from corotui.workflow.state import ProgressKind
 
@@ -88,6 +89,8 @@ class Fixes(Operations):
             await self.nodes.refresh_facts()
             self.store.require_reachable()
             await self.rollout.members.propose_host_names()
+            if self.state.is_setting_up:
+                await self.nodes.probe_if_needed()
             rollout = await self.rollout.refresh_plan()
             self.store.require_reachable()
             state = self.state
@@ -107,6 +110,8 @@ class Fixes(Operations):
                 kind=FixKind.SETUP,
                 summary=tuple(summary),
                 commands=remedy_commands((*findings, *state.packages_missing)),
+                setup_refusals=setup_refusals(state),
+                warnings=network_notes(state),
             )
 
     async def plan_install(self) -> FixPlan:
@@ -188,8 +193,6 @@ class Fixes(Operations):
     async def _execute(self, approved: Approved[FixPlan], *, refresh: bool) -> Outcome:
         plan = approved.plan
         async with self.store.busy("applying the change"):
-            if plan.kind is FixKind.SETUP:
-                raise_unfixable_errors(self.state)
             if len(plan.parts) == 1 and not (plan.remedies or plan.installs or plan.proposed_conf):
                 if plan.start is not None:
                     return await self._start_daemons(approved.part(plan.start), refresh=refresh)
@@ -239,7 +242,7 @@ class Fixes(Operations):
                 await verify(approved, partial(self._plan_again, plan))
                 await self._run_remedies(plan.remedies, recorder.lock, ProgressKind.FIX, "Fixing")
                 if plan.kind is FixKind.SETUP and not self.store.stop_requested():
-                    self._raise_remaining_errors()
+                    await self._raise_remaining_errors(approved)
                 if plan.installs and not self.store.stop_requested():
                     await self._install(recorder.lock)
         except* CorotuiError as group:
@@ -265,8 +268,15 @@ class Fixes(Operations):
             names += (*self.state.nodes_to_install, *plan.installs.get("Pacemaker", ()))
         return list(dict.fromkeys(names))
 
-    def _raise_remaining_errors(self) -> None:
-        raise_unfixable_errors(self.state, changed=_PREPARED)
+    async def _raise_remaining_errors(self, approved: Approved[FixPlan]) -> None:
+        """Raise the errors that are left after the fixes, including those of a probe that had to wait for them."""
+        if self.state.is_setting_up:
+            await self.nodes.probe_if_needed()
+        try:
+            raise_refusals(FixPlan(setup_refusals=setup_refusals(self.state)), approved.overrides)
+        except RefusedError as refusal:
+            refusal.changed = _PREPARED
+            raise
         if remaining := fixable_errors(self.state):
             raise WorkError(
                 f"The fix ran, but the error remains: {remaining[0].what}",
@@ -316,6 +326,8 @@ class Fixes(Operations):
                 conf=self.directory.read_conf(),
                 lock=lock,
             )
+            if kind is ProgressKind.FIX:
+                self.store.update(probe=None)  # a fix may have changed a firewall or an interface
             errors = [result.error for result in results if result.error is not None]
             if not any(isinstance(error, NodeUnreachableError) for error in errors):
                 await self.nodes.refresh_facts()

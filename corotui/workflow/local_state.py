@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from typing import Unpack
@@ -119,9 +120,14 @@ class LocalState:
 
     def _derive(self, state: WorkflowState) -> StateChanges:
         # Imported here because the console's first screen does not need the checks.
+        from corotui.rollout.history.generations import GenerationStore
+        from corotui.rollout.history.journal import Journal
         from corotui.workflow.findings import evaluate_state
 
-        return {**evaluate_state(state), **self.read_journal()}
+        known_digests: Collection[str] = ()
+        with suppress(CorotuiError), Journal(self._directory) as journal:  # `read_journal` reports a lost journal
+            known_digests = GenerationStore(self._directory, journal).digests()
+        return {**evaluate_state(state, known_digests), **self.read_journal()}
 
 
 def _inputs(state: WorkflowState) -> object:

@@ -9,11 +9,13 @@ from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.destination import is_named_by_address
+from corotui.cluster.finding import NOT_ROOT, Finding
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_count
 from corotui.workflow.fencing_stage import FencingStage, fence_devices, fencing_stage
-from corotui.workflow.setup_errors import fixable_errors, remedy_commands
+from corotui.workflow.setup_errors import remedy_commands
 from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.step_status import PREPARATION_STEPS, open_step_before, step_status
 
 if TYPE_CHECKING:
     from corotui.workflow.workflow import Workflow
@@ -24,7 +26,10 @@ class NextActionKind(StrEnum):
 
     NONE = "none"
     DISCOVER = "discover"  # connect to all nodes, gather their facts, then go to the next step
-    FIX = "fix"  # run the remedies of `fixable_errors`
+    USE_SUDO = "use-sudo"
+    CHECK_AGAIN = "check-again"  # after the operator has fixed an error by hand
+    GO_BACK = "go-back"  # to the first earlier step that is not done
+    FIX = "fix"  # run the remedies of `NextAction.findings`
     INSTALL = "install"
     USE_LINKS = "use-links"
     SAVE_CONF = "save-conf"
@@ -41,7 +46,14 @@ class NextActionKind(StrEnum):
     def is_change(self) -> bool:
         """True if the action can change the cluster directory or a node."""
         kinds = NextActionKind
-        return self not in (kinds.NONE, kinds.DISCOVER, kinds.CHECK_DEVICES, kinds.NEXT)
+        return self not in (
+            kinds.NONE,
+            kinds.DISCOVER,
+            kinds.CHECK_AGAIN,
+            kinds.GO_BACK,
+            kinds.CHECK_DEVICES,
+            kinds.NEXT,
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,9 +65,12 @@ class NextAction:
     kind: NextActionKind
     reason: str = ""
     """Why the action is unavailable; empty if it is available."""
+    findings: tuple[Finding, ...] = ()
+    """The findings that the action fixes."""
 
 
 _CONTINUE = NextAction("Continue", NextActionKind.NEXT)
+_CHECK_AGAIN = NextAction("Check again", NextActionKind.CHECK_AGAIN)
 
 
 def main_action(state: WorkflowState) -> NextAction:
@@ -67,26 +82,51 @@ def main_action(state: WorkflowState) -> NextAction:
     return _ACTION_BY_STEP[state.step](state)
 
 
-def _nodes(state: WorkflowState) -> NextAction:
+def _connect(state: WorkflowState) -> NextAction | None:
+    """Return the action that connects to the nodes, or None if all of them have answered."""
     if not state.nodes:
         return NextAction("Connect", NextActionKind.DISCOVER, reason="Add a node first.")
-    if all(node.live for node in state.nodes):
-        return _CONTINUE
+    if all(node.live and not node.connection.is_down for node in state.nodes):
+        return None
     return NextAction(f"Connect to {format_count(len(state.nodes), 'node')}", NextActionKind.DISCOVER)
 
 
+def _go_back(state: WorkflowState) -> NextAction | None:
+    """Return the action that leads to an earlier step that is not done, or None."""
+    earlier = open_step_before(state, state.step)
+    return None if earlier is None else NextAction(f"Go to {earlier.step.title()}", NextActionKind.GO_BACK)
+
+
+def _unblock(state: WorkflowState) -> NextAction | None:
+    """Return the action that fixes the blocking errors of the current step on all nodes, or None if it has none."""
+    blockers = step_status(state, state.step).blockers
+    if not blockers:
+        return None
+    lacking_root = {finding.node for finding in blockers if finding.code == NOT_ROOT}
+    if any(node.name in lacking_root and not node.ssh.sudo for node in state.cluster.nodes):
+        return NextAction(f"Use sudo on {format_count(len(lacking_root), 'node')}", NextActionKind.USE_SUDO)
+    fixable = tuple(finding for finding in blockers if remedy_commands([finding]))
+    if not fixable:
+        return _CHECK_AGAIN
+    nodes = {node for node, _ in remedy_commands(fixable)}
+    label = f"Fix {format_count(len(fixable), 'error')} on {format_count(len(nodes), 'node')}"
+    return NextAction(label, NextActionKind.FIX, findings=fixable)
+
+
+def _checks(state: WorkflowState) -> NextAction:
+    return _connect(state) or _go_back(state) or _unblock(state) or _CONTINUE
+
+
 def _software(state: WorkflowState) -> NextAction:
-    errors = fixable_errors(state)
-    if not errors or _nodes(state) is not _CONTINUE:
+    action = _checks(state)
+    # An installation can also end an error that has no fix of its own, such as different major versions.
+    if action is _CONTINUE or (action is _CHECK_AGAIN and state.packages_to_install):
         return _install(state)
-    nodes = {node for node, _ in remedy_commands(errors)}
-    return NextAction(
-        f"Fix {format_count(len(errors), 'error')} on {format_count(len(nodes), 'node')}", NextActionKind.FIX
-    )
+    return action
 
 
 def _install(state: WorkflowState) -> NextAction:
-    if (connect := _nodes(state)) is not _CONTINUE:
+    if connect := _connect(state):
         return connect
     missing = state.nodes_without_corosync
     missing_packages = state.packages_to_install
@@ -109,6 +149,8 @@ def _install(state: WorkflowState) -> NextAction:
 
 
 def _network(state: WorkflowState) -> NextAction:
+    if action := _go_back(state) or _unblock(state):
+        return action
     links = state.selected_links
     if state.conf is not None and links == state.conf_links:
         return _CONTINUE
@@ -120,16 +162,20 @@ def _network(state: WorkflowState) -> NextAction:
         return NextAction(
             "Use links", NextActionKind.USE_LINKS, reason="No subnet has exactly one address on every node."
         )
+    if state.probe is not None and not state.probe.tested_links >= links.keys():
+        return NextAction("Continue without a full test", NextActionKind.USE_LINKS)
     networks = ", ".join(str(link.network) for link in links.values())
     return NextAction(f"Use {networks}", NextActionKind.USE_LINKS)
 
 
 def _configuration(state: WorkflowState) -> NextAction:
+    if state.proposed_conf is None and state.selected_links != state.conf_links:
+        return _go_back(state) or NextAction("Use the chosen links", NextActionKind.USE_LINKS)
     if state.conf is not None and state.proposed_conf in (None, state.conf):
         errors = state.errors_of(Step.CONFIGURATION)
         return replace(_CONTINUE, reason=errors[0].what) if errors else _CONTINUE
     if state.proposed_conf is None:
-        return NextAction("Save", NextActionKind.SAVE_CONF, reason="Choose links first.")
+        return _go_back(state) or NextAction("Save", NextActionKind.SAVE_CONF, reason="Choose links first.")
     return NextAction("Save corosync.conf and continue", NextActionKind.SAVE_CONF)
 
 
@@ -138,6 +184,8 @@ def _rollout(state: WorkflowState) -> NextAction:
     if state.recoverable:
         label = "Recover the interrupted change" if state.reboot is None else "Continue the reboot"
         return NextAction(label, NextActionKind.RECOVER)
+    if state.member_edit is None and (back := _go_back(state)):  # a dead node can be removed from a stopped cluster
+        return back
     if plan is None or state.conf is None:
         reason = "Press r to make a plan." if state.conf is not None else "Save the configuration first."
         return NextAction("Roll out", NextActionKind.APPLY, reason=reason)
@@ -179,7 +227,8 @@ def _ring(state: WorkflowState) -> NextAction:
 
 
 _ACTION_BY_STEP = {
-    Step.NODES: _nodes,
+    Step.NODES: _checks,
+    Step.PREREQUISITES: _checks,
     Step.SOFTWARE: _software,
     Step.NETWORK: _network,
     Step.CONFIGURATION: _configuration,
@@ -193,29 +242,62 @@ async def run_action(workflow: Workflow, action: NextAction) -> None:
     """Run an action that needs no approved plan. Advance to the next setup step if the current step is complete."""
     if action.reason:
         return
-    is_complete = action.kind in (NextActionKind.NEXT, NextActionKind.USE_LINKS, NextActionKind.SAVE_CONF)
+    step = workflow.state.step
     match action.kind:
-        case NextActionKind.DISCOVER:
+        case NextActionKind.DISCOVER | NextActionKind.USE_SUDO:
+            if action.kind is NextActionKind.USE_SUDO:
+                workflow.edit.set_login(sudo=True)
             await workflow.nodes.discover(again=True)
-            is_complete = workflow.state.step is Step.NODES and all(node.live for node in workflow.state.nodes)
+            if step is Step.NODES and step_status(workflow.state, step).is_passable:
+                await _advance(workflow, step)
+        case NextActionKind.CHECK_AGAIN:
+            await workflow.nodes.discover(again=True)
+            if step is Step.NETWORK and workflow.state.selected_links:
+                await workflow.nodes.probe()
+        case NextActionKind.GO_BACK:
+            if earlier := open_step_before(workflow.state, step):
+                workflow.go_to(earlier.step)
         case NextActionKind.USE_LINKS:
-            await _name_nodes(workflow)  # in case the Nodes step was skipped
-            await workflow.evaluated()  # a network that was just chosen is not a link until then
-            if not workflow.state.chosen_links:
-                workflow.edit.choose_links([link.network for link in workflow.state.selected_links.values()])
-            workflow.edit.propose_conf()
+            await _use_links(workflow, step)
         case NextActionKind.SAVE_CONF if workflow.state.proposed_conf is not None:
             workflow.edit.save_conf(workflow.state.proposed_conf)
+            await _advance(workflow, step)
+        case NextActionKind.NEXT | NextActionKind.SAVE_CONF:
+            await _advance(workflow, step)
         case NextActionKind.CHECK_DEVICES:
             await workflow.resilience.check_fencing()
-        case kind if kind.is_change and not is_complete:
+        case kind if kind.is_change:
             raise ValueError(f"the action {action.kind} needs an approved plan")
-    if is_complete and workflow.state.step is Step.NODES:
+
+
+async def _use_links(workflow: Workflow, step: Step) -> None:
+    """Propose a corosync.conf with the selected links, unless their probe fails."""
+    await _name_nodes(workflow)  # in case the Nodes step was skipped
+    await workflow.nodes.probe_if_needed()
+    if step_status(workflow.state, Step.NETWORK).blockers:
+        workflow.go_to(Step.NETWORK)
+        return
+    if not workflow.state.chosen_links:
+        workflow.edit.choose_links([link.network for link in workflow.state.selected_links.values()])
+    workflow.edit.propose_conf()
+    if step is Step.NETWORK:
+        await _advance(workflow, step)
+
+
+async def _advance(workflow: Workflow, step: Step) -> None:
+    """Go from `step` to the next step, or to an earlier step that is not done."""
+    if step is Step.NODES:
         await _name_nodes(workflow)
-    if is_complete:
-        workflow.go_to(dict(pairwise(workflow.state.setup_steps)).get(workflow.state.step, Step.RING))
-        if workflow.state.step is Step.ROLLOUT:
-            await workflow.rollout.plan()
+    if step in (Step.NETWORK, Step.CONFIGURATION):  # the file may have another transport or other ports now
+        await workflow.nodes.probe_if_needed()
+    await workflow.evaluated()
+    if workflow.state.step is not step:
+        return  # the operator has gone to another screen meanwhile
+    following = dict(pairwise(workflow.state.setup_steps)).get(step, Step.RING)
+    earlier = open_step_before(workflow.state, following) if step in PREPARATION_STEPS else None
+    workflow.go_to(following if earlier is None else earlier.step)
+    if workflow.state.step is Step.ROLLOUT:
+        await workflow.rollout.plan()
 
 
 async def _name_nodes(workflow: Workflow) -> None:

@@ -12,27 +12,25 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Connection, Note
 from corotui.conf.document import names_to_resolve, parse
 from corotui.conf.summary import summarize
-from corotui.errors import RefusedError, UsageError
+from corotui.errors import UsageError
 from corotui.facts.gather import gather_all
 from corotui.facts.model import NodeFacts
 from corotui.network.probe_report import report_probe
 from corotui.network.probing.observations import (
     Observations,
     ProbePath,
-    configured_paths,
     configured_qnetd,
-    on_free_ports,
-    proposed_paths,
 )
 from corotui.network.probing.observe import STEPS, TIMEOUT, observe
-from corotui.source.oldest_release import release_for
 from corotui.ssh.fanout import Shells, on_each
-from corotui.workflow.link_selection import conf_with_links, proposed_conf
+from corotui.workflow.link_selection import proposed_conf
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
+from corotui.workflow.probe_paths import paths_to_probe
 from corotui.workflow.saved_session import SavedSession
-from corotui.workflow.state import ProgressKind, WorkflowState
+from corotui.workflow.state import ProgressKind
+from corotui.workflow.step_status import needs_probe
 
 _SHORT_TIMEOUT = 2.0
 """The shorter network probe timeout, in seconds, used if a command already hung while facts were gathered."""
@@ -64,7 +62,11 @@ class Nodes(Operations):
         async with self.store.busy("gathering facts from the nodes"):
             if again:
                 self.shells.forget_failures()
-            await self.refresh_facts(names)
+            self.store.update(checking=frozenset(self.state.node_names if names is None else names))
+            try:
+                await self.refresh_facts(names)
+            finally:
+                self.store.update(checking=frozenset())
 
     async def refresh_facts(self, names: Sequence[str] | None = None) -> None:
         """Gather facts as part of another operation. Each node is queried as soon as it is connected."""
@@ -83,6 +85,10 @@ class Nodes(Operations):
                 self.store.update_node(name, connection=Connection.FAILED, error=error.what, failure=error, live=False)
                 raise error
             self.store.update_node(name, facts=results.ok[name], live=True)
+            if name in self.state.checking:  # show this node's results without waiting for the slowest node
+                self.store.start_preparation(self.local.evaluate_in_thread)
+                await self.store.evaluated()
+                self.store.update(checking=self.state.checking - {name})
             return results.ok[name]
 
         new_facts = (await on_each(names if names is not None else self.state.node_names, gather)).ok
@@ -93,6 +99,12 @@ class Nodes(Operations):
                 self.store.update(proposed_conf=proposed_conf(self.state))
         # Use a thread, because redacting a malicious corosync.conf of 256 KiB takes 40 ms.
         await asyncio.to_thread(self.saved.save_facts, new_facts)
+
+    async def probe_if_needed(self) -> None:
+        """Probe the selected links, unless they are tested or in use, or an earlier error prevents the test."""
+        await self.store.evaluated()
+        if needs_probe(self.state):
+            await self.probe()
 
     async def probe(self) -> None:
         """Send UDP packets between all pairs of nodes on all links, and report connectivity problems as findings."""
@@ -124,14 +136,3 @@ class Nodes(Operations):
                 )
         finally:
             self.store.update(progress=before)
-
-
-def paths_to_probe(state: WorkflowState) -> tuple[ProbePath, ...]:
-    """Return the links and ports to probe, taken from the existing or new corosync.conf with the selected links."""
-    release = release_for(state.facts, state.cluster.install)
-    conf = None
-    with suppress(RefusedError):
-        conf = conf_with_links(state) if state.conf is not None else None
-    configured = configured_paths(summarize(conf, release), state.facts, state.links) if conf is not None else ()
-    paths = configured or proposed_paths(tuple(state.selected_links.values()), grammar=release.grammar)
-    return on_free_ports(paths, state.facts)

@@ -334,7 +334,7 @@ class Rollout(Operations):
             store.update(progress=None)  # no step has run
             raise
         except BaseException as failure:
-            error = str(failure) or type(failure).__name__
+            error = " ".join(map(str, known_errors(failure))) or str(failure) or type(failure).__name__
             raise
         finally:
             progress = self.state.progress
@@ -345,6 +345,8 @@ class Rollout(Operations):
         if outcome.status is RolloutStatus.NOTHING:
             return
         error = self.state.error
+        if outcome.has_failed:
+            self.store.update(probe=None)  # the network may have changed since it was tested
         try:
             await self.nodes.refresh_facts()
             await self.refresh_plan()

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from corotui.cluster.finding import COROSYNC_MISSING, Finding, Severity
-from corotui.errors import NOTHING_CHANGED, RefusedError
+from corotui.cluster.finding import COROSYNC_MISSING, RUNNING_CLUSTER, Finding, Severity
+from corotui.rollout.refusal import Override, Refusal
 from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.step_status import step_status
 
 _INSTALLED_CODES = frozenset(
     {
@@ -19,6 +20,8 @@ _INSTALLED_CODES = frozenset(
     }
 )
 """Codes of findings about the corosync installation, which are fixed by installing or replacing packages."""
+_PLANNED_CODES = frozenset({RUNNING_CLUSTER, "address-gone"})
+"""Codes of findings that the rollout's planner refuses, each with a flag of its own."""
 
 
 def prerequisite_errors(state: WorkflowState) -> tuple[Finding, ...]:
@@ -26,12 +29,23 @@ def prerequisite_errors(state: WorkflowState) -> tuple[Finding, ...]:
 
     Warnings are left to the operator, who can fix them one at a time.
     """
-    return tuple(finding for finding in state.errors_of(Step.SOFTWARE) if finding.code not in _INSTALLED_CODES)
+    errors: list[Finding] = []
+    for step in (Step.NODES, Step.PREREQUISITES, Step.SOFTWARE):
+        errors += step_status(state, step).blockers
+    return tuple(finding for finding in errors if finding.code not in _INSTALLED_CODES | _PLANNED_CODES)
+
+
+def _probe_errors(state: WorkflowState) -> tuple[Finding, ...]:
+    """Return what blocks the Network step according to the probe. A rollout's plan has the step's other errors."""
+    probed = () if state.probe is None else state.probe.findings
+    blockers = step_status(state, Step.NETWORK).blockers
+    return tuple(finding for finding in blockers if finding in probed and finding.code not in _PLANNED_CODES)
 
 
 def fixable_errors(state: WorkflowState) -> tuple[Finding, ...]:
-    """Return the prerequisite errors that corotui can fix with commands."""
-    return tuple(finding for finding in prerequisite_errors(state) if remedy_commands([finding]))
+    """Return the errors that `apply` fixes with commands before its rollout."""
+    errors = (*prerequisite_errors(state), *_probe_errors(state))
+    return tuple(finding for finding in errors if remedy_commands([finding]))
 
 
 def remedy_commands(findings: Iterable[Finding]) -> tuple[tuple[str, str], ...]:
@@ -48,17 +62,31 @@ def other_installations(state: WorkflowState) -> Iterator[str]:
         yield f"Install Pacemaker on {', '.join(nodes)}."
 
 
-def raise_unfixable_errors(state: WorkflowState, *, changed: str = NOTHING_CHANGED) -> None:
-    """Raise RefusedError if corotui cannot fix a prerequisite error or cannot install a missing corosync."""
-    errors = [
-        finding
-        for finding in (*prerequisite_errors(state), *state.packages_missing)
+def setup_refusals(state: WorkflowState) -> tuple[Refusal, ...]:
+    """Return a refusal for each error that blocks a setup step, and that `apply` can neither fix nor install."""
+    refusals = [
+        Refusal(finding.code, finding.what, finding.node, _manual_fix(finding))
+        for finding in dict.fromkeys((*prerequisite_errors(state), *state.packages_missing))
         if finding.severity is Severity.ERROR and not remedy_commands([finding])
     ]
-    if not errors:
-        return
-    first = errors[0]
-    manual = next((remedy.manual for remedy in first.remedies if remedy.manual), "Run `corotui check` for details.")
-    what = " ".join(dict.fromkeys(finding.what for finding in errors))
-    codes = tuple(finding.code for finding in errors)
-    raise RefusedError(what, node=first.node, changed=changed, next_step=manual, codes=codes)
+    for finding in _probe_errors(state):
+        if not remedy_commands([finding]):
+            next_step = f"{_manual_fix(finding)} Use --allow-finding {finding.code} to proceed anyway."
+            refusals.append(Refusal(finding.code, finding.what, None, next_step, Override.FINDING))
+    return tuple(refusals)
+
+
+def _manual_fix(finding: Finding) -> str:
+    return next((remedy.manual for remedy in finding.remedies if remedy.manual), "Run `corotui check` for details.")
+
+
+def network_notes(state: WorkflowState) -> tuple[str, ...]:
+    """Return the sentences with which a plan reports the probe's warnings, and what is not tested."""
+    if not state.is_setting_up:
+        return ()
+    if state.probe is None:
+        return ("The links are not tested yet.",)
+    blockers = state.probe.blockers
+    return tuple(
+        item.what for item in state.probe.findings if item.severity is not Severity.OK and item not in blockers
+    )

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final, TypedDict
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Connection, ProgressState, StepChanged, Waiting
-from corotui.cluster.finding import COROSYNC_MISSING, Severity, by_severity
+from corotui.cluster.finding import COROSYNC_MISSING, RUNNING_CLUSTER, SAMPLE_RUNNING, Severity, by_severity
 from corotui.cluster.model import InstallMethod
 from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions
 
@@ -37,6 +37,7 @@ class Step(StrEnum):
     """A step of the cluster setup. The steps are listed in order."""
 
     NODES = "nodes"
+    PREREQUISITES = "prerequisites"
     SOFTWARE = "software"
     NETWORK = "network"
     CONFIGURATION = "configuration"
@@ -49,7 +50,6 @@ class Step(StrEnum):
 
 STEP_NAMES: Mapping[str, Step] = {
     **{step.value: step for step in Step},
-    "prerequisites": Step.SOFTWARE,
     "install": Step.SOFTWARE,
     "review": Step.ROLLOUT,
 }
@@ -79,6 +79,10 @@ class StepStatus:
     state: StepState
     summary: str = ""
     """A summary of the step in up to about 40 characters, such as "3 of 3 nodes connected"."""
+    blockers: tuple[Finding, ...] = ()
+    """The findings that must be fixed before the next step."""
+    is_passable: bool = False
+    """True if the setup may continue: the step is done, or what it lacks cannot be tested or is only a warning."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -311,7 +315,11 @@ class WorkflowState:
     findings_by_step: Mapping[Step, tuple[Finding, ...]] = field(default_factory=dict)
     """The findings about nodes and files, grouped by the step that handles them."""
     probe: ProbeReport | None = None
-    """The result of the last network probe; None if no probe has run since the links were last chosen."""
+    """The result of the last network probe; None if the links, ports or transport have changed since."""
+    checking: frozenset[str] = frozenset()
+    """The nodes whose facts are being gathered and evaluated."""
+    ignored_codes: frozenset[str] = frozenset()
+    """The codes of the blocking findings that the operator has chosen to pass. They still prevent a step's tick."""
     outcome: Outcome | None = None
     """The result of the last rollout, recovery or restore; None if none has run or the last one raised an error."""
     plan_options: PlanOptions = DEFAULT_OPTIONS
@@ -348,6 +356,16 @@ class WorkflowState:
     def runs_corosync(self) -> bool:
         """True if corosync is running on any node, according to the latest facts."""
         return any(facts.corosync.running for facts in self.facts.values())
+
+    @property
+    def is_setting_up(self) -> bool:
+        """True while no node is known to run this cluster. Each setup step then requires the steps before it."""
+        findings = (*self.findings_of(Step.NODES), *self.findings_of(Step.PREREQUISITES))
+        elsewhere = {finding.node for finding in findings if finding.code in (RUNNING_CLUSTER, SAMPLE_RUNNING)}
+        for name, facts in self.facts.items():
+            if facts.corosync.running and not facts.corosync.sample and name not in elsewhere:
+                return False
+        return True
 
     @property
     def has_pacemaker(self) -> bool:
@@ -517,6 +535,8 @@ class StateChanges(TypedDict, total=False):
     error: str
     findings_by_step: Mapping[Step, tuple[Finding, ...]]
     probe: ProbeReport | None
+    checking: frozenset[str]
+    ignored_codes: frozenset[str]
     outcome: Outcome | None
     plan_options: PlanOptions
     ring_events: tuple[RingEvent, ...]

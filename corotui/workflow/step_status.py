@@ -1,38 +1,94 @@
-"""Derive the status of each setup step from the workflow state. No I/O."""
+"""Decides whether each setup step is done. The console, `check`, `plan` and `apply` all use this. No I/O."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import NamedTuple
+
 from corotui.cluster.events import Connection
-from corotui.cluster.finding import COROSYNC_MISSING
-from corotui.cluster.phrasing import format_count
+from corotui.cluster.finding import COROSYNC_MISSING, Finding, Severity
+from corotui.cluster.phrasing import format_count, format_list
+from corotui.prerequisites.table import PREREQUISITES
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
-from corotui.workflow.state import Step, StepState, StepStatus, WorkflowState
+from corotui.workflow.state import ProgressKind, Step, StepState, StepStatus, WorkflowState
+
+PREPARATION_STEPS = (Step.NODES, Step.PREREQUISITES, Step.SOFTWARE, Step.NETWORK, Step.CONFIGURATION)
+"""The steps that a first rollout requires."""
+
+
+class _Result(NamedTuple):
+    state: StepState
+    summary: str = ""
+    blockers: Sequence[Finding] = ()
+    is_tolerated: bool = False
+    """True if the setup may continue, although the step is not done."""
+
+
+def step_status(state: WorkflowState, step: Step) -> StepStatus:
+    """Return the status of one step, without reading `state.steps`."""
+    result = _STATUS_BY_STEP[step](state)
+    blockers = tuple(finding for finding in result.blockers if finding.code not in state.ignored_codes)
+    if result.blockers and not blockers:
+        return StepStatus(step, result.state, f"{format_count(len(result.blockers), 'error')} ignored", (), True)
+    is_passable = result.state is StepState.DONE or result.is_tolerated
+    return StepStatus(step, result.state, result.summary, blockers, is_passable)
 
 
 def step_statuses(state: WorkflowState) -> tuple[StepStatus, ...]:
-    """Return the status of the cluster's steps in order, without reading `state.steps`."""
-    return tuple(StepStatus(step, *_STATUS_BY_STEP[step](state)) for step in (*state.setup_steps, Step.RING))
+    """Return the status of the cluster's steps in order."""
+    return tuple(step_status(state, step) for step in (*state.setup_steps, Step.RING))
 
 
-StateAndSummary = tuple[StepState, str]
-"""The state of a step and a short summary."""
+def open_step_before(state: WorkflowState, step: Step) -> StepStatus | None:
+    """Return the first earlier step that keeps a new cluster from this step, or None."""
+    if not state.is_setting_up:
+        return None
+    for earlier in PREPARATION_STEPS:
+        if earlier is step:
+            break
+        status = step_status(state, earlier)
+        if not status.is_passable:
+            return status
+    return None
 
 
-def _nodes(state: WorkflowState) -> StateAndSummary:
+def needs_probe(state: WorkflowState) -> bool:
+    """True if no running cluster uses the selected links, and they can be tested but have not been."""
+    if state.probe is not None or not state.selected_links or _uses_running_links(state):
+        return False
+    # These errors would make the probe fail, and be reported a second time.
+    for step in (Step.NODES, Step.PREREQUISITES):
+        if not step_status(state, step).is_passable:
+            return False
+    return not step_status(state, Step.CONFIGURATION).blockers
+
+
+def _uses_running_links(state: WorkflowState) -> bool:
+    return not state.is_setting_up and state.conf is not None and state.selected_links == state.conf_links
+
+
+def _blocked(errors: Sequence[Finding]) -> _Result:
+    return _Result(StepState.NEEDS_ATTENTION, f"{format_count(len(errors), 'error')} to fix", errors)
+
+
+def _nodes(state: WorkflowState) -> _Result:
     count = len(state.nodes)
     if not count:
-        return StepState.NEEDS_ATTENTION, "no nodes yet"
+        return _Result(StepState.NEEDS_ATTENTION, "no nodes yet")
     if any(node.connection is Connection.CONNECTING for node in state.nodes):
-        return StepState.BUSY, "connecting"
+        return _Result(StepState.BUSY, "connecting")
     lost = [node.name for node in state.nodes if node.connection.is_down]
     if lost:
-        return StepState.FAILED, f"cannot reach {', '.join(lost)}"
-    connected = sum(node.connection is Connection.CONNECTED and node.facts is not None for node in state.nodes)
-    if connected == count:
-        return StepState.DONE, f"{connected} of {format_count(count, 'node')} connected"
-    if all(node.facts is not None for node in state.nodes):
-        return StepState.STALE, f"{format_count(count, 'node')}, not connected now"
-    return StepState.TODO, f"{format_count(count, 'node')}, not connected"
+        return _Result(StepState.FAILED, f"cannot reach {', '.join(lost)}")
+    if state.checking:
+        return _Result(StepState.BUSY, "checking")
+    if all(node.live for node in state.nodes):
+        if errors := state.errors_of(Step.NODES):
+            return _blocked(errors)
+        return _Result(StepState.DONE, f"{count} of {format_count(count, 'node')} connected")
+    if not _lacks_facts(state):
+        return _Result(StepState.STALE, f"{format_count(count, 'node')}, not connected now")
+    return _Result(StepState.TODO, f"{format_count(count, 'node')}, not connected")
 
 
 def _done_or_stale(state: WorkflowState) -> StepState:
@@ -44,63 +100,89 @@ def _lacks_facts(state: WorkflowState) -> bool:
     return not state.nodes or any(node.facts is None for node in state.nodes)
 
 
-def _software(state: WorkflowState) -> StateAndSummary:
+def _prerequisites(state: WorkflowState) -> _Result:
+    if state.checking:
+        return _Result(StepState.BUSY, "checking")
+    if errors := state.errors_of(Step.PREREQUISITES):
+        return _blocked(errors)
+    if _lacks_facts(state) or step_status(state, Step.NODES).blockers:
+        return _Result(StepState.TODO)
+    findings = state.findings_of(Step.PREREQUISITES)
+    if warnings := sum(finding.severity is Severity.WARNING for finding in findings):
+        return _Result(StepState.NEEDS_ATTENTION, format_count(warnings, "warning"), is_tolerated=True)
+    if untested := [check.title for check in PREREQUISITES if None in map(check.observe, state.facts.values())]:
+        return _Result(StepState.NEEDS_ATTENTION, f"not tested: {format_list(untested, most=2)}", is_tolerated=True)
+    return _Result(_done_or_stale(state), "all checks passed")
+
+
+def _software(state: WorkflowState) -> _Result:
     if _lacks_facts(state):
-        return StepState.TODO, ""
-    errors = [finding for finding in state.errors_of(Step.SOFTWARE) if finding.code != COROSYNC_MISSING]
-    if errors:
-        return StepState.NEEDS_ATTENTION, f"{format_count(len(errors), 'error')} to fix"
+        return _Result(StepState.TODO)
+    if errors := [finding for finding in state.errors_of(Step.SOFTWARE) if finding.code != COROSYNC_MISSING]:
+        return _blocked(errors)
     if missing := [
         f"{package} on {len(nodes)} of {len(state.nodes)}" for package, nodes in state.packages_to_install.items()
     ]:
-        return StepState.TODO, f"to install: {', '.join(missing)}"
+        return _Result(StepState.TODO, f"to install: {', '.join(missing)}")
     versions = {facts.corosync.version for facts in state.facts.values()}
     if len(versions) > 1:
-        return StepState.NEEDS_ATTENTION, f"different versions: {', '.join(sorted(versions))}"
-    return _done_or_stale(state), f"corosync {versions.pop()}"
+        summary = f"different versions: {', '.join(sorted(versions))}"
+        return _Result(StepState.NEEDS_ATTENTION, summary, is_tolerated=True)
+    return _Result(_done_or_stale(state), f"corosync {versions.pop()}")
 
 
-def _network(state: WorkflowState) -> StateAndSummary:
+def _network(state: WorkflowState) -> _Result:
+    probe = state.probe
+    progress = state.progress
+    if progress is not None and progress.kind is ProgressKind.PROBE and progress.running:
+        return _Result(StepState.BUSY, "testing")
     errors = state.errors_of(Step.NETWORK)
+    if probe is not None:
+        errors = [*probe.blockers, *(finding for finding in errors if finding not in probe.findings)]
     if errors:
-        return StepState.NEEDS_ATTENTION, errors[0].what[:40]
-    if state.chosen_links:
-        return StepState.DONE, ", ".join(map(str, state.chosen_links))
-    if state.conf is not None:
-        return StepState.DONE, "as in corosync.conf"
-    if not state.links:
-        return StepState.TODO, ""
-    usable = sum(link.usable for link in state.links)
-    if usable:
-        return StepState.TODO, f"{usable} usable"
-    return StepState.NEEDS_ATTENTION, "no subnet shared by all nodes"
+        return _blocked(errors)
+    links = state.selected_links
+    if not links and state.conf is None:
+        if state.links and not any(link.usable for link in state.links):
+            return _Result(StepState.NEEDS_ATTENTION, "no subnet shared by all nodes")
+        return _Result(StepState.TODO)
+    if probe is not None and links and probe.tested_links >= links.keys():
+        if any(finding.severity is Severity.WARNING for finding in probe.findings):
+            return _Result(StepState.NEEDS_ATTENTION, "tested, with warnings", is_tolerated=True)
+        return _Result(_done_or_stale(state), f"{format_count(len(links), 'link')} tested")
+    if _is_applied(state) and _uses_running_links(state) and state.ring is not None and state.ring.healthy:
+        return _Result(_done_or_stale(state), "in use by the cluster")
+    if probe is not None:
+        return _Result(StepState.NEEDS_ATTENTION, "not tested", is_tolerated=True)
+    return _Result(StepState.TODO, "not tested", is_tolerated=not needs_probe(state))
 
 
-def _configuration(state: WorkflowState) -> StateAndSummary:
+def _configuration(state: WorkflowState) -> _Result:
     if state.conf is None:
-        return StepState.TODO, "proposed" if state.proposed_conf is not None else ""
-    errors = state.errors_of(Step.CONFIGURATION)
-    if errors:
-        return StepState.NEEDS_ATTENTION, f"{format_count(len(errors), 'error')} to fix"
-    return StepState.DONE, "corosync.conf saved"
+        return _Result(StepState.TODO, "proposed" if state.proposed_conf is not None else "")
+    if errors := state.errors_of(Step.CONFIGURATION):
+        return _blocked(errors)
+    if state.selected_links != state.conf_links:  # the probe has tested other links than a rollout would use
+        return _Result(StepState.TODO, "the chosen links are not saved")
+    return _Result(StepState.DONE, "corosync.conf saved")
 
 
-def _rollout(state: WorkflowState) -> StateAndSummary:
+def _rollout(state: WorkflowState) -> _Result:
     progress = state.progress_of(Step.ROLLOUT)
     plan = state.plan
     if progress is not None and progress.running:
-        return StepState.BUSY, progress.title
+        return _Result(StepState.BUSY, progress.title)
     if state.interrupted:
-        return StepState.NEEDS_ATTENTION, "interrupted"
+        return _Result(StepState.NEEDS_ATTENTION, "interrupted")
     if progress is not None and progress.error:
-        return StepState.FAILED, progress.error[:40]
+        return _Result(StepState.FAILED, "failed")
     if plan is not None and plan.refusals:
-        return StepState.NEEDS_ATTENTION, "needs your decision"
+        return _Result(StepState.NEEDS_ATTENTION, "needs your decision")
     if plan is not None and not plan.is_empty:
-        return StepState.TODO, "planned"
+        return _Result(StepState.TODO, "planned")
     if _is_applied(state):
-        return _done_or_stale(state), "applied on all nodes"
-    return (StepState.TODO, "") if plan is None else (StepState.DONE, "nothing to change")
+        return _Result(_done_or_stale(state), "applied on all nodes")
+    return _Result(StepState.TODO) if plan is None else _Result(StepState.DONE, "nothing to change")
 
 
 def _is_applied(state: WorkflowState) -> bool:
@@ -125,22 +207,23 @@ _FENCING_STATUS = {
 }
 
 
-def _fencing(state: WorkflowState) -> StateAndSummary:
+def _fencing(state: WorkflowState) -> _Result:
     progress = state.progress_of(Step.FENCING)
     if progress is not None and progress.running:
-        return StepState.BUSY, progress.title
-    return _FENCING_STATUS[fencing_stage(state)]
+        return _Result(StepState.BUSY, progress.title)
+    return _Result(*_FENCING_STATUS[fencing_stage(state)])
 
 
-def _ring(state: WorkflowState) -> StateAndSummary:
+def _ring(state: WorkflowState) -> _Result:
     """Return the state of the Ring step. The summary is empty, because the console's header summarizes the cluster."""
     if state.ring is None:
-        return StepState.TODO, ""
-    return StepState.DONE if state.ring.is_operational else StepState.NEEDS_ATTENTION, ""
+        return _Result(StepState.TODO)
+    return _Result(StepState.DONE if state.ring.is_operational else StepState.NEEDS_ATTENTION)
 
 
 _STATUS_BY_STEP = {
     Step.NODES: _nodes,
+    Step.PREREQUISITES: _prerequisites,
     Step.SOFTWARE: _software,
     Step.NETWORK: _network,
     Step.CONFIGURATION: _configuration,

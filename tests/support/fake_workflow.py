@@ -47,6 +47,7 @@ from corotui.workflow.fix_plan import FixPlan, installation_plan
 from corotui.workflow.pull import DifferentFilesError, PullPlan
 from corotui.workflow.setup_errors import remedy_commands
 from corotui.workflow.state import MemberEdit, NodeStatus, PowerCheck, Step, WorkflowState
+from corotui.workflow.step_status import needs_probe
 from corotui.workflow.workflow import Workflow
 from tests.support import failover_states, fencing_states
 from tests.support.console_states import CONF
@@ -218,6 +219,10 @@ class FakeWorkflow(Workflow):
         await self._work("discover")
         nodes = tuple(replace(node, connection=Connection.CONNECTED) for node in self.state.nodes)
         self.update(nodes=nodes)
+
+    async def probe_if_needed(self) -> None:
+        if needs_probe(self.state):
+            await self.probe()
 
     async def probe(self) -> None:
         await self._work("probe")

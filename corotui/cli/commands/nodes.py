@@ -17,9 +17,11 @@ from corotui.conf.document import parse
 from corotui.conf.semantic_diff import diff_documents
 from corotui.console.render.findings import system_summary
 from corotui.console.render.network import render_network
+from corotui.console.render.prerequisites import render_checks
 from corotui.errors import CorotuiError, UsageError
 from corotui.facts.interface_stack import InterfaceStack, format_speed, stack_of
 from corotui.facts.model import Interface, IpNetwork, NodeFacts, describe_state, to_json
+from corotui.workflow.setup_errors import fixable_errors
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 
@@ -89,21 +91,35 @@ def _interface(interface: Interface, stack: InterfaceStack) -> str:
 
 
 async def check(args: argparse.Namespace, out: Output) -> int:
-    """Query the nodes and print all findings. Return the exit code."""
-    state, failed = await _examine(args, out)
+    """Query the nodes, and print the table of prerequisites and all findings. Return the exit code."""
+    state, failed = await _examine(args, out, tests_new_links=True)
     out.document({"findings": state.findings, "links": state.links, "probe": state.probe, "failed": failed})
-    out.findings(state.findings)
+    if state.facts:
+        out.lines([row.line.plain.rstrip() for row in render_checks(state, out.context())])
+    applied = (*fixable_errors(state), *state.packages_missing)
+    brief = [_without_commands(finding, is_applied=finding in applied) for finding in state.findings]
+    out.findings(state.findings if out.verbose else brief, title="")
     out.refer_to_manual(state.findings)
     is_verified = state.probe is None or state.probe.ok
     is_harmless = worst_severity(state.findings).rank > Severity.WARNING.rank  # a higher severity has a lower rank
     if is_harmless and is_verified and not failed:
         nodes = format_count(len(state.nodes), "node")
         out.data(f"{out.mark('ok')} No problems found that would prevent {nodes} from forming a cluster.")
-    return _conclude(state.findings, failed, out)
+    if state.is_setting_up and state.probe is None:
+        out.data(f"{out.mark('warning')} The links were not tested.")
+    is_blocked = state.is_setting_up and any(status.blockers for status in state.steps)
+    return _conclude(state.findings, failed, out) or (exit_codes.FAILED if is_blocked else exit_codes.DONE)
+
+
+def _without_commands(finding: Finding, *, is_applied: bool) -> Finding:
+    """Return a finding that says what runs its fix, instead of listing the commands."""
+    manual = f"{'`corotui apply`' if is_applied else 'The key f in the console'} runs this fix. -v shows its commands."
+    remedies = [replace(remedy, commands=(), undo="", manual=manual) for remedy in finding.chosen_remedies]
+    return replace(finding, remedies=tuple(remedies) or finding.remedies)
 
 
 async def _examine(
-    args: argparse.Namespace, out: Output, networks: list[IpNetwork] | None = None
+    args: argparse.Namespace, out: Output, networks: list[IpNetwork] | None = None, *, tests_new_links: bool = False
 ) -> tuple[WorkflowState, Mapping[str, CorotuiError]]:
     """Query the nodes, select `networks` as links, and test the links if --prove is set.
 
@@ -115,6 +131,8 @@ async def _examine(
             await _use(workflow, networks, out)
         if args.prove:
             await workflow.nodes.probe()
+        elif tests_new_links and workflow.state.is_setting_up:
+            await workflow.nodes.probe_if_needed()
         return workflow.state, workflow.unreachable_nodes
 
 

@@ -124,10 +124,10 @@ def network(parser: Parser) -> None:
     module="nodes",
     summary="Check that the nodes can form a cluster",
     description="""Checks the nodes, their networks and corosync.conf for problems that would prevent a working cluster,
-and shows how to fix each problem. Nothing is changed.""",
+and shows how to fix each problem. If the cluster is not running yet, the links are tested too. Nothing is changed.""",
     examples={
         "corotui check db": "Check the prerequisites",
-        "corotui check db --prove": "Also test UDP connectivity",
+        "corotui check db --prove": "Also test the links of a running cluster",
     },
 )
 def check(parser: Parser) -> None:

@@ -7,11 +7,12 @@ from corotui.workflow.state import Step
 
 CLUSTER_LIST = "clusters"
 """The name of the cluster list screen, which is also the name of that screen's table in keys.toml."""
-STEPS = tuple(step.value for step in Step)
+STEPS = tuple(step.value for step in Step if step is not Step.PREREQUISITES)
 SCREENS = (*STEPS, CLUSTER_LIST)
 """The names of all screens that have their own keys. All screens after the setup use the table "ring"."""
 STEP_KEYS = {
     Step.NODES: "6",
+    Step.PREREQUISITES: ":prerequisites",
     Step.SOFTWARE: ":software",
     Step.NETWORK: ":network",
     Step.CONFIGURATION: ":configuration",
@@ -19,6 +20,11 @@ STEP_KEYS = {
     Step.FENCING: "7",
 }
 """The default key of each setup step. A step without a tab has its typed command instead, which matches no key."""
+
+
+def key_table(step: Step) -> str:
+    """Return the screen whose keys a step uses. Existing files set the keys for prerequisites under [software]."""
+    return Step.SOFTWARE.value if step is Step.PREREQUISITES else step.value
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,6 +100,7 @@ _ALL = (
     _go_to("incidents", "4"),
     _go_to("review", "5"),
     _go_to("nodes", STEP_KEYS[Step.NODES], former_key="1"),
+    _go_to("prerequisites", STEP_KEYS[Step.PREREQUISITES]),
     _go_to("software", STEP_KEYS[Step.SOFTWARE], former_key="2"),
     _go_to("network", STEP_KEYS[Step.NETWORK], former_key="3"),
     _go_to("configuration", STEP_KEYS[Step.CONFIGURATION], former_key="4"),
@@ -112,6 +119,8 @@ _ALL = (
     _local("refresh", "r", *SCREENS),
     _disruptive("main-action", "enter", *STEPS),
     _local("fix", "f", "software", "network", "configuration", "ring"),
+    BindableAction("show-commands", "v", ("software", "network", "rollout"), is_named_only=True),
+    BindableAction("ignore-errors", "I", ("nodes", "network", "rollout"), is_named_only=True),
     _local("open-cluster", "enter", CLUSTER_LIST),
     _local("new-cluster", "n", CLUSTER_LIST),
     _local("adopt-cluster", "a", CLUSTER_LIST),
@@ -129,6 +138,7 @@ _ALL = (
     _local("build-here", "B", "software"),
     _local("toggle-link", "space", "network"),
     _local("add-network", "a", "network"),
+    BindableAction("show-name-warnings", "o", ("network",), is_named_only=True),
     _local("probe", "p", "network"),
     _local("edit-config", "e", "configuration"),
     _local("save-config", "ctrl+s", "configuration"),

@@ -13,7 +13,7 @@ from enum import Enum, auto
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt, format_list
-from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, BindableAction
+from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, BindableAction, key_table
 from corotui.console.keys import KeyNotice, NoticeKind, parse_key
 from corotui.workflow.state import STEP_NAMES
 
@@ -22,7 +22,7 @@ TOP_LEVEL = ""
 TABLES: Mapping[str, tuple[str, ...]] = {
     TOP_LEVEL: SCREENS,
     CLUSTER_LIST: (CLUSTER_LIST,),
-    **{name: (step.value,) for name, step in STEP_NAMES.items()},
+    **{name: (key_table(step),) for name, step in STEP_NAMES.items()},
 }
 """Maps each table name in keys.toml to the screens on which the table's entries apply."""
 

@@ -11,22 +11,23 @@ from textual.app import ComposeResult
 from textual.containers import Horizontal, Vertical
 from textual.geometry import Size
 
-from corotui.cluster.finding import Finding
-from corotui.cluster.phrasing import format_clock, format_wait
+from corotui.cluster.finding import RUNNING_CLUSTER, Finding
+from corotui.cluster.phrasing import format_clock, format_count, format_wait
 from corotui.console import changes
 from corotui.console.gate import Prepare, confirm_plan, plan_and_confirm
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.navigation import SETUP_STEPS
-from corotui.console.render.findings import find_selected
+from corotui.console.render.findings import alike_findings, find_selected
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, faint, mark, plain_text, spread
 from corotui.console.session import Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList, StatusLine
 from corotui.errors import UsageError
 from corotui.rollout.approval import P
+from corotui.rollout.plan_text import PlanText
 from corotui.workflow.next_action import NextAction, NextActionKind, main_action, run_action
-from corotui.workflow.setup_errors import fixable_errors
 from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.step_status import open_step_before, step_status
 
 _NARROW_WIDTH = 70  # cells of the screen below which the title shows the number of the step
 
@@ -51,6 +52,8 @@ class StepPane(ConsolePart, Vertical):
     """True if a wide screen shows details beside the rows. See `render_details`."""
     needs_full_width: ClassVar[bool] = False
     """True if the pane hides the list of steps."""
+    shows_commands = False
+    """True while the pane shows the shell commands of its fixes or its plan."""
     _result: object = None
     _first_shown_at = 0.0
 
@@ -108,7 +111,7 @@ class StepPane(ConsolePart, Vertical):
 
         The title shows this time rather than an age, so that an idle screen does not have to be redrawn.
         """
-        if self.step not in (Step.NETWORK, Step.CONFIGURATION):
+        if self.step not in (Step.PREREQUISITES, Step.NETWORK, Step.CONFIGURATION):
             return 0.0
         return min((facts.taken_at for facts in state.facts.values()), default=0.0)
 
@@ -154,6 +157,7 @@ class StepPane(ConsolePart, Vertical):
             width = self.last_size.width
             is_split = self.is_split
             context = self.style_context.render_context(width - 2)  # without cursor and scrollbar
+            context = replace(context, shows_commands=self.shows_commands)
             self.title_line.show(StyledLine(" ", self._render_title(self.state, context)))
             self._details.display = is_split
             half = replace(context, width=width // 2 - 2)
@@ -239,7 +243,7 @@ class StepPane(ConsolePart, Vertical):
         console = self.console
         match action.kind:
             case NextActionKind.FIX:
-                self.fix(*fixable_errors(self.state))
+                self.fix(*action.findings)
             case NextActionKind.INSTALL:
                 self.confirm_change(partial(changes.plan_install, console, action.label))
             case NextActionKind.APPLY:
@@ -278,21 +282,52 @@ class StepPane(ConsolePart, Vertical):
         reason = self.console.refusal(changes=False) or unavailable
         return KeyBinding("r", "refresh", self.console.discover, "reconnect and query all nodes again", reason)
 
+    def commands_key(self, findings: Sequence[Finding] | None = None) -> KeyBinding:
+        """Return the binding of `v`, which shows or hides shell commands. With `findings`, one must have a fix."""
+        has_commands = findings is None or any(finding.chosen_remedies for finding in findings)
+        reason = "" if has_commands or self.shows_commands else "There are no commands to show."
+        label = "hide commands" if self.shows_commands else "commands"
+        return KeyBinding("v", label, self.toggle_commands, "show or hide the commands that corotui runs", reason)
+
+    def toggle_commands(self) -> None:
+        self.shows_commands = not self.shows_commands
+
     # Findings
 
+    def ignore_key(self) -> KeyBinding:
+        """Return the binding of `I`, which passes the errors that a flag of `apply` can override."""
+        status = open_step_before(self.state, self.step) or step_status(self.state, self.step)
+        errors = status.blockers
+        if status.step not in (Step.NETWORK, Step.CONFIGURATION):
+            errors = tuple(finding for finding in errors if finding.code == RUNNING_CLUSTER)
+        reason = self.console.refusal() or ("" if errors else "There is no error that can be ignored.")
+        text = PlanText(
+            risks=[f"{finding.what} {finding.why}".strip() for finding in errors],
+            steps=["Let the setup continue with these errors. The rollout will prompt again."],
+        )
+        codes = self.state.ignored_codes.union(finding.code for finding in errors)
+        ignore = partial(self.workflow.update, ignored_codes=codes)
+        prompt = partial(self.console.confirm, "Ignore the errors", ignore, text=text, is_dangerous=True)
+        return KeyBinding("I", "ignore errors", prompt, "continue in spite of the errors; prompts first", reason)
+
     def fix_key(self, findings: Sequence[Finding]) -> KeyBinding:
-        """Return the binding of `f`, which fixes the finding under the cursor."""
+        """Return the binding of `f`, which fixes the selected finding. In the setup, it does so on all nodes."""
         finding = find_selected(findings, self.selected)
         reason = self.console.refusal()
         label = "fix"
+        chosen = [] if finding is None else [finding]
+        if finding is not None and self.step is not Step.RING:
+            chosen = alike_findings(findings, finding)
         if finding is None:
             reason = reason or "Select a finding first."
         elif not finding.chosen_remedies:
             reason = reason or "This finding has no automatic fix."
+        elif len(chosen) > 1:
+            label = f"fix on {format_count(len(chosen), 'node')}"
         elif finding.node and all(remedy.node for remedy in finding.chosen_remedies):
             label = f"fix on {finding.node}"
-        fix = do_nothing if finding is None else partial(self.fix, finding)
-        return KeyBinding("f", label, fix, "fix the selected finding; shows the commands first", reason)
+        fix = do_nothing if finding is None else partial(self.fix, *chosen)
+        return KeyBinding("f", label, fix, "fix the selected finding; shows the plan first", reason)
 
     def fix(self, *findings: Finding) -> None:
         """Show the plan that fixes these findings, and run it if the operator agrees."""

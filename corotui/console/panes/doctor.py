@@ -44,7 +44,6 @@ class DoctorPane(QueryPane):
     """Shows the diagnosed causes. Enter shows the fix for the selected cause and runs it after a confirmation."""
 
     heading = "Doctor"
-    _is_brief = True
     _gone: Finding | None = None
     """The finding that was fixed most recently, or None if no fix has been verified."""
 
@@ -58,7 +57,7 @@ class DoctorPane(QueryPane):
         return state.doctor
 
     def render_result(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        causes = render_doctor(state, context, self._gone, is_brief=self._is_brief)
+        causes = render_doctor(state, context, self._gone, is_brief=not self.shows_commands)
         if self.last_size.width < WIDE:
             return causes
         background = self._render_background(state, context)[: self.last_size.height]
@@ -107,17 +106,18 @@ class DoctorPane(QueryPane):
         return (
             replace(self.fix_key(state.doctor or ()), label=_FIX),
             KeyBinding("r", "examine again", self._examine_again, disabled_reason=reason),
-            KeyBinding("v", "more" if self._is_brief else "less", self._switch_evidence, "show or hide all evidence"),
+            KeyBinding(
+                "v",
+                "less" if self.shows_commands else "more",
+                self.toggle_commands,
+                "show or hide all evidence and the commands",
+            ),
             KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
         )
 
     def activate(self) -> None:
         super().activate()
         self._gone = None
-
-    def _switch_evidence(self) -> None:
-        self._is_brief = not self._is_brief
-        self.update_content()
 
     def _examine_again(self) -> None:
         self._gone = None

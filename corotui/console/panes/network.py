@@ -12,12 +12,13 @@ from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import RenderContext, Row
-from corotui.console.render.network import render_network
+from corotui.console.render.network import name_warnings, render_network
 from corotui.console.widgets import FormFields
 from corotui.errors import UsageError
 from corotui.facts.model import IpNetwork
 from corotui.workflow.link_selection import validate_link_input
 from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.step_status import needs_probe
 
 
 class LinkForm(Form):
@@ -46,9 +47,21 @@ class NetworkPane(StepPane):
     """Chooses the links and tests them with UDP. Enter generates the configuration from them."""
 
     step = Step.NETWORK
+    _shows_names = False
+    _probed: object = None
+    """What the last automatic probe was started for, so that one that fails is not repeated endlessly."""
+
+    def update_content(self) -> None:
+        super().update_content()
+        state = self.state
+        is_idle = not (self.console.refusal() or self.console.background.running)
+        subject = (state.selected_links, state.conf, state.facts)
+        if self.display and is_idle and needs_probe(state) and subject != self._probed:
+            self._probed = subject
+            self.console.background.start(self.workflow.nodes.probe_if_needed, is_automatic=True)
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        return render_network(state, context)
+        return render_network(state, context, shows_names=self._shows_names)
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         reason = self.console.refusal()
@@ -65,6 +78,7 @@ class NetworkPane(StepPane):
         no_links = "" if used else "There is no link to test."
         use = "add or remove the selected subnet as a link"
         probe = "test UDP between all pairs of nodes and locate blocked traffic"
+        no_names = "" if name_warnings(state) else "There are no warnings about host names."
         return (
             KeyBinding(
                 "space", label, partial(self.toggle, link.network) if link else do_nothing, use, reason or unusable
@@ -73,7 +87,13 @@ class NetworkPane(StepPane):
             KeyBinding("a", "add network", self._type_link, "use a network that is not listed", reason),
             KeyBinding("p", "probe", lambda: self.start(self.workflow.nodes.probe), probe, reason or no_links),
             self.discover_key(),
+            self.commands_key(state.findings_of(Step.NETWORK)),
+            KeyBinding("o", "host names", self._toggle_names, "show or hide the warnings about host names", no_names),
+            self.ignore_key(),
         )
+
+    def _toggle_names(self) -> None:
+        self._shows_names = not self._shows_names
 
     def toggle(self, network: IpNetwork) -> None:
         """Add a network to the selected links, or remove the network if it is already selected."""
@@ -84,10 +104,8 @@ class NetworkPane(StepPane):
         self.console.push_undo("the selection of links was changed", partial(choose, before))
 
     async def after_fix(self, findings: Sequence[Finding]) -> None:
-        """Test the links again if one of the fixed findings came from the last link test."""
-        probe = self.state.probe
-        if probe is not None and any(finding in probe.findings for finding in findings):
-            await self.workflow.nodes.probe()
+        """Test the links again."""
+        await self.workflow.nodes.probe()
 
     def _type_link(self) -> None:
         self.console.open_dialog(LinkForm(lambda: self.state, self.toggle))

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.cluster.events import Connection
+from corotui.cluster.finding import NOT_ROOT, RUNNING_CLUSTER
 from corotui.cluster.model import Node
 from corotui.cluster.node_list import NodeList, without_link_addresses
 from corotui.cluster.phrasing import format_list
@@ -14,9 +15,10 @@ from corotui.console.dialogs.node_form import NodeForm, NodeListForm
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane
 from corotui.console.render.findings import system_summary
-from corotui.console.render.layout import GLYPHS, WIDE, Cell, RenderContext, Row, StyledLine, item, mark
+from corotui.console.render.layout import BLANK_ROW, GLYPHS, WIDE, Cell, RenderContext, Row, StyledLine, item, mark
 from corotui.errors import UsageError
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
+from corotui.workflow.step_status import step_status
 
 _CONNECTIONS = {
     Connection.CONNECTING: ("busy", "connecting"),
@@ -34,7 +36,7 @@ def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
     if not nodes:
         text = "Press a to add a node. A cluster needs at least two nodes, and three are recommended."
         return [*context.text("No nodes yet."), *context.note(text)]
-    rows: list[Row] = []
+    rows = _render_blockers(state, context)
     if state.without:
         skipped = format_list(state.without)
         text = f"Continuing without {skipped}, which will miss the change. Press w to include all nodes."
@@ -60,6 +62,23 @@ def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
             below += context.note(system_summary(status.facts), first="    ")
         rows += item(status.name, [row], below)
     return rows
+
+
+def _render_blockers(state: WorkflowState, context: RenderContext) -> list[Row]:
+    """Return the errors that need another login or another node, each with the keys that resolve it."""
+    blockers = step_status(state, Step.NODES).blockers
+    rows: list[Row] = []
+    if lacking_root := [finding.node or "" for finding in blockers if finding.code == NOT_ROOT]:
+        rows += context.text(f"The login on {format_list(lacking_root, most=4)} is not root.", first=mark("error"))
+        rows += context.text("Press Enter to use sudo, or e to change a login.", style="accent", first="  ")
+    if members := [finding for finding in blockers if finding.code == RUNNING_CLUSTER]:
+        rows += context.text(*(finding.what for finding in members), first=mark("error"))
+        text = (
+            "Select the node and press x to leave it out. To manage that cluster instead, press a in the cluster "
+            "list. Press I only to take the node away from that cluster."
+        )
+        rows += context.text(text, style="accent", first="  ")
+    return [*rows, BLANK_ROW] if rows else []
 
 
 def ssh_target(node: Node) -> str:
@@ -114,6 +133,7 @@ class NodesPane(StepPane):
             key("x", "remove", self._remove_node, remove),
             key("X", "remove dead", partial(self._propose_removal, dead=True), dead, not_listed),
             key("w", "include all" if state.without else "skip node", self._toggle_without, without),
+            self.ignore_key(),
         )
 
     def _add_node(self) -> None:

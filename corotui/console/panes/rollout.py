@@ -25,7 +25,8 @@ from corotui.rollout.model import ABSENT, KeyAction, NodePlan, Plan
 from corotui.rollout.new_nodes import ManualStep
 from corotui.rollout.plan.report import diffs_by_content
 from corotui.rollout.plan_text import PlanText, describe_plan
-from corotui.workflow.state import Progress, RebootStatus, Step, WorkflowState
+from corotui.workflow.state import Progress, RebootStatus, Step, StepStatus, WorkflowState
+from corotui.workflow.step_status import open_step_before
 
 if TYPE_CHECKING:
     from corotui.workflow.pull import PullPlan
@@ -51,10 +52,12 @@ def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[L
         return context.side_by_side(under_way, partial(_render_live_log, progress, log))
     above = sections(
         _render_interrupted(state, context) if state.recoverable else [],
-        [] if progress is None else _render_progress(progress, context),
+        [] if progress is None else _render_result(progress, state, context),
         _render_manual_steps(state.outcome.manual_steps if state.outcome else (), context),
         _render_members(state, context),
     )
+    if state.conf is not None and state.member_edit is None and (earlier := open_step_before(state, Step.ROLLOUT)):
+        return sections(above, _render_open_step(earlier, context))
     if plan is None:
         text = "There is no plan yet. Press r to compare the nodes with the configuration. This changes nothing."
         if state.conf is None:
@@ -63,6 +66,12 @@ def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[L
             text = "Creating the plan."
         return sections(above, [] if state.recoverable else context.text(text))
     return sections(above, context.side_by_side(partial(render_plan, plan), partial(render_diffs, plan)))
+
+
+def _render_open_step(earlier: StepStatus, context: RenderContext) -> list[Row]:
+    summary = f" ({earlier.summary})" if earlier.summary else ""
+    rows = context.text(f"The rollout waits for the {earlier.step.title()} step{summary}.", first=mark("needs"))
+    return rows + context.note(*(finding.what for finding in earlier.blockers), first="  ")
 
 
 def _render_reboot(reboot: RebootStatus, context: RenderContext) -> list[Row]:
@@ -127,8 +136,9 @@ def render_plan(plan: Plan, context: RenderContext) -> list[Row]:
     if report.revert and not plan.changes_nothing:
         rows += context.note(report.revert)
     steps: list[Row] = []
-    for number, step in enumerate(report.steps, 1):
-        steps += context.text(f"{step.command}  on {', '.join(step.nodes)}", first=f"{number}. ", indent=3)
+    for number, step in enumerate(report.steps if context.shows_commands else (), 1):
+        steps += context.text(f"{', '.join(step.nodes)}: {step.what}", first=f"{number}. ", indent=3)
+        steps += context.note(step.command, first="   $ ")
         steps += context.note(f"risk: {step.risk}; rollback: {step.undo}", first="   ")
     nodes = _render_nodes(plan.nodes, context) if plan.nodes else []
     return sections(refused, rows, nodes, context.note(*text.details), steps)
@@ -171,12 +181,26 @@ def render_diff(lines: Sequence[str]) -> list[Row]:
 # Progress and result
 
 
+def _render_result(progress: Progress, state: WorkflowState, context: RenderContext) -> list[Row]:
+    """Return an ended change. A failure comes first, with the next key, so that it is in view on a small screen."""
+    if not progress.error:
+        return _render_progress(progress, context)
+    rows = context.text(progress.error, style="broken", first=mark("failed"))
+    if not state.recoverable:
+        is_unchecked = open_step_before(state, Step.ROLLOUT) is not None
+        hint = (
+            "Press Enter to check the setup again." if is_unchecked else "Press 3 for the doctor, or r to plan again."
+        )
+        rows += context.text(hint, style="accent", first="  ")
+    return sections(rows, _render_progress(progress, context))
+
+
 def _render_progress(progress: Progress, context: RenderContext) -> list[Row]:
     so_far = describe_changes(progress)
     other = _describe_other_process(progress)
     return sections(
         context.text(other, style="needs") if other else [],
-        render_progress(progress, context),
+        render_progress(replace(progress, error="", warnings=()) if progress.error else progress, context),
         context.text(so_far) if so_far else [],
     )
 
@@ -299,11 +323,13 @@ class RolloutPane(StepPane):
             undo = KeyBinding("x", "discard", self._drop_proposal, "discard the proposed membership change")
         return (
             plan,
+            self.commands_key(),
             restore,
             KeyBinding("g", "pull config", self._pull, about_pull, reason or no_file),
             KeyBinding("K", keep, self._toggle_keep, about_keep, reason),
             KeyBinding("c", "other authkey", self._choose_next_key, about_key, reason or same_key),
             undo,
+            self.ignore_key(),
         )
 
     # The plan

@@ -5,12 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
-from corotui.cluster.phrasing import format_count
+from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, item, mark, spread
 from corotui.facts.model import NodeFacts
-from corotui.patterns import regex
-
-_MAX_COMMANDS = 4  # commands shown for each fix; the confirmation dialog shows all
 
 
 def identity(finding: Finding) -> tuple[str, str | None, str]:
@@ -23,13 +20,37 @@ def find_selected(findings: Sequence[Finding], selected: object) -> Finding | No
     return next((finding for finding in findings if identity(finding) == selected), None)
 
 
-def render_finding(finding: Finding, context: RenderContext) -> list[Row]:
-    """Return a finding with its explanation and its first fix."""
-    rows = context.text(finding.what, first=StyledLine(" ", mark(finding.severity)))
+def alike_findings(findings: Sequence[Finding], finding: Finding) -> list[Finding]:
+    """Return `finding` and the same problem on other nodes, in the order of `findings`."""
+    by_node: dict[str | None, Finding] = {}
+    for other in findings:
+        is_alike = (other.code, other.severity, other.place) == (finding.code, finding.severity, finding.place)
+        if is_alike and other.node:
+            by_node.setdefault(other.node, other)
+    return list(by_node.values()) if finding in by_node.values() else [finding]
+
+
+def render_findings(findings: Sequence[Finding], context: RenderContext) -> list[Row]:
+    """Return the findings. A problem of several nodes is shown once, unless their commands are shown."""
+    rows: list[Row] = []
+    for finding in findings:
+        first, *others = [finding] if context.shows_commands else alike_findings(findings, finding)
+        if first is finding:
+            rows += render_finding(finding, context, [other.node or "" for other in others])
+    return rows
+
+
+def render_finding(finding: Finding, context: RenderContext, also_on: Sequence[str] = ()) -> list[Row]:
+    """Return a finding with its explanation and its first fix. `also_on` are the other nodes that have it."""
+    also = f" Also on {format_list(also_on, most=MAX_NAMES)}." if also_on else ""
+    rows = context.text(finding.what + also, first=StyledLine(" ", mark(finding.severity)))
     if finding.why and finding.severity in (Severity.ERROR, Severity.WARNING):
         rows += context.note(finding.why, first="   ")
-    if finding.remedies:
-        rows += _render_remedy(finding.remedies[0], context)
+    for remedy in finding.remedies[:1]:
+        if remedy.is_automatic:
+            title = f"{remedy.title}, and likewise on the others" if also_on else remedy.title
+            rows += context.text(title, first=StyledLine(("   fix: ", "accent")), indent=3)
+        rows += _render_remedy(remedy, context)
     return item(identity(finding), rows)
 
 
@@ -66,19 +87,14 @@ def _render_evidence(evidence: Evidence, context: RenderContext) -> list[Row]:
 
 
 def _render_remedy(remedy: Remedy, context: RenderContext) -> list[Row]:
-    """Return rows with the first few commands of a fix, or with the instructions for a manual fix."""
+    """Return the instructions for a manual fix, or the risk and, on request, the commands of an automatic one."""
     if remedy.manual and not remedy.shown_commands:
         return context.text(remedy.manual, first=StyledLine(("   manual fix: ", "needs")), indent=3)
     rows: list[Row] = []
-    for command in remedy.shown_commands[:_MAX_COMMANDS]:
-        lines = context.note(command, first=faint("   $ "))
-        rows += lines[:2]
-        if len(lines) > 2:
-            rows[-1] = Row(StyledLine(rows[-1].line, "…").truncate(context.width))
-    if len(remedy.shown_commands) > _MAX_COMMANDS:
-        rows += context.note(
-            f"… {format_count(len(remedy.shown_commands) - _MAX_COMMANDS, 'more command')}", first="   "
-        )
+    if context.shows_commands or not remedy.is_automatic:
+        rows += context.note(*remedy.shown_commands, first=faint("   $ "))
+        if remedy.undo:
+            rows += context.note(remedy.undo, first="   ")
     if remedy.risk is not Risk.NONE and remedy.consequence:
         rows += context.text(remedy.consequence, style="needs", first="   ")
     return rows
@@ -92,14 +108,10 @@ def summarize_findings(findings: Sequence[Finding]) -> str:
     return ", ".join(f"{count} {label}" for count, label in counts if count)
 
 
-_DETAILS = regex(r"\s*\(.*\)|GNU/Linux ")  # removed from names such as "Debian GNU/Linux 12 (bookworm)"
-
-
 def system_summary(facts: NodeFacts) -> str:
     """Return a summary such as "Debian 12, corosync 3.1.7 running" or "Amazon Linux 2023, no corosync"."""
-    os = facts.os
     corosync = facts.corosync
     version = "no corosync"
     if corosync.version:
         version = f"corosync {corosync.version} running" if corosync.running else f"corosync {corosync.version}"
-    return f"{_DETAILS.sub('', os.name or 'unknown system')}, {version}"
+    return f"{facts.os.short_name or 'unknown system'}, {version}"

@@ -217,6 +217,7 @@ GLYPHS: Mapping[str, Piece] = {
     "skipped": ("✓", "context"),
     "needs": ("!", "needs"),
     "failed": ("✗", "broken"),
+    "untested": ("?", "needs"),
     "stale": ("~", "context"),
     "ok": ("✓", ""),
     "info": ("·", "context"),
@@ -263,6 +264,8 @@ class RenderContext:
     """The current Unix time on the operator's machine."""
     target: Target = NO_TARGET
     """The cluster that suggested commands refer to."""
+    shows_commands: bool = False
+    """True if the operator has asked for the shell commands that corotui runs."""
 
     @property
     def measure(self) -> int:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_count, format_latency, format_list
-from corotui.console.render.findings import render_finding
+from corotui.console.render.findings import render_findings
 from corotui.console.render.layout import (
     GLYPHS,
     WIDE,
@@ -26,37 +27,81 @@ from corotui.network.causes import pairs_by_path
 from corotui.network.model import Endpoint, LinkProposal
 from corotui.network.probing.observations import Observations, PairObservation
 from corotui.workflow.state import ProgressKind, Step, WorkflowState
+from corotui.workflow.step_status import step_status
 
 _FEW_NODES = 5  # maximum number of nodes whose matrix fits beside the links on a wide screen
 _WIDE_CELL = 9
 _MAX_ROWS = 32
 """The maximum number of sending nodes shown in the probe results. Nodes with the worst results come first."""
+_NAME_CODES = frozenset({"name-on-loopback", "name-unresolved", "name-wrong", "name-differs"})
 _LOSS = 0.005  # smallest fraction of lost packets that is shown
 
 
-def render_network(state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Return the selected links, the probe results, the other subnets, and the endpoints of each node."""
+def render_network(state: WorkflowState, context: RenderContext, *, shows_names: bool = False) -> list[Row]:
+    """Return the selected links, the probe results, the other subnets, and the endpoints of each node.
+
+    Warnings about host names that corosync does not use are only counted, unless `shows_names` is true.
+    """
     probe = state.probe
-    progress = state.progress
     if probe is not None and context.width >= WIDE and len(state.cluster.nodes) <= _FEW_NODES:
-        without = replace(state, probe=None)
         return context.side_by_side(
-            lambda narrower: render_network(without, narrower),
+            lambda narrower: _render_page(state, narrower, [], shows_names=shows_names),
             lambda narrower: render_probe(probe.observations, narrower),
         )
-    is_probing = progress is not None and progress.kind is ProgressKind.PROBE and progress.running
+    matrix = [] if probe is None else render_probe(probe.observations, context)
+    return _render_page(state, context, matrix, shows_names=shows_names)
+
+
+def name_warnings(state: WorkflowState) -> list[Finding]:
+    """Return the findings about the resolution of host names that corosync.conf does not use."""
+    findings = state.findings_of(Step.NETWORK)
+    return [finding for finding in findings if finding.code in _NAME_CODES and finding.severity is not Severity.ERROR]
+
+
+def _render_page(state: WorkflowState, context: RenderContext, matrix: list[Row], *, shows_names: bool) -> list[Row]:
+    progress = state.progress
+    if progress is not None and progress.kind is ProgressKind.PROBE and progress.running:
+        matrix = render_progress(progress, context)
     used = state.selected_links
     networks = {link.network for link in used.values()}
     others = [link for link in state.known_links if link.network not in networks]
     known = [row for number, link in used.items() for row in _render_link(link, number, state, context)]
     return sections(
         known if state.known_links else context.text("No subnet is known yet. Connect to the nodes first."),
-        render_progress(progress, context) if progress is not None and is_probing else [],
-        [row for finding in state.findings_of(Step.NETWORK) for row in render_finding(finding, context)],
-        render_probe(probe.observations, context) if probe is not None and not is_probing else [],
+        _render_findings(state, context, shows_names=shows_names),
+        matrix,
         [row for link in others for row in _render_link(link, None, state, context)],
         _render_ends(used, context) if used else [],
     )
+
+
+def _render_findings(state: WorkflowState, context: RenderContext, *, shows_names: bool) -> list[Row]:
+    """Return what blocks the step, with the way around it, and then the other findings."""
+    findings = state.findings_of(Step.NETWORK)
+    blockers = [finding for finding in step_status(state, Step.NETWORK).blockers if finding in findings]
+    folded = [] if shows_names else name_warnings(state)
+    rows = render_findings([replace(finding, severity=Severity.ERROR) for finding in blockers], context)
+    if any(finding.code == "multicast-blocked" for finding in blockers):
+        rows += context.text("To change the transport, press → and then e.", style="accent", first="   ")
+    elif any(finding.severity is Severity.WARNING for finding in blockers):  # another link works
+        rows += context.text("To do without this link, select it and press Space.", style="accent", first="   ")
+    rows += render_findings([finding for finding in findings if finding not in (*blockers, *folded)], context)
+    if folded:
+        text = (
+            f"{format_count(len(folded), 'warning')} about host names that corosync does not use. Press o for details."
+        )
+        rows += context.note(text, first=StyledLine(" ", mark("info")))
+    return rows
+
+
+def _link_glyph(number: int, state: WorkflowState) -> str:
+    """Return the glyph of a selected link. Only a link that has passed the probe gets a tick."""
+    probe = state.probe
+    if probe is None:
+        return "running"
+    if any(link == number for cause in probe.causes for link, _ in cause.paths):
+        return "needs"
+    return "done" if number in probe.tested_links else "untested"
 
 
 def _render_link(link: LinkProposal, number: int | None, state: WorkflowState, context: RenderContext) -> list[Row]:
@@ -66,12 +111,13 @@ def _render_link(link: LinkProposal, number: int | None, state: WorkflowState, c
     head = f"Link {number}  " if is_used else ""
     left = StyledLine((f"{head}{link.network}", "strong" if is_used else ""), (f"  {has}", "context"))
     status = faint("usable" if link.usable else "not usable")
-    if is_used and link.usable:
-        status = StyledLine(mark("running"), "recommended")
+    if number is not None and link.usable:
+        origin = "recommended"
         if any(link.network == written.network for written in state.conf_links.values()):
-            status = StyledLine(mark("done"), "in corosync.conf")
+            origin = "in corosync.conf"
         elif link.network in state.chosen_links:
-            status = StyledLine(mark("done"), "chosen")
+            origin = "chosen"
+        status = StyledLine(mark(_link_glyph(number, state)), origin)
     rows = [Row(spread(left, status, context.measure))]
     if not is_used and link.shown_ends:
         rows += context.note(_interfaces(link.shown_ends), first="  ")
@@ -158,6 +204,8 @@ def _problem_score(passed: bool | None, pair: PairObservation) -> float:
         return 0.001
     if not passed:
         return 1.0
+    if pair.multicast is False:
+        return 0.9
     loss = pair.loss
     return max(loss if loss >= _LOSS else 0.0, 0.1 * pair.is_limited, 0.5 * bool(pair.source))
 
@@ -180,7 +228,9 @@ def _render_pairs(pairs: Sequence[tuple[bool | None, PairObservation]], *, wide:
         text = "" if pair.milliseconds is None else format_latency(pair.milliseconds.minimum)
     else:
         state = "partly"
-        if loss >= _LOSS:
+        if pair.multicast is False:
+            text = "unicast"
+        elif loss >= _LOSS:
             text = f"-{loss:.0%}"
         elif pair.source:
             text = "source"

@@ -9,6 +9,7 @@ our $inbox;
 my ($PATIENCE, $LIMIT) = (3.2, 12);
 my @WORDS = qw(EPERM ENETUNREACH EHOSTUNREACH ECONNREFUSED EACCES);
 my (%sockets, %owns, %flows, %settings);
+my (%source_ports, %senders, %groups, %listeners);    # by path; a listener receives the group's packets
 my ($began, $count, $gap, $spacing);
 
 my $zero;
@@ -54,24 +55,70 @@ sub line {
 sub print_line { syswrite(STDOUT, join(' ', @_) . "\n") }
 
 sub place {
-    my ($address, $port) = @_;
+    my ($address, $port, $scope) = @_;
     return $address =~ /:/
-        ? Socket::pack_sockaddr_in6($port, Socket::inet_pton(Socket::AF_INET6(), $address))
+        ? Socket::pack_sockaddr_in6($port, Socket::inet_pton(Socket::AF_INET6(), $address), $scope || 0)
         : pack_sockaddr_in($port, inet_aton($address));
+}
+
+sub open_socket {
+    my ($address, $port, $scope) = @_;
+    my $v6 = $address =~ /:/;
+    socket(my $sock, $v6 ? Socket::AF_INET6() : AF_INET, SOCK_DGRAM, 0) or fail();
+    setsockopt($sock, $v6 ? 41 : 0, $v6 ? 23 : 10, pack('i', 3));    # IP_MTU_DISCOVER, IP_PMTUDISC_PROBE: never fragment
+    setsockopt($sock, $v6 ? 41 : 0, $v6 ? 25 : 11, pack('i', 1));    # IP_RECVERR: report ICMP errors
+    setsockopt($sock, 1, 33, pack('i', 4 << 20));                     # SO_RCVBUFFORCE: avoid drops on a busy node
+    setsockopt($sock, SOL_SOCKET, SO_REUSEADDR, 1) if $scope;         # several links can have the same group and port
+    bind($sock, place($address, $port, $scope)) or fail();
+    return $sock;
+}
+
+sub fail { die [$!{EADDRINUSE} ? 'port-taken' : $!{EADDRNOTAVAIL} ? 'no-address' : "failed $!"] }
+
+sub join_group {
+    my ($path, $address, $port, $sender) = @_;
+    my ($group, $ttl) = @{$groups{$path}};
+    my $request = pack 'a16 x24', $owns{$path}[3];
+    ioctl($sender, 0x8933, $request) or fail();    # SIOCGIFINDEX
+    my $index = substr $request, 16, 4;
+    my $listener = open_socket($group, $port, unpack 'i', $index);
+    if ($group eq '255.255.255.255') {
+        setsockopt($sender, SOL_SOCKET, SO_BROADCAST, 1) or fail();
+    } elsif ($address =~ /:/) {
+        setsockopt($listener, 41, 20, Socket::inet_pton(Socket::AF_INET6(), $group) . $index) or fail();    # IPV6_JOIN_GROUP
+        setsockopt($sender, 41, 17, $index) or fail();             # IPV6_MULTICAST_IF
+        setsockopt($sender, 41, 18, pack('i', $ttl)) or fail();    # IPV6_MULTICAST_HOPS
+    } else {
+        my $membership = inet_aton($group) . inet_aton($address) . $index;
+        setsockopt($listener, 0, 35, $membership) or fail();      # IP_ADD_MEMBERSHIP
+        setsockopt($sender, 0, 32, $membership) or fail();        # IP_MULTICAST_IF
+        setsockopt($sender, 0, 33, pack('i', $ttl)) or fail();    # IP_MULTICAST_TTL
+    }
+    $listeners{$path} = $listener;
 }
 
 sub bind_path {
     my ($path, $address, $port) = @_;
-    my $v6 = $address =~ /:/;
-    socket(my $sock, $v6 ? Socket::AF_INET6() : AF_INET, SOCK_DGRAM, 0) or return "failed $!";
-    setsockopt($sock, $v6 ? 41 : 0, $v6 ? 23 : 10, pack('i', 3));    # IP_MTU_DISCOVER, IP_PMTUDISC_PROBE: never fragment
-    setsockopt($sock, $v6 ? 41 : 0, $v6 ? 25 : 11, pack('i', 1));    # IP_RECVERR: report ICMP errors
-    setsockopt($sock, 1, 33, pack('i', 4 << 20));                     # SO_RCVBUFFORCE: avoid drops on a busy node
-    unless (bind($sock, place($address, $port))) {
-        return $!{EADDRINUSE} ? 'port-taken' : $!{EADDRNOTAVAIL} ? 'no-address' : "failed $!";
+    my $is_bound = eval {
+        my $sock = open_socket($address, $port);
+        my $sender = exists $source_ports{$path} ? open_socket($address, $source_ports{$path}) : $sock;
+        join_group($path, $address, $port, $sender) if $groups{$path};
+        ($sockets{$path}, $senders{$path}) = ($sock, $sender);
+    };
+    return 'bound' if $is_bound;
+    die $@ unless ref $@;
+    return $@->[0];
+}
+
+sub exchange_multicast {
+    my ($path) = @_;
+    my $head = "corotui $settings{nonce} $path ";
+    send($senders{$path}, $head . $owns{$path}[0], 0x40, place($groups{$path}[0], $owns{$path}[2]));
+    for (1 .. 256) {
+        last unless defined recv($listeners{$path}, my $text, 200, 0x40);
+        my $flow = $text =~ /^\Q$head\E([0-9]+)\z/ && $flows{"$path $1"};
+        $flow->{multicast} = 1 if $flow;
     }
-    $sockets{$path} = $sock;
-    return 'bound';
 }
 
 sub name_error {
@@ -92,7 +139,7 @@ sub take_errors {
         vec($name, 27, 8) = vec($data, 0, 8) = vec($control, 511, 8) = 0;
         my $vector = pack 'P Q', $data, 1;
         my $header = pack 'P L x4 P Q P Q l x4', $name, 28, $vector, 1, $control, 512, 0;
-        last if syscall($recvmsg, fileno($sockets{$path}), $header, 0x2040) < 0;    # MSG_ERRQUEUE, MSG_DONTWAIT
+        last if syscall($recvmsg, fileno($senders{$path}), $header, 0x2040) < 0;    # MSG_ERRQUEUE, MSG_DONTWAIT
         $taken++;
         my ($level, $kind, $number, $origin, $what, $code) = unpack 'x8 l l L C C C', $control;
         next unless ($level == 0 && $kind == 11 || $level == 41 && $kind == 25) && $number;
@@ -189,6 +236,7 @@ sub search {
 sub all_settled {
     my ($at) = @_;
     for my $flow (values %flows) {
+        return 0 if $groups{$flow->{path}} && !$flow->{multicast} && $at - $began <= $PATIENCE;
         if (@{$flow->{trips}}) {
             return 0 unless $flow->{found} && $flow->{at_end};
         } else {
@@ -221,6 +269,8 @@ while (1) {
     if ($word eq 'go') { last }
     elsif ($word eq 'set') { $settings{$rest[0]} = $rest[1] }
     elsif ($word eq 'end') { $owns{$rest[0]} = [@rest[1 .. 4]] }
+    elsif ($word eq 'from') { $source_ports{$rest[0]} = $rest[1] }
+    elsif ($word eq 'group') { $groups{$rest[0]} = [@rest[1, 2]] }
     elsif ($word eq 'peer') {
         $flows{"$rest[0] $rest[1]"} = {
             path => $rest[0], who => $rest[1], address => $rest[2], size => $rest[3], found => !$rest[3],
@@ -238,7 +288,7 @@ for (keys %flows) {
     my $path = $flow->{path};
     if (!$sockets{$path}) { delete $flows{$_}; next }
     $flow->{to} = place($flow->{address}, $owns{$path}[2]);
-    $flow->{sock} = $sockets{$path};
+    $flow->{sock} = $senders{$path};
     $flow->{head} = "corotui $settings{nonce} $owns{$path}[0] ";
 }
 
@@ -264,6 +314,7 @@ while (1) {
     } elsif ($at >= $tail) {
         $tail = $at + 0.03;
         deliver($_, $count, 0) for @order;
+        exchange_multicast($_) for keys %listeners;
     }
     for (@order) { search($_, $at) if !$_->{found} && $at >= $_->{due} }
     if (!$done && $last == $total && ($at - $began > $LIMIT || all_settled($at))) { $done = 1; print_line('done') }
@@ -290,6 +341,7 @@ for my $flow (@order) {
     }
     print_line('sent', @key, $flow->{sent}, $flow->{error} || '-', $flow->{rejected_by} || '-', $flow->{found} ? $flow->{confirmed} : 0);
     print_line('got', @key, @$flow{qw(arrived duplicates reordered)}, $source);
+    print_line('multicast', @key) if $flow->{multicast};
     my @trips = @{$flow->{trips}} or next;
     my $steps = 0;
     $steps += abs($trips[$_] - $trips[$_ - 1]) for 1 .. $#trips;

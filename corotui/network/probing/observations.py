@@ -17,6 +17,7 @@ from corotui.conf.summary import ConfSummary
 from corotui.facts.interface_stack import default_interface, stack_of
 from corotui.facts.model import IpAddress, NodeFacts
 from corotui.network.model import Endpoint, LinkProposal
+from corotui.network.probing.transport import KNET, LinkTransport
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +32,22 @@ class ProbePath:
     """The UDP port that the probe uses. This differs from `port` if a program such as corosync is using `port`."""
     ends: tuple[Endpoint, ...]
     """The nodes' endpoints on this link."""
+    transport: LinkTransport = KNET
+
+    @property
+    def is_exact(self) -> bool:
+        """True if the probe sends as corosync does, so that its result holds for corosync."""
+        return self.probed_port == self.port and self.transport.is_udp
+
+    @property
+    def probed_transport(self) -> LinkTransport:
+        """How the probe sends. A firewall need not be open for another port, so that is probed as leniently as knet."""
+        return self.transport if self.is_exact else KNET
+
+    @property
+    def identity(self) -> object:
+        """A value that is equal for two paths if a probe of one also holds for the other."""
+        return self.link, self.port, self.transport, {end.node: end.address for end in self.ends}
 
 
 class ProbeTool(StrEnum):
@@ -127,6 +144,8 @@ class PairObservation:
     """The packets' source address, if it differs from the sender's address on this link."""
     ring_connected: bool | None = None
     """Whether corosync on both nodes reports this link as connected. None if either node reports no link status."""
+    multicast: bool | None = None
+    """Whether the sender's multicast packets arrived. None if the transport sends none."""
 
     @property
     def loss(self) -> float:
@@ -203,7 +222,15 @@ def configured_paths(
 
 def on_free_ports(paths: Sequence[ProbePath], facts: Mapping[str, NodeFacts]) -> tuple[ProbePath, ...]:
     """Return the probe paths, replacing each port that is in use with the next port that is free on all nodes."""
-    taken = {use.port for node in facts.values() for use in node.ports if use.protocol == "udp"}
+    addresses = {end.address for path in paths for end in path.ends}
+    taken = set()
+    for node in facts.values():
+        for use in node.ports:
+            bound = parse_address(use.address)
+            # The package's default configuration holds the port only on 127.0.0.1.
+            is_elsewhere = bound is not None and bound.is_loopback and bound not in addresses
+            if use.protocol == "udp" and not is_elsewhere:
+                taken.add(use.port)
     free = (port for port in count(max([path.port for path in paths], default=0) + 1) if port not in taken)
     return tuple(replace(path, probed_port=next(free)) if path.port in taken else path for path in paths)
 

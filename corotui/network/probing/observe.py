@@ -7,12 +7,14 @@ for that interpreter, also ending with "#end", followed by these lines:
                                        host and TCP port of the qnetd server (qnetd, qnetd-port)
     end PATH OWN ADDRESS PORT IFACE    the node's endpoint on a path; OWN is its index among the endpoints
     peer PATH NUMBER ADDRESS SIZE      another endpoint; SIZE is the largest payload both MTUs allow, 0 if unknown
+    from PATH PORT                     send from this port instead of the listening port; 0 for any free port
+    group PATH ADDRESS TTL             also send to this multicast or broadcast address, and listen on it
     bind                               the node replies "end PATH STATE" for each path, then "ready"
     go                                 the node replies "going", then "done" when it has finished measuring
 
-The next line stops the sending. The node prints "sent", "got" and "trips" for each peer, "carrier" for each path, and
-"stopped". One more line releases the ports. The node then prints corosync's link status on "ring" lines, and
-"end-of-answer". It exits immediately if stdin is closed.
+The next line stops the sending. The node prints "sent", "got" and "trips" for each peer, "multicast" for each peer
+whose multicast has arrived, "carrier" for each path, and "stopped". One more line releases the ports. The node then
+prints corosync's link status on "ring" lines, and "end-of-answer". It exits immediately if stdin is closed.
 
 The nonce excludes packets from other probes. It is passed on stdin because any local user can read process arguments.
 """
@@ -98,6 +100,12 @@ def settings(node: str, paths: Sequence[ProbePath], nonce: str, qnetd: QnetdServ
             continue
         end = path.ends[own]
         yield f"end {number} {own} {end.address} {path.probed_port} {end.interface or '-'}"
+        transport = path.probed_transport
+        source_port = transport.source_port(path.probed_port)
+        if source_port != path.probed_port:
+            yield f"from {number} {source_port}"
+        if transport.group:
+            yield f"group {number} {transport.group} {transport.ttl}"
         for index, peer in enumerate(path.ends):
             if index != own:
                 yield f"peer {number} {index} {peer.address} {payload(end, peer)}"
@@ -154,6 +162,8 @@ class NodeResult:
     received: dict[Key, Received] = field(default_factory=dict)
     round_trips: dict[Key, RoundTrips] = field(default_factory=dict)
     """Round-trip times for each peer that replied."""
+    multicast: set[Key] = field(default_factory=set)
+    """The peers whose multicast packets arrived."""
     ring_links: dict[tuple[str, str], bool] = field(default_factory=dict)
     """Whether corosync reports each link as connected, keyed by (local address, peer address)."""
     qnetd_error: str = ""
@@ -195,6 +205,8 @@ class NodeResult:
             case ["got", path, peer, arrived, duplicates, reordered, source]:
                 counts = int(arrived), int(duplicates), int(reordered)
                 self.received[int(path), int(peer)] = Received(*counts, source.strip("-"))
+            case ["multicast", path, peer]:
+                self.multicast.add((int(path), int(peer)))
             case ["trips", path, peer, *times]:
                 minimum, median, p99, jitter = map(float, times)
                 self.round_trips[int(path), int(peer)] = RoundTrips(minimum, median, p99, jitter)
@@ -386,6 +398,7 @@ def _pair(path: ProbePath, number: int, one: int, other: int, results: dict[str,
         rejected_by=sent.rejected_by,
         source=received.source if received.source != str(sender.address) else "",
         ring_connected=_ring_connected(sender, receiver, results),
+        multicast=(number, one) in results[receiver.node].multicast if path.probed_transport.group else None,
     )
 
 

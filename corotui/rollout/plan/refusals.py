@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import ip_address
 
-from corotui.cluster.finding import Severity
+from corotui.cluster.finding import RUNNING_CLUSTER, Severity
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import conf_nodes, parse, running_nodes
 from corotui.conf.summary import ConfSummary
 from corotui.facts.model import IpAddress, NodeFacts
 from corotui.network.probing.observations import node_of
+from corotui.prerequisites.other_clusters import ClusterIdentity
 from corotui.ring import tools
 from corotui.ring.ready import find_need
 from corotui.rollout.model import (
@@ -136,7 +137,7 @@ def _refuse_foreign_cluster(inputs: PlanInputs) -> Iterator[Refusal]:
             present = inputs.summary_on(name) or ConfSummary()
             cluster = f" for cluster {present.cluster_name}" if present.cluster_name else ""
             yield Refusal(
-                "running-cluster",
+                RUNNING_CLUSTER,
                 f"corosync is running with a configuration{cluster} that did not come from this directory.",
                 node=name,
                 next_step="Import it with `corotui adopt DIR HOST`, or use --take-over to replace it.",
@@ -145,33 +146,11 @@ def _refuse_foreign_cluster(inputs: PlanInputs) -> Iterator[Refusal]:
 
 
 def belongs_to_cluster(inputs: PlanInputs, node: str) -> bool:
-    """True if the configuration on a node belongs to this cluster.
-
-    That is the case if it was rolled out from this directory, or if it has the same cluster name and one nodelist
-    contains the other. Two entries are the same node if they share a name or an address, because a node may have been
-    renamed or renumbered.
-    """
+    """True if the configuration on a node was rolled out from this directory, or describes the same cluster."""
     digest = inputs.snapshots[node].sha256_of(CONF_PATH)
     if digest == inputs.conf_sha256 or digest in inputs.known_digests:
         return True
-    present = inputs.summary_on(node)
-    if present is None or present.cluster_name != inputs.target_summary.cluster_name:
-        return False
-    before = _node_identities(inputs.snapshots[node].conf or b"")
-    after = _node_identities(inputs.conf)
-    if not before or not after:
-        return False
-    return _contains_all(before, after) or _contains_all(after, before)
-
-
-def _node_identities(conf: bytes) -> list[set[str]]:
-    """Return the name and addresses of each nodelist entry."""
-    return [{node.name, *node.addresses.values()} - {""} for node in conf_nodes(parse(conf))]
-
-
-def _contains_all(nodelist: Sequence[set[str]], nodes: Sequence[set[str]]) -> bool:
-    """True if each of `nodes` shares a name or an address with an entry of `nodelist`."""
-    return all(any(node & entry for entry in nodelist) for node in nodes)
+    return ClusterIdentity.of(inputs.snapshots[node].conf or b"").matches(ClusterIdentity.of(inputs.conf))
 
 
 _SLOW_SECONDS = 4.0
