@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 import pytest
 
@@ -12,6 +13,7 @@ from corotui.conf.summary import summarize
 from corotui.network.probe_report import ProbeReport, report_probe
 from corotui.network.probing.observations import configured_paths, on_free_ports, proposed_paths
 from corotui.network.probing.observe import observe
+from corotui.network.probing.transport import KNET, LinkTransport
 from corotui.network.proposals import propose_links
 from corotui.practice import PracticeCluster
 from corotui.ssh.fanout import Shells
@@ -38,11 +40,12 @@ def block(practice: PracticeCluster, node: str, hook: str, rule: str) -> None:
     )
 
 
-async def probed(practice: PracticeCluster) -> ProbeReport:
+async def probed(practice: PracticeCluster, transport: LinkTransport = KNET) -> ProbeReport:
     async with shells_to(practice) as shells:
         facts = await facts_of(shells)
         usable = [link for link in propose_links(facts) if link.usable]
-        seen = await observe(Shells(shells), proposed_paths(usable[:1]))
+        (path,) = proposed_paths(usable[:1])
+        seen = await observe(Shells(shells), [replace(path, transport=transport)])
         return report_probe(seen, parse(b""), tuple(shells), facts)
 
 
@@ -59,6 +62,20 @@ async def test_probe_reports_both_causes_of_two_simultaneous_faults(idle: Practi
     block(idle, "node2", "output", "udp dport 5405 counter drop")
     report = await probed(idle)
     assert {(cause.node, cause.direction) for cause in report.causes} == {("node3", "in"), ("node2", "out")}
+
+
+async def test_stateful_firewall_passes_the_probe_for_knet_but_not_for_udpu(idle: PracticeCluster) -> None:
+    block(idle, "node3", "input", "ct state established accept; meta l4proto udp drop")
+    assert not (await probed(idle)).blockers
+    (blocker,) = (await probed(idle, LinkTransport("udpu"))).blockers
+    assert (blocker.code, blocker.node, len(blocker.chosen_remedies)) == ("udp-blocked", "node3", 1)
+
+
+@pytest.mark.parametrize("group", ["239.192.6.32", "255.255.255.255"])
+async def test_probe_finds_the_node_without_multicast(idle: PracticeCluster, group: str) -> None:
+    block(idle, "node2", "input", f"ip daddr {group} drop")
+    (blocker,) = (await probed(idle, LinkTransport("udp", group))).blockers
+    assert (blocker.code, blocker.node) == ("multicast-blocked", "node2")
 
 
 async def test_probe_uses_free_ports_while_corosync_is_running(idle: PracticeCluster) -> None:

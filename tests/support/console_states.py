@@ -27,9 +27,10 @@ from corotui.workflow.state import (
     WorkflowState,
 )
 from tests.support.simulated_probe import into, simulate
-from tests.support.states import NAMES, NODES, NOW, facts, link
+from tests.support.states import NAMES, NODES, NOW, checked, facts, link
 
 CONF = generate_conf(ClusterSpec("db", tuple(NodeSpec(f"node{i}", i, (f"10.77.0.{i}",)) for i in (1, 2, 3))))
+PASSED = report_probe(simulate(3), parse(CONF), NAMES, {})
 
 LOOPBACK = Finding(
     Severity.WARNING,
@@ -104,7 +105,7 @@ def connecting() -> WorkflowState:
 def discovered(corosync: str = "", *, running: int = 0) -> WorkflowState:
     """Return the state after all nodes have responded without problems."""
     nodes = tuple(
-        NodeStatus(n, Connection.CONNECTED, facts=facts(n, corosync=corosync, running=running), live=True)
+        NodeStatus(n, Connection.CONNECTED, facts=checked(facts(n, corosync=corosync, running=running)), live=True)
         for n in NAMES
     )
     return replace(
@@ -112,7 +113,7 @@ def discovered(corosync: str = "", *, running: int = 0) -> WorkflowState:
         nodes=nodes,
         links=(link(0), link(1, 2)),
         findings_by_step={Step.SOFTWARE: FINE},
-        steps=steps(nodes=StepState.DONE, software=StepState.DONE),
+        steps=steps(nodes=StepState.DONE, prerequisites=StepState.DONE, software=StepState.DONE),
     )
 
 
@@ -159,7 +160,7 @@ def probed() -> WorkflowState:
 
 def configured() -> WorkflowState:
     """Return the Configuration step with a proposed file."""
-    return replace(at(Step.CONFIGURATION), chosen_links=(link(0).network,), proposed_conf=CONF)
+    return replace(at(Step.CONFIGURATION), chosen_links=(link(0).network,), proposed_conf=CONF, probe=PASSED)
 
 
 def planned() -> WorkflowState:
@@ -181,7 +182,8 @@ def planned() -> WorkflowState:
     return replace(
         at(Step.ROLLOUT),
         conf=CONF,
-        chosen_links=(link(0).network,),
+        conf_links={0: link(0)},
+        probe=PASSED,
         plan=Plan(
             "db",
             CONF,

@@ -11,7 +11,7 @@ from corotui.cluster.events import Connection
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Cluster, Node, Ssh
 from corotui.conf.constants import CONF_PATH
-from corotui.facts.model import Address, Corosync, File, Interface, NodeFacts, Os
+from corotui.facts.model import Address, Clock, Corosync, Disk, File, Interface, NodeFacts, Os
 from corotui.network.model import Endpoint, LinkProposal
 from corotui.rollout.model import ConfAction, NodePlan, Plan
 from corotui.rollout.refusal import Refusal
@@ -42,6 +42,11 @@ def facts(
         interfaces=(Interface("eth0", mtu=1500, up=True, addresses=(address,)),),
         own_name=(address.ip,),
     )
+
+
+def checked(node: NodeFacts) -> NodeFacts:
+    """Return the facts with all that the checks of the prerequisites need."""
+    return replace(node, clock=Clock(0.0, 1.0, True), disks=(Disk("/var/log", 1 << 30, 2 << 30),), commands=("ss",))
 
 
 def link(

@@ -17,7 +17,7 @@ from corotui.workflow.fix_plan import installation_plan
 from corotui.workflow.next_action import NextActionKind, main_action
 from corotui.workflow.setup_errors import fixable_errors
 from corotui.workflow.state import Progress, ProgressKind, StateChanges, Step, StepState, WorkflowState
-from corotui.workflow.step_status import step_statuses
+from corotui.workflow.step_status import step_status, step_statuses
 from tests.support.conf_environment import CONF
 from tests.support.conf_environment import facts as addressed
 from tests.support.states import CLUSTER, at, facts, finding, link, plan, step_states, workflow_state
@@ -77,8 +77,8 @@ def test_software_step_needs_attention_while_errors_exist() -> None:
     base = workflow_state()
     with_errors = replace(base, findings_by_step={Step.SOFTWARE: (finding(), finding("disk-room"))})
     assert step_states(base)[Step.SOFTWARE] is StepState.DONE
-    assert step_statuses(with_errors)[1].state is StepState.NEEDS_ATTENTION
-    assert step_statuses(with_errors)[1].summary == "2 errors to fix"
+    assert step_status(with_errors, Step.SOFTWARE).state is StepState.NEEDS_ATTENTION
+    assert step_status(with_errors, Step.SOFTWARE).summary == "2 errors to fix"
 
 
 def test_member_count_includes_node_being_added() -> None:
@@ -89,15 +89,15 @@ def test_member_count_includes_node_being_added() -> None:
 
 def test_software_step_is_todo_without_corosync_and_shows_version_otherwise() -> None:
     assert step_states(workflow_state(corosync=""))[Step.SOFTWARE] is StepState.TODO
-    assert step_statuses(workflow_state())[1].summary == "corosync 3.1.7"
+    assert step_status(workflow_state(), Step.SOFTWARE).summary == "corosync 3.1.7"
 
 
 @pytest.mark.parametrize(
     ("changes", "expected"),
     [
         ({}, StepState.TODO),
-        ({"chosen_links": (link().network,)}, StepState.DONE),
-        ({"conf": b"x"}, StepState.DONE),
+        ({"chosen_links": (link().network,)}, StepState.TODO),
+        ({"conf": b"x"}, StepState.TODO),
         ({"links": (link(usable=False),)}, StepState.NEEDS_ATTENTION),
         ({"links": ()}, StepState.TODO),
     ],
@@ -127,7 +127,7 @@ def test_rollout_step_state_depends_on_plan_and_progress(changes: StateChanges, 
 
 
 def test_rollout_step_summary_shows_pending_plan() -> None:
-    assert step_statuses(at(Step.ROLLOUT, plan=plan()))[4].summary == "planned"
+    assert step_status(at(Step.ROLLOUT, plan=plan()), Step.ROLLOUT).summary == "planned"
 
 
 @pytest.mark.parametrize(("healthy", "expected"), [(True, StepState.DONE), (False, StepState.NEEDS_ATTENTION)])
@@ -181,7 +181,7 @@ def test_fix_action_skips_manual_remedies_and_warnings() -> None:
     warning = replace(finding(), severity=Severity.WARNING)
     found = at(Step.SOFTWARE, findings_by_step={Step.SOFTWARE: (manual, warning)})
     assert fixable_errors(found) == ()
-    assert kind(found) == (NextActionKind.NEXT, True)
+    assert kind(found) == (NextActionKind.CHECK_AGAIN, True)
 
 
 def test_missing_corosync_makes_install_the_main_action() -> None:
@@ -217,7 +217,7 @@ def test_main_action_of_network_step_selects_recommended_links() -> None:
 
 
 def test_main_action_of_configuration_step_changes_from_save_to_next_once_conf_is_saved() -> None:
-    assert kind(at(Step.CONFIGURATION)) == (NextActionKind.SAVE_CONF, False)
+    assert kind(at(Step.CONFIGURATION)) == (NextActionKind.GO_BACK, True)
     assert kind(at(Step.CONFIGURATION, proposed_conf=b"x")) == (NextActionKind.SAVE_CONF, True)
     assert kind(at(Step.CONFIGURATION, conf=b"x")) == (NextActionKind.NEXT, True)
     broken = {Step.CONFIGURATION: (finding("conf-line"),)}
@@ -234,8 +234,9 @@ def test_main_action_of_rollout_step_is_apply_unless_plan_is_empty() -> None:
 def test_main_action_of_rollout_step_installs_missing_corosync_first() -> None:
     """This applies to a node that is being added to a cluster."""
     bare = replace(workflow_state(corosync=""), step=Step.ROLLOUT, conf=b"x", plan=plan())
-    action = main_action(bare)
-    assert (action.kind, action.reason, action.label) == (NextActionKind.INSTALL, "", "Install corosync on 3 nodes")
+    member = replace(bare.nodes[0], facts=facts("node1", running=1))
+    action = main_action(replace(bare, nodes=(member, *bare.nodes[1:])))
+    assert (action.kind, action.reason, action.label) == (NextActionKind.INSTALL, "", "Install corosync on 2 nodes")
 
 
 def test_overridable_refusal_does_not_disable_rollout() -> None:

@@ -51,7 +51,7 @@ async def test_current_step_chosen_links_and_facts_persist_across_sessions(direc
     assert [node.facts is not None and node.facts.hostname for node in again.nodes] == list(NAMES)
     assert not any(node.live for node in again.nodes)
     assert step_states(again)[Step.NODES] is StepState.STALE
-    assert step_states(again)[Step.NETWORK] is StepState.DONE
+    assert step_states(again)[Step.NETWORK] is StepState.TODO  # chosen, but not tested
 
 
 def test_moving_to_another_step_works_even_if_disk_is_full(workflow: Workflow, monkeypatch: pytest.MonkeyPatch) -> None:

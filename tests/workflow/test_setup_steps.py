@@ -1,0 +1,186 @@
+"""A setup step passes only when it is verified, for the Enter key and for `apply` alike."""
+
+from __future__ import annotations
+
+import hashlib
+from dataclasses import replace
+
+import pytest
+
+from corotui.cluster.events import Connection
+from corotui.cluster.model import Ssh
+from corotui.conf.document import parse
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
+from corotui.console.render.layout import RenderContext, plain_text
+from corotui.console.render.prerequisites import check_result, render_checks
+from corotui.facts.model import Disk, Firewall, PortUse
+from corotui.network.probe_report import report_probe
+from corotui.network.probing.observations import EndState
+from corotui.prerequisites.table import PREREQUISITES
+from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes
+from corotui.rollout.refusal import Override
+from corotui.workflow.findings import evaluate_state
+from corotui.workflow.next_action import NextActionKind, main_action
+from corotui.workflow.probe_paths import paths_to_probe
+from corotui.workflow.setup_errors import fixable_errors, network_notes, setup_refusals
+from corotui.workflow.state import Step, StepState
+from corotui.workflow.step_status import needs_probe, open_step_before, step_status
+from tests.support.simulated_probe import into, simulate
+from tests.support.states import NAMES, NOW, checked, facts, plan, workflow_state
+
+
+def conf_of(name, *numbers):
+    return generate_conf(ClusterSpec(name, tuple(NodeSpec(f"node{n}", n, (f"10.77.0.{n}",)) for n in numbers)))
+
+
+KNET = conf_of("db", 1, 2, 3)
+UDPU = KNET.replace(b"knet", b"udpu").replace(b"aes256", b"none").replace(b"sha256", b"none")
+OTHER = conf_of("one", 3, 4).replace(b"config_version: 1", b"config_version: 7")
+CHAIN = "chain input {\ntype filter hook input priority 0; policy drop;\nct state established accept\n}"
+STATEFUL = Firewall("nftables", True, f"table inet filter {{\n{CHAIN}\n}}")
+
+
+def evaluated(state, known_digests=()):
+    return replace(state, **evaluate_state(state, known_digests))
+
+
+def machines(conf=KNET, **node3):
+    """Return the state of three sound machines, with these changes to the facts of node3."""
+    base = workflow_state()
+    nodes = [replace(node, facts=checked(node.facts)) for node in base.nodes]
+    nodes[2] = replace(nodes[2], facts=replace(nodes[2].facts, **node3))
+    return evaluated(replace(base, nodes=tuple(nodes), conf=conf, plan=plan()))
+
+
+def probed(state, faults=(), **options):
+    seen = replace(simulate(3, faults, **options), paths=paths_to_probe(state))
+    return evaluated(replace(state, probe=report_probe(seen, parse(KNET), NAMES, state.facts)))
+
+
+def corosync(conf, running=1):
+    return facts("node3", running=running, conf=conf.decode()).corosync
+
+
+def enter(state, step):
+    return main_action(replace(state, step=step)).kind
+
+
+def test_sound_machines_reach_the_rollout_only_after_the_probe():
+    state = machines()
+    assert needs_probe(state)
+    assert open_step_before(state, Step.ROLLOUT).step is Step.NETWORK
+    state = probed(state)
+    assert step_status(state, Step.NETWORK).state is StepState.DONE
+    assert enter(state, Step.ROLLOUT) is NextActionKind.APPLY
+    assert setup_refusals(state) == network_notes(state) == ()
+
+
+@pytest.mark.parametrize(
+    ("state", "step", "code"),
+    [
+        (machines(root=False), Step.NODES, "not-root"),
+        (machines(disks=(Disk("/var/log", 0, 1 << 30),)), Step.PREREQUISITES, "disk-room"),
+        (machines(ports=(PortUse("udp", "*", 5405, "nc"),)), Step.PREREQUISITES, "port-in-use"),
+        (probed(machines(), into(2)), Step.NETWORK, "udp-blocked"),
+    ],
+)
+def test_error_without_a_fix_stops_enter_and_refuses_apply(state, step, code):
+    status = open_step_before(state, Step.ROLLOUT)
+    assert (status.step, [finding.code for finding in status.blockers]) == (step, [code])
+    assert enter(state, step) is NextActionKind.CHECK_AGAIN
+    assert enter(state, Step.ROLLOUT) is NextActionKind.GO_BACK
+    assert [refusal.code for refusal in setup_refusals(state)] == [code]
+
+
+def test_enter_offers_sudo_if_the_login_is_not_root():
+    state = machines(root=False)
+    nodes = tuple(replace(node, ssh=Ssh(user="ec2-user")) for node in state.cluster.nodes)
+    assert enter(replace(state, cluster=replace(state.cluster, nodes=nodes)), Step.NODES) is NextActionKind.USE_SUDO
+
+
+@pytest.mark.parametrize("conf", [None, KNET])
+@pytest.mark.parametrize("other", [OTHER, conf_of("db", 3, 4)])
+def test_member_of_another_cluster_stops_the_first_step(conf, other):
+    status = open_step_before(machines(conf, corosync=corosync(other)), Step.PREREQUISITES)
+    assert [(finding.code, finding.node) for finding in status.blockers] == [("running-cluster", "node3")]
+
+
+def test_stopped_member_of_another_cluster_is_a_warning():
+    state = machines(corosync=corosync(OTHER, running=0))
+    assert [finding.code for finding in state.findings_of(Step.PREREQUISITES)] == ["other-cluster-conf"]
+    assert enter(state, Step.PREREQUISITES) is NextActionKind.NEXT
+
+
+@pytest.mark.parametrize(("present", "rolled_out"), [(OTHER, OTHER), (conf_of("db", 2, 3, 4), KNET)])
+def test_renamed_cluster_or_replaced_node_is_not_another_cluster(present, rolled_out):
+    state = evaluated(machines(corosync=corosync(present)), [hashlib.sha256(rolled_out).hexdigest()])
+    assert not state.is_setting_up
+    assert state.findings_of(Step.NODES) == ()
+
+
+def test_nodelist_of_another_cluster_is_not_offered_for_import():
+    assert not find_outside_changes(Nodelist.of(OTHER), Baseline(Nodelist.of(KNET)))
+    assert find_outside_changes(Nodelist.of(OTHER.replace(b": one", b": db")), Baseline(Nodelist.of(KNET)))
+
+
+def test_stateful_firewall_blocks_udpu_but_not_knet():
+    assert enter(machines(firewalls=(STATEFUL,)), Step.PREREQUISITES) is NextActionKind.NEXT
+    state = machines(UDPU, firewalls=(STATEFUL,))
+    assert enter(state, Step.PREREQUISITES) is NextActionKind.FIX
+    assert [finding.code for finding in fixable_errors(state)] == ["host-firewall"]
+    assert not needs_probe(state)
+
+
+def test_probe_holds_for_the_generated_file_but_not_for_another_transport():
+    state = probed(machines(None))
+    assert evaluated(replace(state, conf=KNET)).probe is not None
+    assert needs_probe(evaluated(replace(state, conf=UDPU)))
+
+
+def test_default_configuration_on_loopback_does_not_move_the_probe_to_another_port():
+    (path,) = paths_to_probe(machines(ports=(PortUse("udp", "127.0.0.1", 5405, "corosync"),)))
+    assert path.is_exact
+
+
+def test_probe_that_cannot_run_gives_no_tick_and_does_not_block():
+    state = probed(machines(), states={2: EndState.FAILED})
+    status = step_status(state, Step.NETWORK)
+    assert (status.state, status.is_passable) == (StepState.NEEDS_ATTENTION, True)
+    assert network_notes(state)
+
+
+def test_ignored_error_passes_without_a_tick():
+    state = probed(machines(), into(2))
+    assert [refusal.override for refusal in setup_refusals(state)] == [Override.FINDING]
+    state = replace(state, ignored_codes=frozenset({"udp-blocked"}))
+    assert step_status(state, Step.NETWORK).state is StepState.NEEDS_ATTENTION
+    assert enter(state, Step.ROLLOUT) is NextActionKind.APPLY
+
+
+def test_change_of_a_running_cluster_needs_no_probe():
+    state = machines(corosync=corosync(KNET))
+    assert not needs_probe(state)
+    assert enter(state, Step.ROLLOUT) is NextActionKind.APPLY
+
+
+def glyphs(state, index=2):
+    return {check.title: check_result(check, state.nodes[index], state).glyph for check in PREREQUISITES}
+
+
+def test_table_has_a_tick_only_for_what_was_checked():
+    assert set(glyphs(machines()).values()) == {"ok"}
+    found = glyphs(machines(root=False, clock=None))
+    assert (found["root access"], found["firewall"], found["clock"]) == ("error", "untested", "untested")
+    assert step_status(machines(clock=None), Step.PREREQUISITES).state is StepState.NEEDS_ATTENTION
+    state = replace(machines(), checking=frozenset({"node3"}))
+    assert (set(glyphs(state, 0).values()), set(glyphs(state).values())) == ({"ok"}, {"busy"})
+    lost = replace(state.nodes[2], connection=Connection.LOST)
+    assert set(glyphs(replace(state, nodes=(lost,)), 0).values()) == {"untested"}
+
+
+def test_table_of_many_nodes_shows_the_failing_node():
+    state = machines(disks=(Disk("/var/log", 0, 1 << 30),))
+    sound = [replace(state.nodes[0], name=f"more{number}") for number in range(29)]
+    rows = render_checks(replace(state, nodes=(*sound, *state.nodes)), RenderContext(61, NOW))
+    assert len(rows) == len(PREREQUISITES) + 1
+    assert plain_text(rows).split()[0] == "node3"
