@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -89,9 +90,7 @@ class Fixes(Operations):
             await self.nodes.refresh_facts()
             self.store.require_reachable()
             await self.rollout.members.propose_host_names()
-            if self.state.is_setting_up:
-                await self.nodes.probe_if_needed()
-            rollout = await self.rollout.refresh_plan()
+            rollout = await self._plan_while_probing()
             self.store.require_reachable()
             state = self.state
             findings = fixable_errors(state)
@@ -113,6 +112,19 @@ class Fixes(Operations):
                 setup_refusals=setup_refusals(state),
                 warnings=network_notes(state),
             )
+
+    async def _plan_while_probing(self) -> Plan:
+        """Plan the rollout. The links of a new cluster are tested meanwhile, which is mostly waiting."""
+        if not self.state.is_setting_up:
+            return await self.rollout.refresh_plan()
+        probe = asyncio.create_task(self.nodes.probe_if_needed())
+        try:
+            plan = await self.rollout.refresh_plan()
+            await probe
+        finally:
+            probe.cancel()
+            await asyncio.gather(probe, return_exceptions=True)
+        return plan
 
     async def plan_install(self) -> FixPlan:
         """Return the plan that installs corosync, and Pacemaker if cluster.toml requests it, where they are missing."""

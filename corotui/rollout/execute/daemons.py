@@ -158,6 +158,9 @@ def _node_plan(
 
 _FIRST_PAUSE = 0.5  # seconds between the first two queries; the pause doubles with each query
 _LONGEST_PAUSE = 2.0
+_FORMING_PAUSE = 0.1
+_FORMING_SECONDS = 4.0
+"""A small new cluster forms within this time. It runs no service that frequent queries could disturb."""
 
 
 def refuse_stop(plan: Plan, current: Ring, stopping: Sequence[str]) -> RefusedError | None:
@@ -221,12 +224,20 @@ async def query_cluster(run: RolloutRun) -> Ring:
 
 
 async def _poll_until(
-    is_done: Callable[[Ring], bool], query: Callable[[], Awaitable[Ring]], stop: StopRequest | None = None
+    is_done: Callable[[Ring], bool],
+    query: Callable[[], Awaitable[Ring]],
+    stop: StopRequest | None = None,
+    *,
+    is_forming: bool = False,
 ) -> Ring:
     """Poll the cluster state until `is_done`, and return the last state."""
     stop = stop or StopRequest()
     pause = _FIRST_PAUSE
+    began = time.monotonic()
     while not is_done(current := await query()):
+        if is_forming and time.monotonic() - began < _FORMING_SECONDS:
+            await stop.wait_for(_FORMING_PAUSE)
+            continue
         await stop.wait_for(pause)
         pause = min(2 * pause, _LONGEST_PAUSE)
     return current
@@ -267,12 +278,14 @@ async def wait_for_ring(
     limit: float,
     *,
     is_part: bool = False,
+    is_forming: bool = False,
     supervisor: Supervisor | None = None,
 ) -> Ring:
     """Wait until the cluster is healthy, and return its state.
 
     The wait also ends after `limit` seconds, on a stop request, or if only unreachable nodes are missing. Set `is_part`
     if some nodes are known to be down. It is then enough that the nodes in `expected` see each other and have quorum.
+    Set `is_forming` if no node was a member before.
     """
     deadline = time.monotonic() + limit
     reported: dict[str, str] = {}
@@ -303,9 +316,9 @@ async def wait_for_ring(
         return is_end
 
     if supervisor is not None:
-        return await _poll_until(is_done, partial(supervisor.query_ring, expected), stop)
+        return await _poll_until(is_done, partial(supervisor.query_ring, expected), stop, is_forming=is_forming)
     query = partial(ring_query.query_ring, shells.for_nodes(expected.nodes), expected, purpose=Purpose.POLL)
-    return await _poll_until(is_done, query, stop)
+    return await _poll_until(is_done, query, stop, is_forming=is_forming)
 
 
 def is_complete_without_unreachable(current: Ring, expected: Sequence[str]) -> bool:
@@ -318,8 +331,16 @@ async def confirm_ring(run: RolloutRun, expected: ExpectedRing, *, is_part: bool
     """Wait until the cluster is healthy, and record the wait as a step in the journal."""
     limit = run.plan.ring_limit
     run.report_step(RING, ProgressState.RUNNING, limit=limit)
+    is_forming = not any(node.was_in_ring for node in run.plan.nodes)
     current = await wait_for_ring(
-        expected, run.shells, run.report, run.stop, limit, is_part=is_part, supervisor=run.supervisor
+        expected,
+        run.shells,
+        run.report,
+        run.stop,
+        limit,
+        is_part=is_part,
+        is_forming=is_forming,
+        supervisor=run.supervisor,
     )
     run.supervisor.expect_back(
         node.name for node in run.plan.nodes if node.name in current.members and not node.pacemaker
