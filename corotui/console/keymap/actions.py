@@ -136,6 +136,7 @@ _ALL = (
     _local("next-release", "c", "software"),
     _local("toggle-pacemaker", "P", "software"),
     _local("build-here", "B", "software"),
+    BindableAction("edit-source", "e", ("software",), is_named_only=True),
     _local("toggle-link", "space", "network"),
     _local("add-network", "a", "network"),
     BindableAction("show-name-warnings", "o", ("network",), is_named_only=True),
