@@ -243,22 +243,42 @@ def _new_nodelist(
     document: Document, out: Conversion, names: Mapping[str, str], nodes: Sequence[NodeSpec]
 ) -> Iterator[TextEdit]:
     """Yield an edit that adds a nodelist, built from `nodes` or from the member sections."""
-    rings = member_addresses(document)
-    if not nodes and not any(rings):
+    if not nodes and not any(member_addresses(document)):
         step = (
             "List all nodes after the file name as NAME=ADDRESS. Separate the addresses of several rings with commas."
         )
         raise edit_error("The file does not list the nodes", step)
+    out.note("added", "nodelist", "corosync 3 requires a nodelist with all nodes and their IDs.")
+    yield _nodelist_edit(document, nodes or member_nodes(document, names))
+
+
+def member_nodes(document: Document, names: Mapping[str, str]) -> list[NodeSpec]:
+    """Return the nodes of the member sections. `names` maps addresses to node names."""
+    rings = member_addresses(document)
     if len({len(ring) for ring in rings}) > 1:
         raise edit_error("The rings have different numbers of members", "Every node needs an address on each ring.")
-    for number, addresses in enumerate(() if nodes else zip(*rings, strict=True), 1):
+    nodes = []
+    for number, addresses in enumerate(zip(*rings, strict=True), 1):
         known = pacemaker_name(ConfNode("", number, dict(enumerate(addresses)), number - 1))
-        nodes = (*nodes, NodeSpec(names.get(addresses[0]) or known, number, addresses))
-    out.note("added", "nodelist", "corosync 3 requires a nodelist with all nodes and their IDs.")
+        nodes.append(NodeSpec(names.get(addresses[0]) or known, number, addresses))
+    return nodes
+
+
+def append_nodelist(document: Document, nodes: Sequence[NodeSpec]) -> Document:
+    """Add a nodelist at the end of the file."""
+    return splice(document, [_nodelist_edit(document, nodes)]).document
+
+
+def _nodelist_edit(document: Document, nodes: Sequence[NodeSpec]) -> TextEdit:
     size = len(document.text)
     end = line_ending(document)
     text = f"\n{nodelist_text(nodes)}".replace("    ", indent_unit(document)).replace("\n", end)
-    yield TextEdit(size, size, (end if document.text[-1:] not in ("\n", "") else "") + text)
+    return TextEdit(size, size, (end if document.text[-1:] not in ("\n", "") else "") + text)
+
+
+def complete_nodes(document: Document, names: Mapping[str, str]) -> Document:
+    """Add the node names and IDs that knet requires. `names` maps addresses to node names."""
+    return splice(document, _complete_nodes(document, Conversion(document), names)).document
 
 
 def _complete_nodes(document: Document, out: Conversion, names: Mapping[str, str]) -> Iterator[TextEdit]:

@@ -25,6 +25,8 @@ class Fix:
     """A description of the fix in the imperative, such as "add a colon"."""
     edits: tuple[TextEdit, ...]
     """The edits that make up the fix. They are in file order and do not overlap."""
+    losses: tuple[str, ...] = ()
+    """One sentence for each thing that the fix takes away, such as encryption."""
 
     def apply(self, data: bytes) -> bytes:
         """Return the file content with the edits applied."""

@@ -293,9 +293,29 @@ def _without_links(document: Document, links: Collection[int]) -> Iterator[TextE
             if (match := RING_ADDRESS.fullmatch(line.key)) and int(match[1]) in links:
                 yield line.without()
     for section in document.sections("totem.interface"):
-        number = section.option("linknumber") or section.option("ringnumber")
-        if (0 if number is None else leading_integer(number.value)) in links:
+        if _link_of(section) in links:
             yield TextEdit(*section_span(section), "")
+
+
+def _link_of(interface: Section) -> int:
+    number = interface.option("linknumber") or interface.option("ringnumber")
+    return 0 if number is None else leading_integer(number.value)
+
+
+def add_members(document: Document, link: int, addresses: Sequence[str]) -> EditResult:
+    """Add a `member` section for each address to the `interface` section of a link."""
+    section = next((section for section in document.sections("totem.interface") if _link_of(section) == link), None)
+    if section is None or section.end is None:
+        raise edit_error(f"Link {link} has no complete interface section", "Add that section first.")
+    _reject_one_line_section(section)
+    unit = indent_unit(document)
+    indent = indent_of(document, section.head) + unit
+    end = line_ending(document)
+    text = ""
+    for address in addresses:
+        option = format_line(document, indent + unit, "memberaddr", _checked(address, "An address"))
+        text += f"{indent}member {{{end}{option}{indent}}}{end}"
+    return splice(document, [TextEdit(section.end.start, section.end.start, text)])
 
 
 # Nodes, and the settings that depend on the number of nodes.
@@ -379,7 +399,7 @@ def name_nodes(document: Document, names: Sequence[str]) -> EditResult:
 
 def _edit_nodelist(before: Document, edits: Iterable[TextEdit]) -> EditResult:
     """Apply nodelist edits, and update two_node, expected_votes and config_version to match."""
-    document = _with_two_node(splice(before, edits).document)
+    document = with_two_node(splice(before, edits).document)
     written = option_value(document, "quorum.expected_votes") or ""
     votes_before = sum(node.votes for node in conf_nodes(before))
     votes_after = sum(node.votes for node in conf_nodes(document))
@@ -411,7 +431,7 @@ def describe_quorum_adjustments(before: Document, after: Document) -> tuple[str,
     return tuple(notes)
 
 
-def _with_two_node(document: Document) -> Document:
+def with_two_node(document: Document) -> Document:
     """Set two_node if there are exactly two nodes, and remove it otherwise.
 
     It is not set if a tie breaker or a quorum device already resolves a network split. It is also not set for

@@ -16,6 +16,7 @@ from corotui.conf.severity import Severity
 from corotui.conf.version import Version
 from corotui.errors import UsageError
 
+AUTHKEY_COMMENT = f"# {AUTHKEY_PATH} must be identical on all nodes."
 TWO_NODE_COMMENT = "# Either node keeps quorum if the other fails. Both nodes are required at startup."
 
 
@@ -63,8 +64,7 @@ def generate_conf(spec: ClusterSpec) -> bytes:
     return conf
 
 
-_ENCRYPTED = f"    # {AUTHKEY_PATH} must be identical on all nodes.\n"
-_ENCRYPTED += "    crypto_cipher: aes256\n    crypto_hash: sha256\n"
+_ENCRYPTED = f"    {AUTHKEY_COMMENT}\n    crypto_cipher: aes256\n    crypto_hash: sha256\n"
 _UNENCRYPTED = "    crypto_cipher: none\n    crypto_hash: none\n"  # without these lines corosync 3.2 would encrypt
 _LOGGING = """logging {
     to_stderr: no

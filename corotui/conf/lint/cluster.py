@@ -201,6 +201,9 @@ def lint_links(context: LintContext) -> Iterator[Diagnostic]:
     transport = context.option("totem.transport")
     if context.transport == "udp":
         yield from _multicast(context)
+    if context.transport == "udpu" and context.links and not any(link.member_count for link in context.links):
+        why = "udpu sends only to listed addresses. Add a member section with a memberaddr for each node."
+        yield context.at(transport, "value").error("no-links", "The file lists no nodes.", why)
     if transport is not None and transport.value == "knet" and context.release.grammar == 2:
         message = f"corosync {context.release} has no knet transport, and uses udp (multicast) instead."
         why = "knet needs corosync 3. Upgrade corosync, or set transport: udpu."

@@ -56,7 +56,7 @@ def _section(context: LintContext, section: Section) -> Diagnostic:
                 "service."
             )
         elif path == "totem.interface.member":
-            why = "Only older releases use it. Run `corotui conf convert FILE` to convert the members to a nodelist."
+            why = "Only older releases use it. List the nodes in the nodelist, and remove this section."
         return place.warning("other-release-section", f"corosync {release} ignores the {name} section.", why)
     outer = path.removesuffix(section.name)
     known = (
