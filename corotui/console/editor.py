@@ -1,8 +1,10 @@
-"""The corosync.conf editor: the text area, the edited file with its diagnostics, and completion."""
+"""The corosync.conf editor: the text area, and the edited file with its diagnostics."""
 
 from __future__ import annotations
 
 import contextlib
+import re
+from bisect import bisect_left
 from collections.abc import Sequence
 from pathlib import Path
 from typing import ClassVar
@@ -10,19 +12,21 @@ from typing import ClassVar
 from rich.segment import Segment
 from rich.style import Style
 from rich.text import Text
+from textual import events
 from textual.binding import Binding, BindingType
+from textual.message import Message
 from textual.strip import Strip
 from textual.widgets import TextArea
 from textual.widgets.text_area import TextAreaTheme
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.text import same_length
-from corotui.conf import options
-from corotui.conf.check import check
+from corotui.conf.completion import Completion, completions
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.diagnostic import Diagnostic
-from corotui.conf.document import Document, Section, parse
-from corotui.conf.options import Option
+from corotui.conf.document import parse
+from corotui.conf.generate import ClusterSpec, NodeSpec
+from corotui.conf.offers import check_with_offers
 from corotui.conf.size import MAX_CONF_SIZE
 from corotui.conf.version import Version
 from corotui.console.render.layout import GLYPHS
@@ -34,7 +38,7 @@ from corotui.errors import CorotuiError
 from corotui.patterns import regex
 from corotui.prerequisites.corosync import conf_environment
 from corotui.source.oldest_release import release_for
-from corotui.workflow.state import NodeStatus, WorkflowState
+from corotui.workflow.state import WorkflowState
 
 _SECTION = regex(r"^\s*([A-Za-z0-9_.-]+)\s*\{")
 _SETTING = regex(r"^\s*([A-Za-z0-9_.-]+)\s*:")
@@ -51,14 +55,23 @@ class Editor(ConsolePart, TextArea):
     Editor:focus .text-area--cursor-gutter { background: $panel; }
     """
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("ctrl+f", "cursor_right", show=False),  # Textual's own ctrl+f deletes a word
         Binding("tab", "complete", show=False, priority=True),
         Binding("enter", "new_line", show=False, priority=True),
         Binding("ctrl+home", "edge(False)", show=False),
         Binding("ctrl+end", "edge(True)", show=False),
     ]
 
+    class Listed(Message):
+        """The message that is posted when the completion list or its cursor changes."""
+
     def __init__(self) -> None:
+        self.completions: Sequence[Completion] = ()
+        """The open completion list. Typing opens the list, and moving the cursor closes it."""
+        self.completion_index = 0
+        self._is_choosing = False  # True once the operator has used the list, so that Enter accepts its word
+        self._listed_at = (0, 0)
+        self.search_text = ""
+        """The text whose matches are highlighted."""
         super().__init__("", soft_wrap=False, tab_behavior="indent", show_line_numbers=True, max_checkpoints=500)
         self.cursor_blink = False
         self.indent_width = 4
@@ -79,23 +92,103 @@ class Editor(ConsolePart, TextArea):
         """Highlight the text that the diagnostics refer to."""
         if diagnostics != self._diagnostics:
             self._diagnostics = diagnostics
-            self.notify_style_update()  # clears Textual's line cache, which does not track the highlights
-            self.refresh()
+            self._redraw_lines()
+
+    def _redraw_lines(self) -> None:
+        self.notify_style_update()  # clears Textual's line cache, which does not track the highlights
+        self.refresh()
+
+    def on_resize(self) -> None:
+        self.call_after_refresh(self.scroll_cursor_visible)  # the explanation below the text changes its height
+
+    # Search
+
+    def set_search(self, text: str) -> None:
+        """Highlight all matches of a text, ignoring case."""
+        self.search_text = text
+        self._redraw_lines()
+
+    def _matches_in(self, line: str) -> list[tuple[int, int]]:
+        if not self.search_text:
+            return []
+        return [match.span() for match in re.finditer(re.escape(self.search_text), line, re.IGNORECASE)]
+
+    @property
+    def matches(self) -> list[tuple[int, int]]:
+        """The row and column of each match."""
+        return [(row, start) for row, line in enumerate(self.document.lines) for start, _ in self._matches_in(line)]
+
+    def go_to_match(self, direction: int) -> None:
+        """Go to the next (1) or previous (-1) match, wrapping around. With 0, a match at the cursor counts as next."""
+        matches = self.matches
+        if not matches:
+            return
+        index = bisect_left(matches, self.cursor_location)
+        if direction < 0 or self.cursor_location in matches:
+            index += direction
+        self.move_cursor(matches[index % len(matches)], center=True)
+
+    # Completion
 
     def update_suggestion(self) -> None:
-        """Suggest a completion for the word before the cursor, if the cursor is at the end of the line."""
-        row, column = self.cursor_location
+        """List the completions of the word that is being typed. Textual calls this after each edit."""
+        self._list_completions(is_requested=False)
+
+    def request_completions(self) -> None:
+        """List the completions, also on an empty line."""
+        self._list_completions(is_requested=True)
+
+    def _list_completions(self, *, is_requested: bool) -> None:
+        row, column = self._listed_at = self.cursor_location
         line = self.document.get_line(row)
-        is_open = column == len(line) > 0 and not self.read_only
-        text = self.text.encode("utf-8", "replace")
-        self.suggestion = suggestion(parse(text), row + 1, line, self.target_release) if is_open else ""
+        self.completions = ()
+        if self.has_focus and not self.read_only and column == len(line) and (is_requested or line.strip()):
+            document = parse(self.text.encode("utf-8", "replace"))
+            self.completions = completions(document, row + 1, line, self.target_release)
+        self._is_choosing = is_requested
+        self._choose(0)
+
+    def _choose(self, index: int) -> None:
+        self.completion_index = index
+        self.suggestion = self.completions[index].rest if self.completions else ""
+        self.post_message(self.Listed())
+
+    def _close_completions(self) -> None:
+        if self.completions:
+            self.completions = ()
+            self._choose(0)
+
+    def on_text_area_selection_changed(self) -> None:
+        if self.cursor_location != self._listed_at or not self.selection.is_empty:
+            self._close_completions()
+
+    def on_blur(self) -> None:
+        self._close_completions()
+
+    def on_key(self, event: events.Key) -> None:
+        if event.key in ("up", "down") and len(self.completions) > 1:
+            event.stop()
+            event.prevent_default()
+            self._is_choosing = True
+            offset = 1 if event.key == "down" else -1
+            self._choose((self.completion_index + offset) % len(self.completions))
 
     def action_complete(self) -> None:
-        """Insert the suggestion, or indent if there is none."""
-        self.insert(self.suggestion or " " * self.indent_width)
+        """Insert the chosen completion, or indent if there is none."""
+        if not self.completions:
+            self.update_suggestion()
+        if not self.read_only:
+            self.insert(self.suggestion or " " * self.indent_width)
+
+    # Editing and rendering
 
     def action_new_line(self) -> None:
-        """Start a new line with the indentation of the current line."""
+        """Start a new line with the indentation of the current line, or accept a word that was chosen in the list."""
+        if self.read_only:
+            return
+        if self._is_choosing and self.completions:
+            self.action_complete()
+            return
         line = self.document.get_line(self.selection.start[0])
         indentation = line[: len(line) - len(line.lstrip())]
         self.replace(f"\n{indentation}", *self.selection, maintain_selection_offset=False)
@@ -119,6 +212,8 @@ class Editor(ConsolePart, TextArea):
             if diagnostic.severity is not Severity.INFO:
                 style = Style(color=styles[GLYPHS[diagnostic.severity][1]].color, underline=True)
                 line.stylize(style, start, start + diagnostic.length if diagnostic.length else len(plain))
+        for start, end in self._matches_in(plain):
+            line.stylize(Style(reverse=True), start, end)
         return line
 
     def _diagnostics_of(self, line_index: int) -> list[Diagnostic]:
@@ -184,7 +279,8 @@ class EditedConf:
         """The problems in the text, in line order."""
         self.release = DEFAULT_RELEASE
         """The corosync version that the text is checked against."""
-        self._nodes: Sequence[NodeStatus] | None = None  # the node states at the last check
+        self._checked: object = None  # the inputs of the last check
+        self._replaced: list[bytes] = []  # the result of each replacement that can be undone
 
     @property
     def data(self) -> bytes:
@@ -200,6 +296,7 @@ class EditedConf:
         """Replace the text in the editor with the contents of a file."""
         text = to_text(data)
         self.original = data
+        self._replaced.clear()
         self.round_trips = text is not None
         self._editor.load_text(text if text is not None else data.decode("latin-1"))
 
@@ -227,22 +324,32 @@ class EditedConf:
 
     def analyse(self, state: WorkflowState) -> None:
         """Update the diagnostics for the current text and node facts."""
-        if self.document.data == self.data and state.nodes is self._nodes:
+        inputs = (self.data, state.nodes, state.cluster, state.links, state.chosen_links)
+        if inputs == self._checked:
             return
+        self._checked = inputs
         self.document = parse(self.data)
-        self._nodes = state.nodes
         self.release = self._editor.target_release = release_for(state.facts, state.cluster.install)
         environment = conf_environment(state.facts.values())
-        found = check(self.document, release=self.release, environment=environment)
+        found = check_with_offers(self.document, _cluster_spec(state, self.release), environment, parse(self.original))
         self.diagnostics = found if self.data else ()
         self._editor.set_diagnostics(self.diagnostics)
 
+    @property
+    def errors(self) -> list[Diagnostic]:
+        """The diagnostics that block the rollout."""
+        return [diagnostic for diagnostic in self.diagnostics if diagnostic.severity is Severity.ERROR]
+
     def diagnostic_at_cursor(self, selected: object) -> Diagnostic | None:
-        """Return the diagnostic on the cursor line if the editor has the focus, otherwise the `selected` diagnostic."""
-        if self._editor.has_focus:
-            line = self._editor.cursor_location[0] + 1
-            return next((diagnostic for diagnostic in self.diagnostics if diagnostic.line == line), None)
-        return selected if isinstance(selected, Diagnostic) else None
+        """Return the diagnostic that the fix key acts on.
+
+        In the editor, this is the worst one on the cursor line, or else the first error. Otherwise it is `selected`.
+        """
+        if not self._editor.has_focus:
+            return selected if isinstance(selected, Diagnostic) else None
+        line = self._editor.cursor_location[0] + 1
+        on_line = [diagnostic for diagnostic in self.diagnostics if diagnostic.line == line]
+        return min(on_line or self.errors, key=lambda diagnostic: diagnostic.severity.rank, default=None)
 
     def next_diagnostic(self) -> tuple[int, int]:
         """Return the zero-based row and column of the next diagnostic after the cursor, wrapping around."""
@@ -250,74 +357,38 @@ class EditedConf:
         later = (location for location in locations if location > self._editor.cursor_location)
         return next(later, locations[0])
 
-    def apply_fix(self, diagnostic: Diagnostic) -> None:
-        """Apply the fix of a diagnostic as a single undoable edit."""
-        text = to_text(diagnostic.fix.apply(self.data)) if diagnostic.fix else None
-        if text is not None:
+    def replace(self, data: bytes) -> None:
+        """Replace the whole text as a single undoable edit. Bytes that the editor cannot show are replaced."""
+        text = data.decode("utf-8-sig", "replace").replace("\0", "")
+        editor = self._editor
+        cursor = editor.cursor_location
+        if self.round_trips:
+            editor.history.checkpoint()
+            editor.replace(text, (0, 0), editor.document.end)
+            editor.history.checkpoint()
+            self._replaced.append(self.data)
+        else:  # an undo would not restore the original bytes
             self.round_trips = True
-            cursor = self._editor.cursor_location
-            self._editor.replace(text, (0, 0), self._editor.document.end)
-            self._editor.move_cursor(cursor)
+            editor.load_text(text)
+        editor.move_cursor(editor.clamp_visitable(cursor))
+
+    def undo_replacement(self) -> bool:
+        """Undo the last `replace`. Return False if there was none, or if the text has been edited since."""
+        if not self.modified or self._replaced[-1:] != [self.data]:
+            return False
+        self._replaced.pop()
+        self._editor.undo()
+        return True
 
 
-_KEY = regex(r"\s*([A-Za-z0-9_]+)")
-_VALUE = regex(r"\s*([A-Za-z0-9_.]+):\s*(\S*)")
-
-
-def section_at(document: Document, line: int) -> Section:
-    """Return the innermost section that contains a line. Lines are numbered from 1."""
-    innermost = document.root
-    for section in document.root.walk():
-        last = len(document.lines) if section.end is None else section.end.number - 1
-        if section is not document.root and section.head.number < line <= last:
-            innermost = section
-    return innermost
-
-
-def option_at(document: Document, line: int) -> Option | None:
-    """Return the known option that a line sets, or None. Lines are numbered from 1."""
-    if not 1 <= line <= len(document.lines):
-        return None
-    item = document.lines[line - 1]
-    if item.kind != "item":
-        return None
-    path = section_at(document, line).path
-    return options.find(f"{path}.{item.key}" if path else item.key)
-
-
-def suggestion(document: Document, line: int, before_cursor: str, target_release: Version) -> str:
-    """Return the completion for a line with the cursor at its end, or "" if there is none.
-
-    Completes option names, section names and values with fixed choices. Options that are already set in the section are
-    not suggested.
-    """
-    section = section_at(document, line)
-    prefix = f"{section.path}." if section.path else ""
-    if match := _VALUE.fullmatch(before_cursor):
-        option = options.find(f"{prefix}{match[1]}")
-        choices = option.values if option and option.kind == "choice" else ()
-        return _completion(match[2], choices) if match[2] else ""
-    match = _KEY.fullmatch(before_cursor)
-    if match is None:
-        return ""
-    present = {option.key for option in section.options if option.number != line}
-    # A name with capital letters, such as ringX_addr or exec_NAME, has a part that the operator chooses.
-    keys = [
-        option.name + ": "
-        for option in options.options_in_section(section.path, target_release)
-        if option.name not in present and option.name.replace("_", "").islower()
-    ]
-    sections = [
-        path.removeprefix(prefix) + " {"
-        for path in options.all_sections()
-        if path.startswith(prefix)
-        and "." not in path.removeprefix(prefix)
-        and options.is_section_known(path, target_release)
-    ]
-    return _completion(match[1], sorted([*keys, *sections]))
-
-
-def _completion(typed: str, candidates: Sequence[str]) -> str:
-    """Return the rest of the first candidate that starts with `typed`, or "" if there is none."""
-    found = (word.removeprefix(typed) for word in candidates if word.startswith(typed) and word != typed)
-    return next(found, "")
+def _cluster_spec(state: WorkflowState, release: Version) -> ClusterSpec:
+    """Return the cluster's nodes on the selected links, or on the recommended links if those are not usable."""
+    names = [node.name for node in state.cluster.nodes]
+    complete = [link for link in state.known_links if link.usable and link.addresses().keys() >= set(names)]
+    links = [link for link in state.selected_links.values() if link in complete]
+    links = links or [link for link in complete if link.recommended]
+    if not links:
+        return ClusterSpec(state.cluster.name, (), release)
+    addresses = [link.addresses() for link in links]
+    nodes = (NodeSpec(name, number, tuple(ends[name] for ends in addresses)) for number, name in enumerate(names, 1))
+    return ClusterSpec(state.cluster.name, tuple(nodes), release, networks=tuple(link.bindnetaddr for link in links))

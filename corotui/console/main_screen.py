@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, Protocol, runtime_checkable
 
 from textual import events
 from textual.app import ComposeResult
@@ -40,7 +40,22 @@ if TYPE_CHECKING:
     from corotui.console.dialogs.action_menu import ActionMenu
 
 STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
+STEP_LIST_MIN_WIDTH_WITH_TEXT = 140  # the same beside a `TextPane`
 LOG_MIN_HEIGHT = 14  # lines below which the log and the rules are hidden
+
+
+@runtime_checkable
+class TextPane(Protocol):
+    """A pane that shows a file. It needs the width of the step list, and `/` searches its text."""
+
+    def start_search(self) -> None:
+        """Prompt for the text to find."""
+
+    def next_match(self, direction: int) -> None:
+        """Go to the next (1) or previous (-1) match."""
+
+    def clear_search(self) -> bool:
+        """Remove the highlights. Return False if there was no search."""
 
 
 def render_step_list(state: WorkflowState) -> list[Row]:
@@ -117,7 +132,7 @@ class MainScreen(ConsolePart, Screen[None]):
             KeyBinding(
                 "slash",
                 "filter",
-                partial(self._open_command_input, "/"),
+                self._filter,
                 "show only matching items; !text hides matches",
             ),
             KeyBinding("y", "copy", self._copy, "copy the selected item to the clipboard and to a file"),
@@ -285,7 +300,8 @@ class MainScreen(ConsolePart, Screen[None]):
     def _apply_breakpoints(self) -> None:
         """Hide the step list if the screen is narrow. Hide the log and the horizontal lines if the screen is short."""
         width, height = self.app.size
-        self._step_list.display = width >= STEP_LIST_MIN_WIDTH and not self.pane.needs_full_width
+        needed = STEP_LIST_MIN_WIDTH_WITH_TEXT if isinstance(self.pane, TextPane) else STEP_LIST_MIN_WIDTH
+        self._step_list.display = width >= needed and not self.pane.needs_full_width
         for rule in (self._tabs, self.footer_rule):
             rule.display = height >= LOG_MIN_HEIGHT
         self._log_rule.display = height >= LOG_MIN_HEIGHT and not self.log_pane.is_line
@@ -439,6 +455,8 @@ class MainScreen(ConsolePart, Screen[None]):
             focused.set_filter("")
         elif focused is self.log_pane:
             self.action_switch_focus()
+        elif isinstance(self.pane, TextPane) and self.pane.clear_search():
+            self.render_all()
         elif not self.pane.press("escape"):
             if self._escape_stops and console.state.running_reboot:
                 stop_reboot(console)
@@ -459,6 +477,12 @@ class MainScreen(ConsolePart, Screen[None]):
         (self.log_pane if to_log else self.pane.row_list).focus()
         self.render_all()
 
+    def _filter(self) -> None:
+        if isinstance(self.pane, TextPane) and not self.log_pane.has_focus:
+            self.pane.start_search()
+        else:
+            self._open_command_input("/")
+
     def _open_command_input(self, prefix: str) -> None:
         """Replace the footer with the input line for `:` or `/`."""
         self._key_hints.display = False
@@ -472,7 +496,9 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def _next_match(self, direction: int) -> None:
         """Go to the next or previous match of the filter, wrapping around."""
-        if self._focused_list.filter_text:
+        if isinstance(self.pane, TextPane) and not self.log_pane.has_focus:
+            self.pane.next_match(direction)
+        elif self._focused_list.filter_text:
             self._focused_list.move_wrapping(direction)
         else:
             self.console.show_message("No filter is set. Press / to filter the list, then n to move between matches.")

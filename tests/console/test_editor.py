@@ -9,10 +9,11 @@ from pathlib import Path
 import pytest
 
 from corotui.conf.check import check
+from corotui.conf.completion import completions, option_at
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import parse
 from corotui.conf.version import Version
-from corotui.console.editor import option_at, read_draft, suggestion, to_text
+from corotui.console.editor import read_draft, to_text
 from corotui.errors import RefusedError
 from corotui.workflow.findings import conf_findings
 from corotui.workflow.state import Step, WorkflowState
@@ -107,9 +108,9 @@ async def test_new_line_keeps_indentation() -> None:
 
 def test_suggestion_skips_existing_options_and_comments() -> None:
     document = parse(b"totem {\n token: 1000\n tok\n}\n")
-    assert suggestion(document, 3, " tok", DEFAULT_RELEASE).startswith("en_")
-    assert suggestion(document, 3, " zzz", DEFAULT_RELEASE) == ""
-    assert suggestion(document, 3, "# tok", DEFAULT_RELEASE) == ""
+    assert completions(document, 3, " tok", DEFAULT_RELEASE)[0].rest.startswith("en_")
+    assert completions(document, 3, " zzz", DEFAULT_RELEASE) == []
+    assert completions(document, 3, "# tok", DEFAULT_RELEASE) == []
 
 
 def test_option_at_resolves_the_section_of_a_line() -> None:
@@ -163,10 +164,11 @@ async def test_save_passes_the_base_version_for_conflict_detection() -> None:
         assert ui.pane.editor.text.endswith("# mine")
 
 
-async def test_enter_saves_text_with_errors_but_does_not_advance_to_the_next_step() -> None:
+async def test_enter_fixes_an_error_and_does_not_advance_to_the_next_step() -> None:
     async with editing(CONF) as ui:
         await ui.press("e", "ctrl+end", *"totem {", "escape", "enter")
-        assert "save_conf" in ui.called
+        assert not ui.pane.conf.errors
+        assert "save_conf" not in ui.called
         assert ui.step == "configuration"
 
 
@@ -270,7 +272,8 @@ async def test_editor_diagnostics_and_conf_findings_use_the_same_corosync_releas
     async with console(state, (100, 30)) as ui:
         conf = ui.pane.conf
         assert conf.release == Version(2, 4, 6)
-        assert [f"conf-{found.code}" for found in conf.diagnostics] == [found.code for found in findings]
+        assert [found.code for found in findings] == ["conf-transport", "conf-multicast"]
+        assert [found.code for found in conf.diagnostics] == ["transport"], "one fix resolves both"
 
 
 async def test_diagnostics_update_when_node_facts_change() -> None:

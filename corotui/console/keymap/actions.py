@@ -79,8 +79,8 @@ def _action(name: str, key: str, *screens: str) -> BindableAction:
     return BindableAction(name, key, screens or ("ring",), is_disruptive=True, is_named_only=True)
 
 
-def _editor(name: str, key: str) -> BindableAction:
-    return BindableAction(name, key, ("configuration",), is_editor_only=True)
+def _editor(name: str, key: str, *, is_named_only: bool = False) -> BindableAction:
+    return BindableAction(name, key, ("configuration",), is_editor_only=True, is_named_only=is_named_only)
 
 
 _ALL = (
@@ -146,6 +146,11 @@ _ALL = (
     _local("diff-config", "D", "configuration"),
     _local("regenerate-config", "W", "configuration"),
     _local("next-finding", "f8", "configuration"),
+    BindableAction("external-editor", "ctrl+o", ("configuration",), is_named_only=True),
+    _editor("editor-search", "ctrl+f", is_named_only=True),
+    _editor("editor-next-match", "f3", is_named_only=True),
+    _editor("editor-select-all", "ctrl+a", is_named_only=True),
+    _editor("editor-complete", "ctrl+n", is_named_only=True),
     _editor("editor-leave", "escape"),
     _editor("editor-fix", "f7"),
     _editor("editor-undo", "ctrl+z"),

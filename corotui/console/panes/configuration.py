@@ -2,76 +2,72 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 
+from textual import events
 from textual.app import ComposeResult
-from textual.containers import Horizontal
+from textual.containers import Container, Horizontal, Vertical
+from textual.widgets import Input
 
-from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_count
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import lines_of
-from corotui.conf.diagnostic import Diagnostic
+from corotui.conf.completion import option_at
+from corotui.conf.diagnostic import Diagnostic, Fix
 from corotui.conf.document import parse
-from corotui.conf.effects import ConfEffects, compute_effects
+from corotui.conf.effects import compute_effects
 from corotui.conf.options import APPLY_METHODS, Option
 from corotui.conf.semantic_diff import diff_documents
 from corotui.conf.version import Version
 from corotui.console.command_line import describe_option
 from corotui.console.dialogs.base import Sheet
-from corotui.console.editor import EditedConf, Editor, option_at
-from corotui.console.keys import KeyBinding, do_nothing
+from corotui.console.editor import EditedConf, Editor, to_text
+from corotui.console.external_editor import edit_externally
+from corotui.console.keys import KeyBinding, display_key, do_nothing
 from corotui.console.panes.base import StepPane
 from corotui.console.panes.rollout import nodes_by_conf, render_diff
-from corotui.console.render.layout import WIDE, Cell, RenderContext, Row, StyledLine, item, mark, sections, spread
+from corotui.console.render.configuration import (
+    NO_PROBLEMS,
+    render_completions,
+    render_diagnostic,
+    render_diagnostics,
+    render_effects,
+    render_effects_briefly,
+)
+from corotui.console.render.layout import (
+    RenderContext,
+    Row,
+    StyledLine,
+    mark,
+    sections,
+)
 from corotui.console.session import Session
-from corotui.console.widgets import HorizontalRule, RowList
+from corotui.console.widgets import RowList, StatusLine, group_rows
+from corotui.errors import CorotuiError
 from corotui.rollout.plan.report import diff
 from corotui.workflow.link_selection import conf_from_links
 from corotui.workflow.next_action import main_action, run_action
 from corotui.workflow.state import Step, WorkflowState
 
-_STAGE_TEXT = {"parser": "rejected by parser", "start": "rejected at start", "wrong": "accepted, but wrong"}
-_NO_PROBLEMS = "No problems found."
+_TWO_COLUMNS = 123  # cells from which the explanations are beside the text
+_MIN_NOTES = 3  # lines below the text; most explanations fit, so the text seldom changes its height
+_EFFECTS_MIN_HEIGHT = 20  # lines of the screen below which the settings above the text are hidden
+_MIN_TEXT = 3  # lines that the text keeps
+_READ_ONLY = "This file is shown read-only, because the editor would alter some of its bytes. W generates a new file."
 
 
-def render_effects(effects: ConfEffects) -> list[Row]:
-    """Return the effective timeouts, votes and transport, one per line."""
-    slowest = max(effects.link_down_ms.values(), default=None)
-    has_votes = effects.votes is not None and effects.quorum is not None
-    votes = {"votes": f"{effects.votes}, quorum {effects.quorum}"} if has_votes else {"quorum": "not used"}
-    figures: dict[str, Cell] = {
-        "token": f"{effects.token_ms:.0f} ms",
-        "dead node": f"{effects.dead_node_ms / 1000:.1f} s",
-        "link down": "" if slowest is None else f"{slowest / 1000:.1f} s",
-        "membership": f"about {max(1, round(effects.ring_forms_ms / 1000))} s",
-        **votes,
-        "may fail": format_count(effects.may_fail, "node"),
-        "transport": effects.transport,
-        "encrypted": "yes" if effects.encrypted else StyledLine(("no", "needs")),
-    }
-    return [Row(StyledLine((f"{name:<12}", "context"), figure)) for name, figure in figures.items() if figure]
-
-
-def render_diagnostics(diagnostics: Sequence[Diagnostic], context: RenderContext) -> list[Row]:
-    """Return an item for each diagnostic, errors first, with its line, message, fix and stage."""
-    if not diagnostics:
-        return context.text(_NO_PROBLEMS, first=mark("done"))
-    ordered = sorted(diagnostics, key=lambda diagnostic: (diagnostic.severity.rank, diagnostic.line, diagnostic.column))
-    return [row for diagnostic in ordered for row in _render_diagnostic(diagnostic, context)]
-
-
-def _render_diagnostic(diagnostic: Diagnostic, context: RenderContext) -> list[Row]:
-    first = StyledLine(mark(diagnostic.severity), f"{diagnostic.line:<4} ")
-    stage = "accepted" if diagnostic.severity is Severity.INFO else _STAGE_TEXT[diagnostic.stage]
-    fix = StyledLine(("f ", "key"), diagnostic.fix.title, "  ") if diagnostic.fix else ""
-    right = StyledLine(fix, (stage if context.width >= 56 else "", "context"))
-    line = StyledLine(first, diagnostic.message)
-    if line.width + right.width + 2 <= context.width:
-        return [Row(spread(line, right, context.width), diagnostic)]
-    below = [Row(spread("", right, context.width))] if right.width else []
-    return item(diagnostic, context.text(diagnostic.message, first=first), below)
+def whole_items(rows: Sequence[Row], selected: object, height: int) -> range:
+    """Return the rows to show: the selected item, and as many of its neighbors as fit completely into `height`."""
+    items = group_rows(rows)
+    current = next((item for item in items if item.about == selected), None)
+    if current is None:
+        return range(len(rows))
+    starts = [0, *(item.start for item in items[1:])]  # the rows above the first item belong to it
+    start = min(start for start in starts if current.end - start <= height or start >= starts[items.index(current)])
+    return range(start, max(item.end for item in items if item.end - start <= height or item is current))
 
 
 def render_option(option: Option, release: Version, context: RenderContext) -> list[Row]:
@@ -109,7 +105,17 @@ def render_differences(
 
 
 class ConfigurationPane(StepPane):
-    """Shows the editor, with the effective settings beside it and the diagnostics below it."""
+    """Shows the editor. The effective settings and diagnostics are beside it, or above and below it."""
+
+    DEFAULT_CSS = """
+    ConfigurationPane Editor { width: 1fr; height: 1fr; }
+    ConfigurationPane #notes { height: auto; }
+    ConfigurationPane .wide { layout: horizontal; }
+    ConfigurationPane .wide #notes { width: 40%; height: 1fr; }
+    ConfigurationPane > #search { height: 1; display: none; }
+    ConfigurationPane #search StatusLine { width: 9; }
+    ConfigurationPane #search Input { width: 1fr; background: $panel; }
+    """
 
     step = Step.CONFIGURATION
 
@@ -120,12 +126,23 @@ class ConfigurationPane(StepPane):
         """The corosync.conf text that is being edited, with its diagnostics."""
         self._base_conf: bytes | None = None  # the directory's file when editing started
         self._effects = RowList(focusable=False)
+        self._brief_effects = RowList(focusable=False)
+        self._rule = StatusLine()
+        self._body = Container(self.editor, Vertical(self._effects, self._rule, self.row_list, id="notes"))
+        self._search = Input()
+        self._search.cursor_blink = False
+        self._search_line = Horizontal(StatusLine(StyledLine(" ", ("Search", "key"))), self._search, id="search")
+        self._before_search: Editor | RowList = self.row_list  # the widget that had the focus
+        self._search_start = (0, 0)
+        self._shown_rows = range(0)
+        self._is_in_external_editor = False
+        self.row_list.is_ranked = True
 
     def compose(self) -> ComposeResult:
         yield self.title_line
-        yield Horizontal(self.editor, self._effects)
-        yield HorizontalRule()
-        yield self.row_list
+        yield self._brief_effects
+        yield self._body
+        yield self._search_line
 
     def on_mount(self) -> None:
         self._load_file()
@@ -134,7 +151,7 @@ class ConfigurationPane(StepPane):
 
     @property
     def is_typing(self) -> bool:
-        return self.editor.has_focus
+        return self.editor.has_focus or self._search.has_focus
 
     # Rendering
 
@@ -145,47 +162,121 @@ class ConfigurationPane(StepPane):
         """
         state = self.state
         source = state.proposed_conf if state.proposed_conf is not None else state.conf or b""
-        if not self.conf.modified:
+        if not self.conf.modified and not self._is_in_external_editor:
             self._base_conf = state.conf
             if source != self.conf.original:
                 self.conf.load(source)
         self.conf.analyse(state)
         self.editor.read_only = self.console.readonly or not self.console.is_saved or not self.conf.round_trips
 
+    def summary(self, state: WorkflowState) -> str:
+        parts = []
+        if self.conf.modified:
+            parts.append("unsaved changes")
+        elif self.conf.data and self.conf.data != state.conf:
+            parts.append("proposed, not saved")
+        if self.conf.errors:
+            parts.append(f"{format_count(len(self.conf.errors), 'error')} to fix")
+        return ", ".join(parts) or super().summary(state)
+
+    @property
+    def _is_wide(self) -> bool:
+        return self.last_size.width >= _TWO_COLUMNS
+
+    @property
+    def _notes_width(self) -> int:
+        width = self.last_size.width
+        return width * 2 // 5 if self._is_wide else width
+
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        context = replace(context, width=self._notes_width - 2)
+        editor = self.editor
+        if editor.completions:
+            rows = render_completions(editor.completions, editor.completion_index, 12 if self._is_wide else 3, context)
+            option = editor.completions[editor.completion_index].option
+            return rows + (render_option(option, self.conf.release, context) if option else [])
         if not self.conf.data:
-            text = "There is no configuration yet. Choose links in the Network step, or press e to write one."
+            text = "There is no configuration yet. Choose links in the Network step, paste a file, or press e to type."
             return context.note(text)
-        note = "This file is shown read-only, because the editor would alter some of its bytes."
-        return [
-            *([] if self.conf.round_trips else context.text(note, first=mark("needs"))),
-            *render_diagnostics(self.conf.diagnostics, context),
-            *self._explanation(context),
-        ]
+        note = [] if self.conf.round_trips else context.text(_READ_ONLY, first=mark("needs"))
+        if editor.has_focus:
+            return note + self._explain_cursor_line(context)
+        return note + render_diagnostics(self.conf.diagnostics, self._shown_key("f"), context)
+
+    def _explain_cursor_line(self, context: RenderContext) -> list[Row]:
+        """Return the diagnostic that F7 fixes and the option on the cursor line. A wide pane adds all diagnostics."""
+        line = self.editor.cursor_location[0] + 1
+        current = self.conf.diagnostic_at_cursor(None)
+        option = option_at(self.conf.document, line)
+        problem = render_diagnostic(current, self._shown_key("f7"), context) if current else []
+        about = render_option(option, self.conf.release, context) if option else []
+        if self._is_wide:
+            others = [render_diagnostic(other, "", context) for other in self.conf.diagnostics if other is not current]
+            rows = sections(problem, about, *others)
+        elif len(problem + about) <= self.last_size.height // 3:
+            rows = problem + about
+        else:
+            rows = problem or about
+        if not rows and not self.conf.diagnostics:
+            return render_diagnostics((), "", context)
+        return [Row(row.line) for row in rows]
+
+    def _shown_key(self, key: str) -> str:
+        """Return the name of a key of this pane, or of its replacement in keys.toml."""
+        chosen = self.style_context.keymap.screen_keys.get(self.step.value, {})
+        return display_key(chosen.get(key, key), ascii=self.style_context.ascii)
 
     def update_content(self) -> None:
         if not self.display:
             return
         self._load_file()
-        effects = self._effects
-        width, height = self.size
-        effects.display = width >= 52
-        effects.styles.width = 36 if width >= 90 else 26
-        about_line = 2 if width >= WIDE else 4  # lines that explain the option under the cursor
-        needed = about_line + 2 * len(self.conf.diagnostics)
-        self.row_list.styles.height = max(1, min(needed, 6 if height > 24 else 3, height // 4))
+        if not self.last_size:
+            return
         super().update_content()
-        if effects.display:
-            known = compute_effects(self.conf.document, release=self.conf.release) if self.conf.data.strip() else None
-            effects.set_rows(render_effects(known) if known else [])
+        self._body.set_class(self._is_wide, "wide")
+        self._rule.show(self.style_context.render_context(self._notes_width).rule(self._rule_title()))
+        self._fit_notes(self._show_effects())
 
-    def _explanation(self, context: RenderContext) -> Sequence[Row]:
-        """Explain the selected diagnostic, or else the option on the cursor line."""
-        diagnostic = self.conf.diagnostic_at_cursor(self.selected)
-        if diagnostic is not None and diagnostic.why:
-            return context.note(diagnostic.why, first="  ")
-        option = option_at(self.conf.document, self.editor.cursor_location[0] + 1)
-        return render_option(option, self.conf.release, context) if option is not None else []
+    def _show_effects(self) -> int:
+        """Show the effective settings, and return the lines that they take from the text."""
+        width = self.last_size.width
+        beside: list[Row] = []
+        above: list[Row] = []
+        effects = compute_effects(self.conf.document, release=self.conf.release) if self.conf.data.strip() else None
+        if effects and self._is_wide:
+            beside = render_effects(effects)
+        elif effects and self.app.size.height >= _EFFECTS_MIN_HEIGHT:
+            above = render_effects_briefly(effects, width - 2)
+        for widget, rows in ((self._effects, beside), (self._brief_effects, above)):
+            widget.display = bool(rows)
+            widget.styles.height = len(rows)
+            widget.set_rows(rows)
+        self.title_line.styles.height = 2 if self._is_wide else 1
+        return len(above)
+
+    def _fit_notes(self, taken: int) -> None:
+        """Give the list below the text the height at which no sentence is cut off."""
+        if self._is_wide:
+            self.row_list.styles.height = "1fr"
+            return
+        height = self.last_size.height
+        shown = whole_items(self.row_list.rows, self.selected, height // 3)
+        wanted = max(len(shown), _MIN_NOTES if self.editor.has_focus else 1)
+        self.row_list.styles.height = max(1, min(wanted, height - taken - _MIN_TEXT - 2))  # 2: the title and the rule
+        if shown != self._shown_rows:
+            self._shown_rows = shown
+            self.call_after_refresh(self.row_list.show_from, shown.start)
+
+    def _rule_title(self) -> str:
+        editor = self.editor
+        if editor.completions:
+            return f"{editor.completion_index + 1} of {len(editor.completions)}: ↑ ↓ choose, Tab insert"
+        matches = editor.matches
+        if editor.cursor_location in matches:
+            return f"match {matches.index(editor.cursor_location) + 1} of {len(matches)}"
+        if editor.search_text and not matches and not editor.has_focus:
+            return "no match"
+        return format_count(len(self.conf.diagnostics), "finding") if self.conf.diagnostics else ""
 
     def on_text_area_changed(self) -> None:
         self.conf.keep_draft()
@@ -193,35 +284,102 @@ class ConfigurationPane(StepPane):
         self.console.update_key_hints()
 
     def on_text_area_selection_changed(self) -> None:
-        self.editor.update_suggestion()
+        self.update_content()
+        self.console.update_key_hints()
+
+    def on_editor_listed(self) -> None:
         self.update_content()
 
     def on_row_list_moved(self) -> None:
+        if isinstance(self.selected, Diagnostic):
+            self._move_to(self.selected)
         self.update_content()
+
+    def on_paste(self, event: events.Paste) -> None:
+        """Outside the editor, replace the text with a pasted file."""
+        if self.is_typing:
+            return
+        data = "".join(f"{line}\n" for line in event.text.splitlines()).encode("utf-8", "replace")
+        if reason := self.console.refusal():
+            self.console.show_message(reason)
+        elif parse(data).sections("totem"):
+            self._replace(data, "Replaced the text with the pasted file.")
+        else:
+            self.console.show_message(f"To paste a part of a file, press {self._shown_key('e')} first.")
+
+    # Search
+
+    def start_search(self) -> None:
+        """Prompt for the text to find."""
+        self._before_search = self.editor if self.editor.has_focus else self.row_list
+        self._search_start = self.editor.cursor_location
+        self._search.value = ""
+        self._search_line.display = True
+        self._search.focus()
+
+    def on_input_changed(self, event: Input.Changed) -> None:
+        self.editor.set_search(event.value)
+        self.editor.move_cursor(self._search_start)
+        self.editor.go_to_match(0)
+        self.update_content()
+
+    def on_input_blurred(self) -> None:
+        self._search_line.display = not self.app.app_focus  # the focus returns with that of the terminal
+
+    def next_match(self, direction: int) -> None:
+        """Go to the next (1) or previous (-1) match, or start a search if there is none."""
+        if self.editor.search_text:
+            self.editor.go_to_match(direction)
+        elif not self._search.has_focus:
+            self.start_search()
+
+    def clear_search(self) -> bool:
+        """Remove the highlights. Return False if there was no search."""
+        had_search = bool(self.editor.search_text)
+        self.editor.set_search("")
+        return had_search
+
+    def _cancel_search(self) -> None:
+        self.clear_search()
+        self.editor.move_cursor(self._search_start)
+        self._before_search.focus()
 
     # Keys
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         reason = self.console.refusal()
-        no_findings = "" if self.conf.diagnostics else _NO_PROBLEMS
+        no_findings = "" if self.conf.diagnostics else NO_PROBLEMS
         next_finding = KeyBinding("f8", "next finding", self._go_to_next_diagnostic, disabled_reason=no_findings)
         save = KeyBinding("ctrl+s", "save", self._save_and_stay, "save without leaving this step", reason)
+        read_only = "" if self.conf.round_trips else _READ_ONLY
+        about_external = "edit the text in $VISUAL or $EDITOR"
+        external = KeyBinding("ctrl+o", "$EDITOR", self._start_external_editor, about_external, reason or read_only)
+        no_search = "" if self.editor.search_text else f"Press {self._shown_key('ctrl+f')} to search first."
+        next_match = KeyBinding("f3", "next match", partial(self.next_match, 1), disabled_reason=no_search)
+        if self._search.has_focus:
+            return (self.enter_key(), KeyBinding("escape", "cancel", self._cancel_search), next_match)
         if self.editor.has_focus:
             return (
                 KeyBinding("escape", "done", self.row_list.focus),
-                save,
-                next_finding,
                 self._fix_text_key("f7", reason),
+                save,
+                next_match,
+                KeyBinding("ctrl+f", "search", self.start_search),
+                next_finding,
+                KeyBinding("ctrl+a", "select all", self.editor.select_all),
+                KeyBinding("ctrl+n", "options", self.editor.request_completions),
                 KeyBinding("ctrl+z", "undo", self.editor.undo),
+                external,
                 KeyBinding("ctrl+y", "redo", self.editor.redo),
                 KeyBinding("ctrl+q", "quit", self.console.request_quit),
             )
         no_file = "" if nodes_by_conf(state) else "No node has a corosync.conf."
-        about_undo = "discard unsaved changes, or undo the last save"
+        about_undo = "undo a fix, discard unsaved changes, or undo the last save"
         about_propose = "replace this text with one generated from the links"
         return (
             KeyBinding("e", "edit", self._edit, "edit the text; Esc leaves the editor", reason),
             self._fix_text_key("f", reason),
+            external,
             KeyBinding("D", "diff", self._compare_with_nodes, "compare with the files on the nodes", no_file),
             next_finding,
             save,
@@ -235,10 +393,70 @@ class ConfigurationPane(StepPane):
         if diagnostic is None or diagnostic.fix is None:
             reason = reason or "This line has no automatic fix."
             return KeyBinding(key, "fix", do_nothing, "apply the suggested fix", reason)
-        apply_fix = partial(self.conf.apply_fix, diagnostic)
+        apply_fix = partial(self._apply_fix, diagnostic.fix)
         return KeyBinding(key, diagnostic.fix.title, apply_fix, "apply the suggested fix", reason)
 
+    def _apply_fix(self, fix: Fix) -> None:
+        data = fix.apply(self.conf.data)
+        if to_text(data) is None:
+            self.console.show_message(_READ_ONLY)
+        else:
+            self._replace(data, f"Applied the fix: {fix.title}.")
+
+    def _offer_fix(self, diagnostic: Diagnostic, fix: Fix) -> None:
+        """Apply a fix. Enter is often pressed without reading, so prompt first if the fix takes something away."""
+        self._move_to(diagnostic)
+        if not fix.losses:
+            self._apply_fix(fix)
+            return
+        result = partial(self._replace, fix.apply(self.conf.data), f"Applied the fix: {fix.title}.")
+        self.console.confirm(fix.title.capitalize(), result, text="\n".join((*fix.losses, diagnostic.why)))
+
+    def _replace(self, data: bytes, done: str) -> None:
+        self.conf.replace(data)
+        self.update_content()
+        undo = self._shown_key("ctrl+z" if self.editor.has_focus else "u")
+        self.console.show_message(f"{done} Press {undo} to undo.")
+
+    def _start_external_editor(self) -> None:
+        if not self._is_in_external_editor:
+            self._is_in_external_editor = True
+            self.run_worker(self._edit_externally())
+
+    async def _edit_externally(self) -> None:
+        before = self.conf.data
+        try:
+            data = await edit_externally(before, os.environ, self.console_app.run_in_foreground)
+        except CorotuiError as error:
+            self.console.show_message(str(error))
+        else:
+            if data == before:
+                self.console.show_message("The text was not changed.")
+            else:
+                self._replace(data, "Loaded the text from your editor.")
+        finally:
+            self._is_in_external_editor = False
+
+    def _error_key(self) -> KeyBinding:
+        """Return the binding with which Enter fixes the selected or first error, or opens the editor there."""
+        errors = self.conf.errors
+        error = next((error for error in errors if error == self.selected), errors[0])
+        reason = self.console.refusal()
+        if error.fix is not None:
+            return KeyBinding("enter", error.fix.title, partial(self._offer_fix, error, error.fix), "", reason)
+        if not self.conf.round_trips:
+            return KeyBinding("enter", "regenerate", self._confirm_propose, "", reason)
+        return KeyBinding("enter", f"edit line {error.line}", partial(self._edit_at, error), "", reason)
+
     def enter_key(self) -> KeyBinding:
+        if self._search.has_focus:
+            return KeyBinding("enter", "done", self._before_search.focus)
+        if self.conf.errors:
+            return self._error_key()
+        if not self.conf.data and self.state.selected_links:
+            return KeyBinding("enter", "generate corosync.conf", self._propose, "", self.console.refusal())
+        if not self.conf.data:
+            return KeyBinding("enter", "choose links", partial(self.console.go_to_step, Step.NETWORK))
         if not self.conf.modified:
             return super().enter_key()
         return KeyBinding(
@@ -253,16 +471,23 @@ class ConfigurationPane(StepPane):
         """Continue to the next step if corosync.conf has no errors."""
         await self.workflow.evaluated()
         action = main_action(self.state)
-        if not action.reason and all(diagnostic.severity is not Severity.ERROR for diagnostic in self.conf.diagnostics):
+        if not action.reason and not self.conf.errors:
             await run_action(self.workflow, action)
         else:
             self.console.show_message(action.reason)
 
     def _edit(self) -> None:
-        diagnostic = self.conf.diagnostic_at_cursor(self.selected)
-        if diagnostic is not None:
-            self.editor.move_cursor((diagnostic.line - 1, diagnostic.column - 1))
+        """Open the editor at the current match, or else at the selected diagnostic."""
+        if isinstance(self.selected, Diagnostic) and self.editor.cursor_location not in self.editor.matches:
+            self._move_to(self.selected)
         self.editor.focus()
+
+    def _edit_at(self, diagnostic: Diagnostic) -> None:
+        self._move_to(diagnostic)
+        self.editor.focus()
+
+    def _move_to(self, diagnostic: Diagnostic) -> None:
+        self.editor.move_cursor((diagnostic.line - 1, diagnostic.column - 1), center=True)
 
     def _go_to_next_diagnostic(self) -> None:
         self.editor.move_cursor(self.conf.next_diagnostic(), center=True)
@@ -290,7 +515,9 @@ class ConfigurationPane(StepPane):
         self.push_conf_undo("corosync.conf was saved")
 
     def _undo(self) -> None:
-        if self.conf.modified:
+        if self.conf.undo_replacement():
+            self.console.show_message("Restored the previous text.")
+        elif self.conf.modified:
             text = "Your unsaved edits will be lost. No file will be changed."
             discard = partial(self.conf.load, self.conf.original)
             self.console.confirm("Discard unsaved changes", discard, text=text)

@@ -14,7 +14,7 @@ import sys
 import termios
 import traceback
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, ClassVar, cast
 
 from rich.console import RenderableType
@@ -223,6 +223,21 @@ class ConsoleApp(ErrorBarrier, App[int]):
             with self.suspend():
                 os.kill(0, signal.SIGSTOP)  # stop the whole process group, because the shell waits for its leader
 
+    async def run_in_foreground(self, command: Sequence[str]) -> int:
+        """Give the terminal to a program, and return its exit code. Monitoring continues. Raises OSError."""
+        # Ctrl+C reaches this process too. Unlike SIG_IGN, a handler is not inherited by the program.
+        handlers = {number: signal.signal(number, lambda *_: None) for number in (signal.SIGINT, signal.SIGQUIT)}
+        try:
+            with contextlib.nullcontext() if self.is_headless else self.suspend():
+                try:
+                    return await _run_program(command)
+                except OSError as error:
+                    failure = error  # Textual does not restore the screen after an exception
+            raise failure
+        finally:
+            for number, handler in handlers.items():
+                signal.signal(number, handler)
+
     # Frames
 
     def write_to_terminal(self, sequence: str) -> None:
@@ -326,6 +341,16 @@ class ConsoleApp(ErrorBarrier, App[int]):
         """Override Textual's handler for uncaught exceptions, for which it has no public hook."""
         if not self.handle_internal_error(error):
             super()._handle_exception(error)
+
+
+async def _run_program(command: Sequence[str]) -> int:
+    process = await asyncio.create_subprocess_exec(*command)
+    try:
+        return await process.wait()
+    finally:
+        if process.returncode is None:  # the console is exiting
+            with contextlib.suppress(ProcessLookupError):
+                process.terminate()
 
 
 async def _all_handled(pump: MessagePump) -> None:

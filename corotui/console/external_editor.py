@@ -1,0 +1,98 @@
+"""Edit corosync.conf in the operator's own editor.
+
+Editors copy text to swap, backup and history files, so the editor gets a placeholder for each secret.
+"""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+import tempfile
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from corotui.cluster.redaction import redact
+from corotui.conf.size import MAX_CONF_SIZE
+from corotui.directory.files import os_error_text, read_limited
+from corotui.errors import UsageError
+
+_FALLBACKS = ("editor", "nano", "vi")
+
+
+def _failure(what: str) -> UsageError:
+    return UsageError(what, changed="The text was not changed.", next_step="You can edit it on this screen.")
+
+
+def editor_command(environ: Mapping[str, str]) -> list[str]:
+    """Return the words of $VISUAL or $EDITOR, or else an installed editor. Raises UsageError."""
+    path = environ.get("PATH")
+    for variable in ("VISUAL", "EDITOR"):
+        try:
+            words = shlex.split(environ.get(variable, ""))
+        except ValueError:
+            raise _failure(f"${variable} has an unclosed quote") from None
+        if not words:
+            continue
+        program = shutil.which(os.path.expanduser(words[0]), path=path)  # noqa: PTH111 - Path would drop "./"
+        if program is None:
+            raise _failure(f"${variable} is set to {words[0]}, which is not installed on this machine")
+        return [program, *words[1:]]
+    for name in _FALLBACKS:
+        if program := shutil.which(name, path=path):
+            return [program]
+    raise _failure("No editor was found, and $VISUAL and $EDITOR are not set")
+
+
+def _hide_secrets(data: bytes) -> tuple[bytes, dict[bytes, bytes]]:
+    """Return the text with placeholders, and the secret for each placeholder."""
+    secrets: dict[bytes, bytes] = {}
+    lines = []
+    for line in data.splitlines(keepends=True):
+        text = line.rstrip(b"\r\n")
+        redacted = redact(text.decode("utf-8", "replace")).encode()
+        if redacted == text:
+            lines.append(line)
+            continue
+        kept = os.path.commonprefix([text, redacted])  # noqa: RUF071 - these are not paths
+        placeholder = f"(secret {len(secrets) + 1}, kept by corotui)".encode()
+        secrets[placeholder] = text[len(kept) :]
+        lines.append(kept + placeholder + line[len(text) :])
+    return b"".join(lines), secrets
+
+
+@contextmanager
+def _private_copy(data: bytes) -> Iterator[Path]:
+    """Write the text to a private folder, so that the editor's swap file is removed with it."""
+    with tempfile.TemporaryDirectory(prefix="corotui-", ignore_cleanup_errors=True) as folder:
+        file = Path(folder, "corosync.conf")
+        file.write_bytes(data)
+        yield file
+
+
+def _read(file: Path) -> bytes:
+    with file.open("rb") as stream:
+        return read_limited(stream, MAX_CONF_SIZE, "The edited file")
+
+
+async def edit_externally(
+    data: bytes, environ: Mapping[str, str], run: Callable[[Sequence[str]], Awaitable[int]]
+) -> bytes:
+    """Return the text after the operator has edited it. `run` runs a command in the terminal. Raises CorotuiError."""
+    command = editor_command(environ)
+    name = Path(command[0]).name
+    shown, secrets = _hide_secrets(data)
+    try:
+        with _private_copy(shown) as file:
+            code = await run([*command, str(file)])
+            if code < 0:
+                raise _failure(f"{name} was ended by signal {-code}")
+            if code > 0:
+                raise _failure(f"{name} exited with code {code}")
+            edited = _read(file)
+    except OSError as error:
+        raise _failure(f"Editing with {name} failed: {os_error_text(error)}") from None
+    for placeholder, secret in secrets.items():
+        edited = edited.replace(placeholder, secret)
+    return edited
