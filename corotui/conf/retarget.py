@@ -19,11 +19,16 @@ _MAX_RINGS = 2
 
 def retarget(rewrite: Rewrite, source: Version) -> None:
     """Convert a file that was written for `source`. Raises UsageError if the file cannot be converted."""
+    was_encrypted = is_encrypted(rewrite.document.cmap(source), source)
     nodes = _replace_foreign_nodes(rewrite)
     if rewrite.release.grammar >= 3:
         _convert_for_3(rewrite, nodes)
     else:
-        _convert_for_older(rewrite, source, nodes)
+        _convert_for_older(rewrite, source, nodes, was_encrypted=was_encrypted)
+    rewrite.set_default("totem.version", "2")
+    # The list of removed options can include secauth or crypto_cipher, which the other one replaces.
+    if was_encrypted and is_encrypted(rewrite.document.cmap(rewrite.release), rewrite.release):
+        rewrite.notes.append("Encryption will stay on.")
     if rewrite.release.grammar > 1:
         rewrite.set_default("totem.cluster_name", rewrite.cluster.cluster_name)
         if nodes or source.grammar == 1:
@@ -63,8 +68,7 @@ def _convert_for_3(rewrite: Rewrite, nodes: Sequence[NodeSpec]) -> None:
         enable_encryption(rewrite)
 
 
-def _convert_for_older(rewrite: Rewrite, source: Version, nodes: Sequence[NodeSpec]) -> None:
-    was_encrypted = is_encrypted(rewrite.document.cmap(source), source)
+def _convert_for_older(rewrite: Rewrite, source: Version, nodes: Sequence[NodeSpec], *, was_encrypted: bool) -> None:
     if source.grammar >= 3:
         _replace_knet(rewrite)
     if rewrite.release.grammar == 2 and not conf_nodes(rewrite.document):

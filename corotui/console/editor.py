@@ -21,7 +21,7 @@ from textual.widgets.text_area import TextAreaTheme
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.text import same_length
-from corotui.conf.completion import Completion, completions
+from corotui.conf.completion import Completion, completions, option_at
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.diagnostic import Diagnostic
 from corotui.conf.document import parse
@@ -343,13 +343,15 @@ class EditedConf:
     def diagnostic_at_cursor(self, selected: object) -> Diagnostic | None:
         """Return the diagnostic that the fix key acts on.
 
-        In the editor, this is the worst one on the cursor line, or else the first error. Otherwise it is `selected`.
+        In the editor, this is the worst one on the cursor line, or else in the file. Otherwise it is `selected`.
         """
         if not self._editor.has_focus:
             return selected if isinstance(selected, Diagnostic) else None
         line = self._editor.cursor_location[0] + 1
         on_line = [diagnostic for diagnostic in self.diagnostics if diagnostic.line == line]
-        return min(on_line or self.errors, key=lambda diagnostic: diagnostic.severity.rank, default=None)
+        # The description of an option is more useful than a warning about another line.
+        elsewhere = self.errors if option_at(self.document, line) else self.diagnostics
+        return min(on_line or elsewhere, key=lambda diagnostic: diagnostic.severity.rank, default=None)
 
     def next_diagnostic(self) -> tuple[int, int]:
         """Return the zero-based row and column of the next diagnostic after the cursor, wrapping around."""

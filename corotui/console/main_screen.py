@@ -55,7 +55,7 @@ class TextPane(Protocol):
         """Go to the next (1) or previous (-1) match."""
 
     def clear_search(self) -> bool:
-        """Remove the highlights. Return False if there was no search."""
+        """Remove the highlights. Return False if there were none."""
 
 
 def render_step_list(state: WorkflowState) -> list[Row]:

@@ -274,7 +274,7 @@ class ConfigurationPane(StepPane):
         matches = editor.matches
         if editor.cursor_location in matches:
             return f"match {matches.index(editor.cursor_location) + 1} of {len(matches)}"
-        if editor.search_text and not matches and not editor.has_focus:
+        if editor.search_text and not matches and self._search.has_focus:
             return "no match"
         return format_count(len(self.conf.diagnostics), "finding") if self.conf.diagnostics else ""
 
@@ -328,14 +328,14 @@ class ConfigurationPane(StepPane):
 
     def next_match(self, direction: int) -> None:
         """Go to the next (1) or previous (-1) match, or start a search if there is none."""
-        if self.editor.search_text:
+        if self.editor.matches:
             self.editor.go_to_match(direction)
-        elif not self._search.has_focus:
+        else:
             self.start_search()
 
     def clear_search(self) -> bool:
-        """Remove the highlights. Return False if there was no search."""
-        had_search = bool(self.editor.search_text)
+        """Remove the highlights. Return False if there were none."""
+        had_search = bool(self.editor.matches)
         self.editor.set_search("")
         return had_search
 
@@ -354,7 +354,7 @@ class ConfigurationPane(StepPane):
         read_only = "" if self.conf.round_trips else _READ_ONLY
         about_external = "edit the text in $VISUAL or $EDITOR"
         external = KeyBinding("ctrl+o", "$EDITOR", self._start_external_editor, about_external, reason or read_only)
-        no_search = "" if self.editor.search_text else f"Press {self._shown_key('ctrl+f')} to search first."
+        no_search = "" if self.editor.matches else "There is no match. Search for another text."
         next_match = KeyBinding("f3", "next match", partial(self.next_match, 1), disabled_reason=no_search)
         if self._search.has_focus:
             return (self.enter_key(), KeyBinding("escape", "cancel", self._cancel_search), next_match)
@@ -365,8 +365,8 @@ class ConfigurationPane(StepPane):
                 save,
                 next_match,
                 KeyBinding("ctrl+f", "search", self.start_search),
-                next_finding,
                 KeyBinding("ctrl+a", "select all", self.editor.select_all),
+                next_finding,
                 KeyBinding("ctrl+n", "options", self.editor.request_completions),
                 KeyBinding("ctrl+z", "undo", self.editor.undo),
                 external,
