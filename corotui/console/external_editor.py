@@ -55,7 +55,7 @@ def _hide_secrets(data: bytes) -> tuple[bytes, dict[bytes, bytes]]:
         if redacted == text:
             lines.append(line)
             continue
-        kept = os.path.commonprefix([text, redacted])  # noqa: RUF071 - these are not paths
+        kept = os.path.commonprefix([text, redacted]) or b""  # noqa: RUF071 - these are not paths
         placeholder = f"(secret {len(secrets) + 1}, kept by corotui)".encode()
         secrets[placeholder] = text[len(kept) :]
         lines.append(kept + placeholder + line[len(text) :])
