@@ -256,8 +256,8 @@ def _cannot_change_links(why: str) -> RefusedError:
     return RefusedError(
         f"The links in this corosync.conf cannot be changed because {why}.",
         next_step=(
-            "Run `corotui conf convert FILE` to convert the file for corosync 3, or press `W` on the Configuration "
-            "screen to generate a new file from the links and see which settings would be lost."
+            "Edit corosync.conf; in corosync 3, several links need `transport: knet`. Or press `W` on the "
+            "Configuration screen to generate a new file from the links and see which settings would be lost."
         ),
     )
 

@@ -14,7 +14,7 @@ _TITLE_WIDTH = max(len(check.title) for check in PREREQUISITES)
 _COLUMN_WIDTH = 14  # "? not tested" and the space between columns
 
 
-class CheckResult(NamedTuple):
+class PrerequisiteCell(NamedTuple):
     """The result of one prerequisite on one node."""
 
     glyph: str
@@ -25,22 +25,22 @@ class CheckResult(NamedTuple):
         return _WORST_FIRST.index(self.glyph)
 
 
-def check_result(check: Prerequisite, node: NodeStatus, state: WorkflowState) -> CheckResult:
+def check_result(check: Prerequisite, node: NodeStatus, state: WorkflowState) -> PrerequisiteCell:
     """Return one cell of the table."""
     if node.connection.is_down:
-        return CheckResult("untested", "no answer")
+        return PrerequisiteCell("untested", "no answer")
     if node.name in state.checking:
-        return CheckResult("busy", "checking")
+        return PrerequisiteCell("busy", "checking")
     if node.facts is None:
-        return CheckResult("todo")
+        return PrerequisiteCell("todo")
     findings = check.select((*state.findings_of(Step.NODES), *state.findings_of(Step.PREREQUISITES)))
     for finding in by_severity(findings):
         if finding.node == node.name and finding.severity in (Severity.ERROR, Severity.WARNING):
-            return CheckResult(finding.severity.value, check.codes[finding.code] if finding.certain else "unclear")
+            return PrerequisiteCell(finding.severity.value, check.codes[finding.code] if finding.certain else "unclear")
     word = check.observe(node.facts)
     if word is None:
-        return CheckResult("untested", "not tested")
-    return CheckResult("ok" if node.live else "stale", word)
+        return PrerequisiteCell("untested", "not tested")
+    return PrerequisiteCell("ok" if node.live else "stale", word)
 
 
 def render_checks(state: WorkflowState, context: RenderContext) -> list[Row]:
@@ -59,9 +59,9 @@ def render_checks(state: WorkflowState, context: RenderContext) -> list[Row]:
     return context.table(["", *columns], lines)
 
 
-def _worst(results: tuple[CheckResult, ...]) -> CheckResult:
+def _worst(results: tuple[PrerequisiteCell, ...]) -> PrerequisiteCell:
     worst = min(results, key=lambda result: result.rank)
     if len(set(results)) == 1:
         return worst
     count = sum(result.glyph == worst.glyph for result in results)
-    return CheckResult(worst.glyph, f"{count} of {len(results)}")
+    return PrerequisiteCell(worst.glyph, f"{count} of {len(results)}")
