@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, MutableMapping
+from collections.abc import Mapping, MutableMapping, Sequence
 from dataclasses import asdict
 from typing import Any
 
@@ -10,7 +10,7 @@ import tomlkit
 from tomlkit.items import AoT, Array
 from tomlkit.toml_document import TOMLDocument
 
-from corotui.cluster.model import Cluster, Install, Node, Ssh
+from corotui.cluster.model import Archive, Cluster, Install, Node, Ssh
 
 TomlTable = MutableMapping[str, Any]  # tomlkit has no more precise type for its items
 
@@ -50,6 +50,9 @@ def describe(data: bytes, before: Cluster, now: Cluster) -> bytes:
     document = tomlkit.parse(data.decode("utf-8-sig"))
     _apply(document, "ssh", _ssh_keys(before.ssh), _ssh_keys(now.ssh))
     _apply(document, "install", _install_keys(before.install), _install_keys(now.install))
+    if before.install.archives != now.install.archives:
+        document = tomlkit.parse(tomlkit.dumps(document))  # tomlkit formats new and parsed tables differently
+        _set_archives(document, before.install.archives, now.install.archives)
     tables = document.get("node", [])
     kept = list(before.nodes)
     if len(kept) > len(now.nodes):
@@ -82,9 +85,29 @@ def _install_keys(install: Install) -> dict[str, object]:
         "method": install.method.value,
         "version": install.version,
         "build_node": install.build_node,
+        "mirror": install.mirror,
         "pacemaker": install.pacemaker,
     }
     return {key: value for key, value in keys.items() if value}
+
+
+def _set_archives(document: TOMLDocument, before: Sequence[Archive], now: Sequence[Archive]) -> None:
+    """Replace the archives in [install]. Existing entries are reused, so that their comments stay."""
+    if not before:
+        _apply(document, "install", {}, {"archive": tomlkit.array()})
+    install: Any = document["install"]
+    entries = install["archive"]
+    for number, (old, new) in enumerate(zip(before, now, strict=False)):
+        if old != new:
+            entries[number].update(asdict(new))
+    for number in reversed(range(len(now), len(before))):
+        del entries[number]
+    for archive in now[len(before) :]:
+        entry = tomlkit.inline_table() if isinstance(entries, Array) else tomlkit.table()
+        entry.update(asdict(archive))
+        entries.append(entry)
+    if not now:
+        del install["archive"]
 
 
 def _node_keys(node: Node, defaults: Ssh) -> dict[str, object]:
