@@ -10,7 +10,9 @@ from __future__ import annotations
 
 import hashlib
 import os
+import re
 import sys
+from collections.abc import Sequence
 
 from corotui import bootstrap
 
@@ -45,6 +47,10 @@ BUILD_CODE_PATTERNS = (
 )
 BUILT = bootstrap.CHECKOUT / "tests" / "built.sha256"
 """The digest of the build code when `--builds` last passed."""
+_KEEPS_ALL_TESTS = re.compile(
+    r"--builds|--yes|-[qvxs]+|-r[a-zA-Z]+|-n|(-n)?(\d+|auto)|--(durations|tb|color|junitxml|dist|maxfail)=.*"
+)
+"""Matches the arguments that are known not to select tests or to keep them from running."""
 
 
 def main() -> int:
@@ -81,9 +87,14 @@ def main() -> int:
         )
         pytest_arguments += ["-m", "not builds"]
     code = int(pytest.main(pytest_arguments))
-    if builds and code == pytest.ExitCode.OK:
+    if runs_all_builds(arguments, os.environ.get("PYTEST_ADDOPTS", "")) and code == pytest.ExitCode.OK:
         BUILT.write_text(build_code_digest())
     return code
+
+
+def runs_all_builds(arguments: Sequence[str], added_options: str = "") -> bool:
+    """True if a run that succeeds with these arguments has passed every build test."""
+    return "--builds" in arguments and all(map(_KEEPS_ALL_TESTS.fullmatch, (*arguments, *added_options.split())))
 
 
 def build_code_digest() -> str:
