@@ -124,6 +124,20 @@ class StepChanged(_BaseEvent):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class StepAdvanced(_BaseEvent):
+    """A running step has done a measured part of its work. It updates the workflow state, and is not printed."""
+
+    step: str
+    done: int
+    """The bytes received, or the stages finished."""
+    total: int
+    """The amount at which the step is complete, or 0 if that is unknown."""
+    node: str | None = None
+    phase: str = ""
+    """The name of the running stage."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NodeState(_BaseEvent):
     """The state of the connection to a node changed."""
 
@@ -163,7 +177,17 @@ class Waiting(_BaseEvent):
     """A clause that says why the wait is not over, or ""."""
 
 
-Event = CommandStarted | CommandOutput | CommandEnded | StepChanged | NodeState | FindingRaised | Note | Waiting
+Event = (
+    CommandStarted
+    | CommandOutput
+    | CommandEnded
+    | StepChanged
+    | StepAdvanced
+    | NodeState
+    | FindingRaised
+    | Note
+    | Waiting
+)
 EventSink = Callable[[Event], None]
 """A callback that receives events as they occur."""
 

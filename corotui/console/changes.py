@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from corotui.cluster.finding import Finding
+from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import lines_of
 from corotui.console.gate import PlanDialog, plan_and_confirm
 from corotui.console.render.findings import remedy_title
 from corotui.console.session import Session
-from corotui.errors import UsageError
+from corotui.errors import CorotuiError, UsageError
 from corotui.rollout.approval import Approved
 from corotui.rollout.plan_text import command_lines, describe_plan
 from corotui.rollout.requests import Request, ServiceRequest
@@ -204,16 +206,44 @@ async def plan_forget(console: Session) -> PlanDialog[ForgetPlan] | None:
     return PlanDialog("Close the interrupted change", plan, partial(recovery.forget, why="from the console"), lines)
 
 
+@contextmanager
+def failure_in_software_pane(console: Session) -> Iterator[None]:
+    """Leave a failed installation to the Software step, which shows it whole and with the console's own advice."""
+    try:
+        yield
+    except CorotuiError as error:
+        failure = console.state.failed_install
+        if failure is None or failure.error is not error:
+            raise
+        is_shown = console.state.step is Step.SOFTWARE
+        console.workflow.update(error="" if is_shown else "The installation has failed. See the Software step.")
+
+
 async def plan_install(console: Session, title: str) -> PlanDialog[FixPlan] | None:
     """Plan the installation of missing packages."""
+    from corotui.workflow.software import install_obstacle
+
     workflow = console.workflow
+    if install_obstacle(workflow.state) is not None:
+        console.go_to_step(Step.SOFTWARE)
+        raise UsageError("The installation needs your decision in this step first.", changed="")
     plan = await workflow.fixes.plan_install()
     if plan.is_empty:
         return None
 
     async def execute(approved: Approved[FixPlan]) -> None:
-        await workflow.fixes.execute(approved)
-        if workflow.state.step is Step.ROLLOUT and not workflow.state.packages_to_install:
+        origin = workflow.state.step
+        is_built = workflow.state.cluster.install.method is InstallMethod.SOURCE
+        leaves_step = is_built and origin is not Step.SOFTWARE
+        if leaves_step:
+            console.go_to_step(Step.SOFTWARE)  # only that step shows a build
+        with failure_in_software_pane(console):
+            await workflow.fixes.execute(approved)
+        if workflow.state.packages_to_install:
+            return
+        if leaves_step and workflow.state.step is Step.SOFTWARE:
+            console.go_to_step(origin)
+        if workflow.state.step is Step.ROLLOUT:
             await workflow.rollout.plan()
 
     lines = list(plan.summary)

@@ -155,7 +155,7 @@ def repository_hint(facts: NodeFacts) -> str:
             newer = "upgrade to release 2023.10.20260105 or later, or " if major == "2023" else ""
             return (
                 f"Not every release of Amazon Linux has corosync. If {facts.os.package_tool or 'dnf'} cannot find it, "
-                f'{newer}set method = "source" under [install] in cluster.toml.'
+                f'{newer}choose the method "source" in the Software step or in cluster.toml.'
             )
         case "sles" | "sled" | "sles_sap":
             return (
@@ -215,7 +215,7 @@ def all_dependencies() -> Mapping[str, BuildDependency]:
     }
 
 
-USE_PACKAGES = 'Set method = "package" under [install] in cluster.toml.'
+USE_PACKAGES = 'Choose the method "package" in the Software step, or under [install] in cluster.toml.'
 """The advice for a node that cannot build corosync."""
 
 _ALWAYS = ("compiler", "make", "pkg-config", "xz", "zlib", "nss")

@@ -94,7 +94,7 @@ async def ensure_build_user(shell: Shell) -> BuildUser:
         raise RefusedError(
             f"{BUILD_FOLDER} has {free >> 20} MB free, but the build needs {MIN_FREE_BYTES >> 20} MB.",
             node=shell.node,
-            next_step="Free disk space, or choose another build node with --node.",
+            next_step="Free disk space, or choose another build node.",
         )
     return BuildUser(USER, BUILD_FOLDER, int(ready[1]))
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from corotui.cluster.commands import command, quote
-from corotui.cluster.events import EventSink, ProgressState, StepChanged
+from corotui.cluster.events import EventSink, ProgressState, StepAdvanced, StepChanged
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import lines_of
 from corotui.directory.files import make_folder, replace_file
@@ -83,17 +83,27 @@ class Builder:
                 await self._provide_archive(job)
             if job.package_format == "deb" and "package" not in done:
                 await self._write(job, recipe.SCRIPT_NAME, recipe.SCRIPT.encode())
-            for step in build_steps(job, self.build_user.cores):
+            steps = build_steps(job, self.build_user.cores)
+            for number, step in enumerate(steps):
                 if step.name not in done:
                     self._report_step(
                         job, ProgressState.RUNNING, f"{step.name}; the component takes about {job.seconds:.0f} s"
+                    )
+                    self.report(
+                        StepAdvanced(
+                            step=job.release.component,
+                            node=self.shell.node,
+                            done=number,
+                            total=len(steps),
+                            phase=step.name,
+                        )
                     )
                     await self._step(job, step)
             packages = await self._collect(job, store)
         except NodeUnreachableError as lost:
             self._report_step(job, ProgressState.FAILED, lost.what)
             lost.changed = self._state_after_failure
-            lost.next_step = "When the node is reachable, run the command again to resume the build."
+            lost.next_step = "When the node is reachable, try again to resume the build."
             raise
         except CorotuiError as failed:
             self._report_step(job, ProgressState.FAILED, failed.what)
@@ -180,7 +190,7 @@ class Builder:
             node=self.shell.node,
             changed=self._state_after_failure,
             next_step=f"The full output is in {self._log_path(job, step)}. "
-            f"{remedy}, then run the command again to resume the build.",
+            f"{remedy}, then try again to resume the build.",
         )
 
     async def _collect(self, job: Job, store: PackageStore) -> tuple[Package, ...]:

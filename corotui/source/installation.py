@@ -12,7 +12,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
-from corotui.cluster.commands import quote
+from corotui.cluster.commands import ServiceManager, quote
 from corotui.cluster.events import EventSink, ProgressState, StepChanged
 from corotui.cluster.text import lines_of, one_line
 from corotui.conf.constants import CONF_DIR, STATE_DIR
@@ -174,6 +174,16 @@ SENT = f"{FOLDER}/packages"
 """The directory on a node to which packages are uploaded."""
 ROLLED_BACK = "The node was restored to its previous state."
 NOTHING_BUILT = "Nothing was built."
+# The daemon is queried, because it may have loaded another file than the one that was there before the build.
+_RUNS_DEFAULT = (
+    """[ "$(corosync-cmapctl nodelist.node. | sed -n 's/.*ring[0-7]_addr .* = //p')" = 127.0.0.1 ] """
+    "&& ! pidof pacemakerd"
+)
+
+
+def stop_command(facts: NodeFacts) -> str:
+    """Return the command that stops corosync on a node."""
+    return (facts.service_manager or ServiceManager.SYSTEMD).command("stop")
 
 
 @dataclass(slots=True)
@@ -253,6 +263,13 @@ class NodeInstallation:
                 summary = error_summary(f"{result.text}\n{result.error_text}")
                 raise self._error(f"The package manager rejected the packages: {summary}", NO_NODE_CHANGED)
 
+    async def stop_default(self) -> None:
+        """Stop a corosync that runs the package's default configuration. Raises WorkError for any other corosync."""
+        if not (await self.shell.run(_RUNS_DEFAULT, privileged=True)).ok:
+            what = "Did not stop corosync, because it is no longer running only the package's default configuration."
+            raise self._error(what, "No built package was installed.")
+        (await self.shell.run(stop_command(self.facts), privileged=True, timeout=120)).expect()
+
     async def save_baseline(self) -> None:
         """Record the node's packages before any change. An existing baseline is updated, not replaced."""
         packages = await self._snapshot()
@@ -291,7 +308,7 @@ class NodeInstallation:
             try:
                 await self._run_transaction(self.manager.install_tools(names))
             except CommandError as failed:
-                next_step = f"Install these packages on the node, then run the command again: {listed}."
+                next_step = f"Install these packages on the node, then try again: {listed}."
                 if self.package_format == "rpm":
                     next_step += " On RHEL and its rebuilds, some of them are in the crb repository."
                 raise WorkError(
@@ -383,7 +400,7 @@ class NodeInstallation:
         await self.shell.run(_cleanup_command(before.directories), privileged=True, timeout=120)
 
     def _error(self, what: str, changed: str) -> WorkError:
-        next_step = "Fix the problem on the node, then run the command again."
+        next_step = "Fix the problem on the node, then try again."
         return WorkError(what, node=self.node, changed=changed, next_step=next_step)
 
     @contextmanager

@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from corotui.cluster.model import Install, InstallMethod
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.version import Version, version_or_none
-from corotui.errors import RefusedError, UsageError
 from corotui.facts.model import NodeFacts
-from corotui.source.releases import releases_to_build
+from corotui.source.releases import version_to_build
+from corotui.source.replacement import nodes_to_build_for
 
 
 def release_for(facts: Mapping[str, NodeFacts], install: Install) -> Version:
@@ -20,19 +20,19 @@ def release_for(facts: Mapping[str, NodeFacts], install: Install) -> Version:
     corosync is assumed to get the release that is built from source or, when installing from packages, the same release
     as the other nodes. Returns DEFAULT_RELEASE if nothing is known.
     """
-    releases = [node.corosync.release for node in facts.values() if node.corosync.release is not None]
-    if not facts or any(not node.corosync.version for node in facts.values()):
-        planned = _release_to_build(install)
-        if planned is not None:
-            releases.append(planned)
+    built_for = nodes_to_build_for(facts, install)
+    planned = None
+    if install.method is InstallMethod.SOURCE:
+        planned = version_or_none(version_to_build(install))
+    if not facts:
+        return planned or DEFAULT_RELEASE
+    releases = []
+    for name, node in facts.items():
+        release = node.corosync.release
+        # A stopped cluster can be started or diagnosed before its corosync is replaced.
+        is_configured = release is not None and node.corosync.conf is not None and not node.corosync.sample
+        if name in built_for and not is_configured:
+            release = planned
+        if release is not None:
+            releases.append(release)
     return min(releases, default=DEFAULT_RELEASE)
-
-
-def _release_to_build(install: Install) -> Version | None:
-    """Return the corosync version to be built, or None if nothing is built or the version is unknown."""
-    if install.method is not InstallMethod.SOURCE:
-        return None
-    try:
-        return version_or_none(releases_to_build(install)[-1].version)
-    except (RefusedError, UsageError):
-        return version_or_none(install.version)  # the build reports the invalid settings later

@@ -104,7 +104,7 @@ async def send_packages(shell: Shell, store: PackageStore, packages: Sequence[Pa
             f"The uploaded packages failed checksum verification. {last_part(result.text, 300)}".strip(),
             node=shell.node,
             changed=NO_NODE_CHANGED,
-            next_step="Fix the problem on the node, then run the command again.",
+            next_step="Fix the problem on the node, then try again.",
         )
 
 

@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 
-from corotui.cluster.commands import ServiceManager
-from corotui.cluster.events import EventSink, Note, ProgressState, StepChanged, ignore_event
+from corotui.cluster.events import EventSink, Note, ProgressState, StepAdvanced, StepChanged, ignore_event
 from corotui.cluster.model import Cluster
+from corotui.cluster.phrasing import format_count
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.facts.model import NodeFacts
 from corotui.source import build_user
-from corotui.source.archives import fetch_all
+from corotui.source.archives import ByteCounter, fetch_all
 from corotui.source.build_plan import (
     BuildPlan,
     BuildResult,
@@ -23,7 +23,7 @@ from corotui.source.build_plan import (
     query_packages,
 )
 from corotui.source.builder import ALREADY_BUILT, Builder
-from corotui.source.installation import TOOLS, NodeInstallation, baseline_store_of, on_all_nodes
+from corotui.source.installation import TOOLS, NodeInstallation, baseline_store_of, on_all_nodes, stop_command
 from corotui.source.package_store import Package, PackageStore, package_store_of
 from corotui.source.recipe import job_keys, make_jobs
 from corotui.source.releases import BuildOptions, Release, options_from_cluster, read_manifest, select_releases
@@ -49,7 +49,7 @@ async def build_all(
     _report_plan(plan, report)
     store = package_store_of(directory)
     baselines = baseline_store_of(directory)
-    pending = [target for target in plan.platforms if not _stored(target, store)]
+    pending = unbuilt_platforms(plan, store)
     archives = await _fetch(plan.releases if pending else (), options, report)
     builders = {
         target.build_node: NodeInstallation(
@@ -84,6 +84,11 @@ async def build_all(
                     StepChanged(step=step, state=ProgressState.SKIPPED, node=target.build_node, detail=ALREADY_BUILT)
                 )
     return BuildResult(plan, {target.build_node: _stored(target, store) for target in plan.platforms})
+
+
+def unbuilt_platforms(plan: BuildPlan, store: PackageStore) -> list[PlatformPlan]:
+    """Return the platforms whose packages are not in the store yet."""
+    return [target for target in plan.platforms if not _stored(target, store)]
 
 
 def _stored(target: PlatformPlan, store: PackageStore) -> tuple[Package, ...]:
@@ -128,14 +133,22 @@ async def _fetch(releases: Sequence[Release], options: BuildOptions, report: Eve
     if not releases or options.fetch_on_node:
         report_step(ProgressState.SKIPPED, "the build node will download them" if releases else ALREADY_BUILT)
         return {}
-    report_step(ProgressState.RUNNING, ", ".join(release.archive for release in releases))
-    try:
-        fetched = await fetch_all(releases, mirror=options.mirror, cache=options.cache)
-    except CorotuiError as error:
-        report_step(ProgressState.FAILED, error.what)
-        raise
-    report_step(ProgressState.DONE, f"{len(fetched)} verified")
+    with download_step(releases, report) as count:
+        fetched = await fetch_all(releases, mirror=options.mirror, cache=options.cache, count=count)
+    report_step(ProgressState.DONE, f"{format_count(len(fetched), 'archive')}, verified by checksum")
     return fetched
+
+
+@contextmanager
+def download_step(releases: Sequence[Release], report: EventSink) -> Iterator[ByteCounter]:
+    """Report the start and the failure of a download. Yields the function that reports its progress."""
+    names = ", ".join(release.archive for release in releases)
+    report(StepChanged(step=ARCHIVES, state=ProgressState.RUNNING, detail=names))
+    try:
+        yield lambda received, total: report(StepAdvanced(step=ARCHIVES, done=received, total=total))
+    except CorotuiError as error:
+        report(StepChanged(step=ARCHIVES, state=ProgressState.FAILED, detail=error.what))
+        raise
 
 
 async def install(
@@ -146,14 +159,16 @@ async def install(
     report: EventSink,
     *,
     options: BuildOptions | None = None,
+    may_stop: Collection[str] = (),
 ) -> None:
     """Build the releases selected by `options` or cluster.toml, and install them on the nodes that lack them.
 
-    Raises RefusedError if corosync is running on a node. Other errors report what failed and which nodes have the
+    `may_stop` has the nodes that run the package's default configuration, which is stopped after the build. Raises
+    RefusedError if corosync is running on another node. Other errors report what failed and which nodes have the
     packages. Cancelling rolls back the changed nodes. Finished builds are kept and reused.
     """
     connected = _connected(shells, facts)
-    refuse_if_corosync_running(facts)
+    refuse_if_corosync_running({name: node for name, node in facts.items() if name not in may_stop})
     built = await build_all(connected, facts, directory, report, options or options_from_cluster(cluster))
     version = next(release.version for release in built.plan.releases if release.component == "corosync")
     installations = [
@@ -253,10 +268,9 @@ def refuse_if_corosync_running(facts: Mapping[str, NodeFacts]) -> None:
     """Raise RefusedError if corosync is running on any node. Its files are never replaced while it runs."""
     running = [name for name, node in facts.items() if node.corosync.running]
     if running:
-        manager = facts[running[0]].service_manager or ServiceManager.SYSTEMD
         raise RefusedError(
             f"Cannot change the corosync installation while corosync is running on {', '.join(running)}.",
-            next_step=f"Run `{manager.command('stop')}` on {', '.join(running)} first.",
+            next_step=f"Run `{stop_command(facts[running[0]])}` on {', '.join(running)} first.",
         )
 
 
@@ -268,6 +282,8 @@ async def _install_on_nodes(installations: Sequence[NodeInstallation], store: Pa
     _raise_failures(await on_all_nodes(installations, lambda installation: installation.send(store)), installations)
     _raise_failures(await on_all_nodes(installations, NodeInstallation.dry_run), installations)
     _raise_failures(await on_all_nodes(installations, NodeInstallation.save_baseline), installations)
+    running = [installation for installation in installations if installation.facts.corosync.running]
+    _raise_failures(await on_all_nodes(running, NodeInstallation.stop_default), installations)
     _raise_failures(await on_all_nodes(installations, NodeInstallation.install), installations)
 
 
@@ -289,5 +305,5 @@ def _raise_failures(failed: Mapping[str, CorotuiError], installations: Sequence[
     raise WorkError(
         " ".join(f"{name}: {error.what}" for name, error in failed.items()),
         changed=" ".join(dict.fromkeys([*(error.changed for error in failed.values()), kept])).strip(),
-        next_step="Fix the problems on these nodes, then run the command again. Completed steps will be skipped.",
+        next_step="Fix the problems on these nodes, then try again. Completed steps will be skipped.",
     ) from first

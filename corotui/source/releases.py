@@ -9,7 +9,8 @@ from __future__ import annotations
 import re
 import tomllib
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,7 @@ from corotui.conf.version import version_or_none
 from corotui.errors import RefusedError, UsageError
 
 COMPONENTS = ("libqb", "kronosnet", "corosync", "corosync-qdevice")
+URL_SCHEMES = ("https", "http", "ftp", "file")
 _NEEDS = {1: ("corosync",), 2: ("libqb", "corosync"), 3: ("libqb", "kronosnet", "corosync")}
 _ARCHIVE = re.compile(r"(corosync-qdevice|corosync|kronosnet|libqb)-(\d+(?:\.\d+){1,3})\.tar\.(?:gz|xz|bz2)")
 _SHA256 = re.compile(r"[0-9a-f]{64}")
@@ -118,12 +120,15 @@ class Manifest:
 
     def vulnerabilities_of(self, release: Release) -> tuple[Vulnerability, ...]:
         """Return the known vulnerabilities of a release. A user-supplied archive has none, since it may be patched."""
+        return self.vulnerabilities_of_version(release) if release in self.releases else ()
+
+    def vulnerabilities_of_version(self, release: Release) -> tuple[Vulnerability, ...]:
+        """Return the known vulnerabilities that a release has unless its archive is patched."""
         version = version_key(release.version)
         return tuple(
             vulnerability
             for vulnerability in self.vulnerabilities
-            if release in self.releases
-            and vulnerability.component == release.component
+            if vulnerability.component == release.component
             and version >= version_key(vulnerability.since)
             and (not vulnerability.fixed or version < version_key(vulnerability.fixed))
         )
@@ -172,27 +177,32 @@ def read_manifest() -> Manifest:
     return Manifest(tuple(releases), sets, vulnerabilities)
 
 
-def own_release(source: str, sha256: str) -> Release:
-    """Return a release for a user-supplied archive, given its URL or local path and its expected checksum.
+def named_release(source: str) -> Release:
+    """Return the release at a URL or local path, without a checksum.
 
-    The component and version are parsed from the file name (`corosync-1.4.2.tar.gz`). Raises UsageError if the name or
-    the checksum is invalid.
+    The component and version are parsed from the file name (`corosync-1.4.2.tar.gz`). Raises UsageError.
     """
     name = source.rstrip("/").rsplit("/", 1)[-1]
     match = _ARCHIVE.fullmatch(name)
     if match is None:
         raise UsageError(
-            f"{name!r} is not a valid release archive name.",
+            f"{name!r} is not a valid release archive name, such as corosync-3.1.9.tar.gz.",
             next_step="Rename the file to COMPONENT-VERSION.tar.gz (or .xz, .bz2). "
             "COMPONENT is libqb, kronosnet, corosync or corosync-qdevice.",
         )
+    return Release(match[1], match[2], name, (source,))
+
+
+def own_release(source: str, sha256: str) -> Release:
+    """Return a release for a user-supplied archive. Raises UsageError if its name or the checksum is invalid."""
+    release = named_release(source)
     digest = sha256.strip().lower()
     if not _SHA256.fullmatch(digest):
         raise UsageError(
-            f"The SHA-256 checksum for {name} must be 64 hexadecimal digits.",
+            f"The SHA-256 checksum for {release.archive} must be 64 hexadecimal digits.",
             next_step="Use the checksum that the archive's publisher provides. Unverified archives are never unpacked.",
         )
-    return Release(match[1], match[2], name, (source,), digest)
+    return replace(release, sha256=digest)
 
 
 def select_releases(
@@ -225,7 +235,8 @@ def select_releases(
         if not release.sha256:
             raise RefusedError(
                 f"No SHA-256 checksum is known for {release.label}, so the archive cannot be verified.",
-                next_step=f"Use --archive {release.urls[0]} --sha256 HEX with the checksum that the project publishes.",
+                next_step=f"Run `corotui build --install --archive {release.urls[0]} --sha256 HEX` with the checksum "
+                "that the project publishes.",
             )
         chosen.append(release)
     return tuple(chosen)
@@ -304,14 +315,33 @@ def known_vulnerabilities(releases: Sequence[Release]) -> str:
     return f"Known vulnerabilities: {', '.join(parts)}" if parts else ""
 
 
-def selectable_versions(install: Install) -> tuple[str, ...]:
-    """Return the corosync versions of user-supplied archives, followed by manifest versions that have a checksum."""
-    try:
-        own = _own(install)
-    except UsageError:
-        own = ()
-    known = [*own, *(release for release in read_manifest().releases if release.sha256)]
-    return tuple(dict.fromkeys(release.version for release in known if release.component == "corosync"))
+def named_releases(install: Install) -> list[Release]:
+    """Return the user-supplied archives that have a valid name. A build reports the others."""
+    releases = []
+    for archive in install.archives:
+        with suppress(UsageError):
+            releases.append(own_release(archive.url, archive.sha256))
+    return releases
+
+
+def chosen_version(install: Install) -> str:
+    """Return the corosync version that the operator has chosen, directly or through an archive, or ""."""
+    own = (release.version for release in named_releases(install) if release.component == "corosync")
+    return install.version or next(own, "")
+
+
+def version_to_build(install: Install) -> str:
+    """Return the chosen corosync version, or else the newest one with a known checksum."""
+    return chosen_version(install) or read_manifest().newest().version
+
+
+def selectable_releases(install: Install) -> list[Release]:
+    """Return all corosync releases, newest first. A user-supplied archive replaces the listed one of its version."""
+    by_version: dict[str, Release] = {}
+    for release in (*named_releases(install), *read_manifest().releases):
+        if release.component == "corosync":
+            by_version.setdefault(release.version, release)
+    return sorted(by_version.values(), key=lambda release: version_key(release.version), reverse=True)
 
 
 def _own(install: Install) -> tuple[Release, ...]:

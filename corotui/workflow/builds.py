@@ -2,21 +2,45 @@
 
 from __future__ import annotations
 
-from collections.abc import Coroutine, Mapping, Sequence
+import time
+from collections.abc import Coroutine, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
 from typing import TypeVar
 
 from corotui.classes import dataclass
+from corotui.cluster.events import ProgressState
+from corotui.cluster.model import InstallMethod
 from corotui.directory.directory import Directory
-from corotui.errors import WorkError
+from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.facts.model import NodeFacts
+from corotui.source.archives import UnverifiedArchive, fetch_unverified
 from corotui.source.build_plan import BuildPlan, BuildResult
-from corotui.source.pipeline import build_all, install, make_build_plan, remove
-from corotui.source.releases import BuildOptions, read_manifest, select_releases
+from corotui.source.installation import INSTALL, TOOLS
+from corotui.source.package_store import package_store_of
+from corotui.source.pipeline import (
+    ARCHIVES,
+    build_all,
+    download_step,
+    install,
+    make_build_plan,
+    remove,
+    unbuilt_platforms,
+)
+from corotui.source.releases import (
+    BuildOptions,
+    Release,
+    options_from_cluster,
+    read_manifest,
+    releases_to_build,
+    select_releases,
+)
 from corotui.ssh.fanout import Shells, cancel_on_stop
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
-from corotui.workflow.state import ProgressKind
+from corotui.workflow.software import build_node, describe_build, pacemaker_conflict
+from corotui.workflow.state import InstallFailure, ProgressKind
 
 T = TypeVar("T")
 _BUILT_IS_KEPT = "Completed builds are kept and will be reused."
@@ -50,20 +74,75 @@ class Builds(Operations):
     async def install(self, options: BuildOptions) -> None:
         """Build any missing packages and install them on all nodes."""
         async with self.store.busy("installing corosync"):
-            await self._all_nodes()
+            shells, facts = await self._all_nodes()
             async with self.shells.locked("install"):
-                await self.install_on(self.state.node_names, options)
+                work = install(self.state.cluster, shells, facts, self.directory, self.store.report, options=options)
+                await self._run_until_stop("Building and installing", work)
+                await self.nodes.refresh_facts()
 
-    async def install_on(self, names: Sequence[str], options: BuildOptions | None = None) -> None:
-        """Build and install the packages as part of another operation, which already holds the locks.
+    async def describe_pending(self) -> tuple[str, ...]:
+        """Return what `install_pending` would do on the build nodes. Raises the error that would prevent the build."""
+        state = self.state
+        if state.cluster.install.method is not InstallMethod.SOURCE or not state.nodes_to_install:
+            return ()
+        if conflict := pacemaker_conflict(state):
+            raise RefusedError(conflict, next_step="Choose corosync 2 or later.")
+        releases = releases_to_build(state.cluster.install)
+        facts, options = self._pending()
+        shells = (await self.shells.open()).for_nodes(facts)
+        shells.raise_first()
+        plan = await make_build_plan(shells.ok, facts, releases, options)
+        unbuilt = unbuilt_platforms(plan, package_store_of(self.directory))
+        return tuple(describe_build(plan, [target.build_node for target in unbuilt]))
 
-        The options default to those in cluster.toml.
-        """
-        facts = {name: self.state.facts[name] for name in names}
+    async def install_pending(self) -> None:
+        """Build the release in cluster.toml and install it where it is needed. The caller holds the locks."""
+        state = self.state
+        facts, options = self._pending()
+        releases = releases_to_build(state.cluster.install)
+        steps = (ARCHIVES, TOOLS, *(release.component for release in releases), INSTALL)
         shells = await self.shells.open()
-        work = install(self.state.cluster, shells, facts, self.directory, self.store.report, options=options)
-        await self._run_until_stop("Building and installing", work)
-        await self.nodes.refresh_facts()
+        report = self.store.report
+        stopped = WorkError("The build was stopped.", changed=_BUILT_IS_KEPT)
+        async with self.store.busy(f"building {releases[-1].label} on {options.build_node}"):
+            with self.store.progress(ProgressKind.INSTALL, "Building and installing", steps):
+                work = install(
+                    state.cluster, shells, facts, self.directory, report, options=options, may_stop=state.nodes_to_stop
+                )
+                await cancel_on_stop(work, self.store.stop_request, stopped=stopped)
+                await self.nodes.refresh_facts()
+
+    def _pending(self) -> tuple[dict[str, NodeFacts], BuildOptions]:
+        """Return the facts of the nodes that need the build, and its options."""
+        state = self.state
+        facts = {name: state.facts[name] for name in state.nodes_to_install}
+        return facts, replace(options_from_cluster(state.cluster), build_node=build_node(state))
+
+    async def download_unverified(self, release: Release, mirror: str) -> UnverifiedArchive:
+        """Download an archive, so that the operator can confirm its checksum. Changes no setting and no node."""
+        async with self.store.busy(f"downloading {release.label}"):
+            with (
+                self.failure_recorded(),
+                self.store.progress(ProgressKind.INSTALL, "Downloading", (ARCHIVES,)),
+                download_step([release], self.store.report) as count,
+            ):
+                work = fetch_unverified(release, mirror=mirror, count=count)
+                stopped = WorkError("The download was stopped.")
+                return await cancel_on_stop(work, self.store.stop_request, stopped=stopped)
+
+    @contextmanager
+    def failure_recorded(self) -> Iterator[None]:
+        """Keep an error of the block in the state, with the progress at that moment."""
+        self.store.update(install_failure=None, progress=None)
+        try:
+            yield
+        except CorotuiError as error:
+            progress = self.state.progress
+            downloads = progress.cells.get(ARCHIVES, {}) if progress else {}
+            is_download = any(cell.state is ProgressState.FAILED for cell in downloads.values())
+            failure = InstallFailure(error, self.state.cluster.install, time.time(), progress, is_download)
+            self.store.update(install_failure=failure)
+            raise
 
     async def remove(self) -> tuple[str, ...]:
         """Remove the packages that corotui installed on all nodes. Return the names of the changed nodes."""

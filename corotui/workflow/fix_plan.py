@@ -17,6 +17,7 @@ from corotui.rollout.impact import NO_IMPACT, Duration, Impact, QuorumEffect, Qu
 from corotui.rollout.model import Plan
 from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import Repair, ServiceRequest
+from corotui.source.installation import stop_command
 from corotui.workflow.setup_errors import other_installations, remedy_commands
 from corotui.workflow.state import WorkflowState
 
@@ -111,8 +112,8 @@ class FixPlan:
         }
 
 
-def installation_plan(state: WorkflowState, observed: Fingerprint) -> FixPlan:
-    """Return the plan that installs the missing packages.
+def installation_plan(state: WorkflowState, observed: Fingerprint, build: Sequence[str] = ()) -> FixPlan:
+    """Return the plan that installs the missing packages. `build` describes the work on the build nodes.
 
     Raises RefusedError if corosync is missing although cluster.toml declares it as present.
     """
@@ -130,10 +131,15 @@ def installation_plan(state: WorkflowState, observed: Fingerprint) -> FixPlan:
     return FixPlan(
         installs=state.packages_to_install,
         kind=FixKind.INSTALL,
-        summary=tuple(summary),
-        commands=remedy_commands(state.packages_missing),
+        summary=(*summary, *build),
+        commands=remedy_commands(state.packages_missing) + stop_commands(state),
         observed=observed,
     )
+
+
+def stop_commands(state: WorkflowState) -> tuple[tuple[str, str], ...]:
+    """Return the (node, command) pairs that stop the package's default configuration before a build replaces it."""
+    return tuple((name, stop_command(state.facts[name])) for name in state.nodes_to_stop)
 
 
 def runnable_remedies(findings: Sequence[Finding]) -> list[Remedy]:

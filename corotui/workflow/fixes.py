@@ -49,6 +49,7 @@ from corotui.workflow.fix_plan import (
     node_remedies,
     runnable_remedies,
     service_request,
+    stop_commands,
 )
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
@@ -62,6 +63,7 @@ from corotui.workflow.setup_errors import (
     remedy_commands,
     setup_refusals,
 )
+from corotui.workflow.software import why_not_built
 from corotui.workflow.state import ProgressKind
 
 _NOT_TRIED = (PlanChangedError, LockedError, NodeUnreachableError, HostKeyError, UsageError)
@@ -93,6 +95,8 @@ class Fixes(Operations):
             rollout = await self._plan_while_probing()
             self.store.require_reachable()
             state = self.state
+            if reason := why_not_built(state):
+                rollout = replace(rollout, warnings=(*rollout.warnings, reason))
             findings = fixable_errors(state)
             proposed_conf = rollout.conf if state.conf is None else None
             summary = [f"{finding.what} Fix: {finding.chosen_remedies[0].title}." for finding in findings]
@@ -101,6 +105,7 @@ class Fixes(Operations):
             if not rollout.is_empty:
                 summary += rollout.summary
             summary += other_installations(state)
+            summary += await self.builds.describe_pending()
             return FixPlan(
                 findings=findings,
                 installs=state.packages_to_install,
@@ -108,7 +113,7 @@ class Fixes(Operations):
                 rollout=rollout,
                 kind=FixKind.SETUP,
                 summary=tuple(summary),
-                commands=remedy_commands((*findings, *state.packages_missing)),
+                commands=remedy_commands((*findings, *state.packages_missing)) + stop_commands(state),
                 setup_refusals=setup_refusals(state),
                 warnings=network_notes(state),
             )
@@ -132,7 +137,7 @@ class Fixes(Operations):
             observed = directory_digests(self.directory)
             self.local.refresh_if_changed()
             await self.store.evaluated()
-            return installation_plan(self.state, observed)
+            return installation_plan(self.state, observed, await self.builds.describe_pending())
 
     async def plan(self, findings: Sequence[Finding]) -> FixPlan:
         """Return the plan that fixes these findings. The remedies share one start of daemons and one rollout.
@@ -256,7 +261,8 @@ class Fixes(Operations):
                 if plan.kind is FixKind.SETUP and not self.store.stop_requested():
                     await self._raise_remaining_errors(approved)
                 if plan.installs and not self.store.stop_requested():
-                    await self._install(recorder.lock)
+                    with self.builds.failure_recorded():
+                        await self._install(recorder.lock)
         except* CorotuiError as group:
             errors = known_errors(group)
         if plan.kind is not FixKind.SETUP:
@@ -352,8 +358,8 @@ class Fixes(Operations):
     async def _install(self, lock: ClusterLock) -> None:
         state = self.state
         lock.show_step("install")
-        if state.nodes_without_corosync and state.cluster.install.method is InstallMethod.SOURCE:
-            await self.builds.install_on(state.nodes_to_install)
+        if state.nodes_to_install and state.cluster.install.method is InstallMethod.SOURCE:
+            await self.builds.install_pending()
         remedies = runnable_remedies(self.state.packages_missing)
         await self._run_remedies(remedies, lock, ProgressKind.INSTALL, "Installing")
         missing_packages = self.state.packages_to_install.items()

@@ -138,8 +138,8 @@ def _install(state: WorkflowState) -> NextAction:
             "Install",
             NextActionKind.INSTALL,
             reason=(
-                f"corosync is not installed on {', '.join(missing)}, but the install method in cluster.toml is "
-                "`present`."
+                f"corosync is not installed on {', '.join(missing)}, and the method `present` installs nothing. "
+                "Choose another method in the Software step."
             ),
         )
     count = len(set().union(*missing_packages.values()))

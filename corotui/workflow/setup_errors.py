@@ -57,7 +57,10 @@ def remedy_commands(findings: Iterable[Finding]) -> tuple[tuple[str, str], ...]:
 def other_installations(state: WorkflowState) -> Iterator[str]:
     """Yield a sentence for each additional installation: replacing an existing corosync, or installing Pacemaker."""
     if replaced := [name for name in state.nodes_to_install if name not in state.nodes_without_corosync]:
-        yield f"Replace corosync with the same build on {', '.join(replaced)}, where it is not running."
+        versions = ", ".join(sorted({state.facts[name].corosync.version for name in replaced}))
+        yield f"Replace corosync {versions} on {', '.join(replaced)} with a build from source."
+    if running := state.nodes_to_stop:
+        yield f"Stop corosync on {', '.join(running)}, where it runs only the package's default configuration."
     if nodes := state.packages_to_install.get("Pacemaker"):
         yield f"Install Pacemaker on {', '.join(nodes)}."
 

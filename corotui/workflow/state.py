@@ -8,14 +8,14 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Final, TypedDict
 
 from corotui.classes import dataclass
-from corotui.cluster.events import Connection, ProgressState, StepChanged, Waiting
+from corotui.cluster.events import Connection, ProgressState, StepAdvanced, StepChanged, Waiting
 from corotui.cluster.finding import COROSYNC_MISSING, RUNNING_CLUSTER, SAMPLE_RUNNING, Severity, by_severity
 from corotui.cluster.model import InstallMethod
 from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions
 
 if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.cluster.finding import Finding
-    from corotui.cluster.model import Cluster
+    from corotui.cluster.model import Cluster, Install
     from corotui.doctor.evidence import NodeEvidence
     from corotui.errors import CorotuiError
     from corotui.facts.model import IpNetwork, NodeFacts
@@ -125,6 +125,8 @@ class ProgressCell:
     """When the step started, in Unix seconds; None until the step starts."""
     seconds: float | None = None
     """How long the step took, in seconds; None until the step ends."""
+    amount: StepAdvanced | None = None
+    """How much of the running step is done, if the step measures that."""
 
     def after(self, event: StepChanged) -> ProgressCell:
         """Return a copy of the progress cell, updated with the event."""
@@ -180,10 +182,30 @@ class Progress:
         steps = self.steps if event.step in self.steps else (*self.steps, event.step)
         return replace(self, cells=cells, limits=limits, steps=steps)
 
+    def advanced(self, event: StepAdvanced) -> Progress:
+        """Return a copy of the progress in which a step has a new amount."""
+        node = event.node or ""
+        row = self.cells.get(event.step, {})
+        cell = replace(row.get(node, ProgressCell()), amount=event)
+        return replace(self, cells={**self.cells, event.step: {**row, node: cell}})
+
     def ended(self, error: str = "") -> Progress:
         """Return a copy of the progress table marked as ended. Steps that were running keep their state."""
         warnings = (error,) if self.warnings and error else ()  # the error has the final state of the services
         return replace(self, running=False, error=error, waiting=None, warnings=warnings)
+
+
+@dataclass(frozen=True, slots=True)
+class InstallFailure:
+    """A download, build or installation that has failed."""
+
+    error: CorotuiError
+    install: Install
+    """The settings with which the work ran."""
+    at: float
+    """When the work ended, in Unix seconds."""
+    progress: Progress | None = None
+    is_download: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -346,6 +368,8 @@ class WorkflowState:
     """The other nodes, if corotui runs on a node without a cluster directory. SSH between nodes is often not set up."""
     pending_changes: tuple[PendingChange, ...] = ()
     """The configuration changes that skipped nodes have not received, as of the last plan."""
+    install_failure: InstallFailure | None = None
+    """How the last installation failed. Unlike `error`, it outlasts other operations. See `failed_install`."""
 
     @property
     def facts(self) -> dict[str, NodeFacts]:
@@ -414,20 +438,33 @@ class WorkflowState:
 
     @property
     def nodes_to_install(self) -> tuple[str, ...]:
-        """Names of the nodes whose packages change when corosync is installed on `nodes_without_corosync`.
+        """Names of the nodes on which corosync will be installed or replaced."""
+        if self.cluster.install.method is not InstallMethod.SOURCE:
+            return self.nodes_without_corosync
+        from corotui.source.replacement import nodes_to_build_for  # the console opens sooner without the manifest
 
-        A build from source applies to all nodes, so it also replaces a corosync that is installed but not running.
-        """
-        missing = self.nodes_without_corosync
-        if not missing or self.cluster.install.method is not InstallMethod.SOURCE:
-            return missing
-        return tuple(name for name, facts in self.facts.items() if not facts.corosync.running)
+        return nodes_to_build_for(self.facts, self.cluster.install)
+
+    @property
+    def nodes_to_stop(self) -> tuple[str, ...]:
+        """Names of the nodes on which the package's default configuration is stopped before corosync is replaced."""
+        if self.cluster.install.method is not InstallMethod.SOURCE:
+            return ()
+        return tuple(name for name in self.nodes_to_install if self.facts[name].corosync.running)
+
+    @property
+    def failed_install(self) -> InstallFailure | None:
+        """The failure of the last installation, unless the settings have changed or nothing is left to install."""
+        failure = self.install_failure
+        if failure is None or failure.install != self.cluster.install:
+            return None
+        return failure if failure.is_download or self.packages_to_install else None
 
     @property
     def packages_to_install(self) -> dict[str, tuple[str, ...]]:
         """The nodes on which each package ("corosync", "Pacemaker") still has to be installed."""
         pacemaker = tuple(finding.node or "" for finding in self.packages_missing if finding.code != COROSYNC_MISSING)
-        lacking = {"corosync": self.nodes_without_corosync, "Pacemaker": pacemaker}
+        lacking = {"corosync": self.nodes_to_install, "Pacemaker": pacemaker}
         return {package: nodes for package, nodes in lacking.items() if nodes}
 
     @property
@@ -550,6 +587,7 @@ class StateChanges(TypedDict, total=False):
     without: tuple[str, ...]
     ssh_optional: tuple[str, ...]
     pending_changes: tuple[PendingChange, ...]
+    install_failure: InstallFailure | None
 
 
 class NodeChanges(TypedDict, total=False):

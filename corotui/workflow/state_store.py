@@ -19,6 +19,7 @@ from corotui.cluster.events import (
     NodeState,
     Note,
     Purpose,
+    StepAdvanced,
     StepChanged,
     Waiting,
     ignore_event,
@@ -80,6 +81,10 @@ class StateStore:
         if isinstance(event, NodeState):
             self.update_node(event.node, connection=event.state, error=event.detail)
         progress = self.state.progress
+        if isinstance(event, StepAdvanced):
+            if progress is not None and progress.running:
+                self.update(progress=progress.advanced(event))
+            return
         if progress is not None and progress.running and progress.in_this_process:
             if isinstance(event, StepChanged):
                 self.update(progress=progress.after(event))

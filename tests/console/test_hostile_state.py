@@ -15,8 +15,8 @@ from corotui.console.activity_log import ActivityLog, render_entry_text, render_
 from corotui.console.app import print_event
 from corotui.console.background import BackgroundTasks
 from corotui.console.main_screen import render_step_list
-from corotui.console.panes import configuration, doctor, nodes, rollout, software
-from corotui.console.render import network
+from corotui.console.panes import configuration, doctor, nodes, rollout
+from corotui.console.render import network, software
 from corotui.console.render.grid import render_grid
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import Row
@@ -42,7 +42,7 @@ def rows_of(state: WorkflowState) -> list[Row]:
     context = STYLE.render_context(120)
     rows = [
         *nodes.render_nodes(state, context),
-        *software.render_software(state, context, show_ok=True),
+        *software.render_software(state, context),
         *network.render_network(state, context),
         *rollout.render_rollout(state, context),
         *(render_ring(state.ring, (), {}, context) if state.ring else ()),

@@ -1,163 +1,199 @@
-"""The Software step: missing prerequisites on each node, and the installation of corosync."""
+"""The Software step: the choice of how corosync is installed, the running build, or its result."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
-from corotui.cluster.finding import Finding, Severity, by_severity
+from textual.app import ComposeResult
+
 from corotui.cluster.model import Install, InstallMethod
+from corotui.console.activity_log import LogEntry
+from corotui.console.changes import failure_in_software_pane
+from corotui.console.dialogs.source import ReleaseList, SourceForm, checksum_dialog
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane
-from corotui.console.panes.nodes import render_age, render_connection
-from corotui.console.render.findings import render_finding, summarize_findings, system_summary
-from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, item, mark, sections, spread
-from corotui.console.render.progress import render_progress
-from corotui.errors import RefusedError, UsageError
-from corotui.source.releases import known_vulnerabilities, releases_to_build, selectable_versions
-from corotui.workflow.setup_errors import fixable_errors
-from corotui.workflow.state import NodeStatus, ProgressKind, Step, WorkflowState
+from corotui.console.render.build import is_build
+from corotui.console.render.layout import BLANK_ROW, LazyRow, RenderContext, Row, faint
+from corotui.console.render.software import render_software, running_work, shown_findings
+from corotui.console.session import Session
+from corotui.console.widgets import RowList
+from corotui.source.releases import Release, read_manifest, version_to_build
+from corotui.source.settings import with_archive
+from corotui.workflow.next_action import NextActionKind
+from corotui.workflow.software import InstallChoice, install_obstacle
+from corotui.workflow.state import Progress, Step, WorkflowState
 
-_METHODS = {
-    InstallMethod.PACKAGE: "install the distribution's package",
-    InstallMethod.SOURCE: "build packages from the release archives",
-    InstallMethod.PRESENT: "use the installed corosync and install nothing",
-}
-
-
-def render_software(state: WorkflowState, context: RenderContext, *, show_ok: bool = False) -> list[Row]:
-    """Return running or failed work, then the findings of each node and the installation methods.
-
-    Passed checks are only counted unless `show_ok` is true. The installation methods come first if corosync is to be
-    installed next.
-    """
-    if not state.nodes:
-        return context.note("There are no nodes yet. Add one in the Nodes step.")
-    progress = state.progress
-    is_own = progress is not None and progress.kind in (ProgressKind.FIX, ProgressKind.INSTALL)
-    common = [finding for finding in state.findings_of(Step.SOFTWARE) if finding.node is None]
-    nodes = _render_findings(common, context, show_ok=show_ok)
-    for status in state.nodes:
-        nodes += _render_node(status, state, context, show_ok=show_ok)
-    methods = [row for method in _METHODS for row in _render_method(method, state, context)]
-    methods += _render_pacemaker(state, context)
-    is_install_next = state.packages_to_install and not fixable_errors(state)
-    return sections(
-        render_progress(progress, context) if progress and is_own and (progress.running or progress.error) else [],
-        *((methods, nodes) if is_install_next else (nodes, methods)),
-    )
-
-
-def _render_node(status: NodeStatus, state: WorkflowState, context: RenderContext, *, show_ok: bool) -> list[Row]:
-    # Nodes are selectable only for choosing the build node. Otherwise the cursor moves between findings.
-    about = status.name if state.cluster.install.method is InstallMethod.SOURCE else None
-    name = StyledLine((status.name, "strong"))
-    if status.facts is None:
-        is_down = status.connection.is_down
-        right = render_connection(status) if is_down else faint("not checked yet")
-        error = context.text(status.error or "The node did not respond.", first=" ") if is_down else []
-        return item(about, [Row(spread(name, right, context.measure))], error)
-    findings = [finding for finding in state.findings_of(Step.SOFTWARE) if finding.node == status.name]
-    shown = [finding for finding in findings if finding not in state.packages_missing]  # the title already counts these
-    counts = faint(f"{summarize_findings(shown)}  ")
-    left = StyledLine(name, (f"  {system_summary(status.facts)}", "context"))
-    heading = spread(left, StyledLine(counts, render_age(status, context)), context.measure)
-    return [Row(heading, about), *_render_findings(shown, context, show_ok=show_ok)]
-
-
-def _render_findings(findings: list[Finding], context: RenderContext, *, show_ok: bool) -> list[Row]:
-    shown = [finding for finding in by_severity(findings) if show_ok or finding.severity is not Severity.OK]
-    return [row for finding in shown for row in render_finding(finding, context)]
-
-
-def _render_method(method: InstallMethod, state: WorkflowState, context: RenderContext) -> list[Row]:
-    install = state.cluster.install
-    text = _METHODS[method]
-    is_chosen = install.method is method
-    first = StyledLine(mark("running") if is_chosen else "  ", (f"{method.value:<8}  ", "strong" if is_chosen else ""))
-    if not is_chosen:
-        return item(method, context.note(text, first=first))
-    if method is not InstallMethod.SOURCE:
-        return item(method, context.text(text, first=first))
-    releases, vulnerabilities = _describe_build(install)
-    node = install.build_node or state.nodes[0].name
-    rows = context.text(f"{releases}; built on {node}, then installed as packages", first=first)
-    if vulnerabilities:
-        rows += context.text(vulnerabilities, style="needs", first=" " * first.width)
-    return item(method, rows)
-
-
-def _render_pacemaker(state: WorkflowState, context: RenderContext) -> list[Row]:
-    if state.cluster.install.pacemaker:
-        return context.text("with Pacemaker, which runs services and fences nodes", first=mark("done"))
-    if state.has_pacemaker:
-        return []
-    return context.text("Press P to add Pacemaker, for services and fencing.", style="accent", first="  ")
-
-
-def _describe_build(install: Install) -> tuple[str, str]:
-    """Return two texts: the releases to build, in reverse build order, and their known vulnerabilities.
-
-    If nothing can be built, the first text gives the reason.
-    """
-    try:
-        releases = releases_to_build(install)[::-1]
-    except (RefusedError, UsageError) as error:
-        return error.what.rstrip("."), ""
-    return ", ".join(release.label for release in releases), known_vulnerabilities(releases)
+_FAILURE_LOG_LINES = 30
 
 
 class SoftwarePane(StepPane):
-    """The pane of the Software step.
-
-    Enter fixes all fixable errors, then installs corosync on the nodes that lack it. `f` fixes one finding.
-    """
+    """The pane of the Software step. Enter removes whatever prevents the installation, and then installs."""
 
     step = Step.SOFTWARE
-    _show_ok = False
+
+    def __init__(self, console: Session) -> None:
+        super().__init__(console)
+        self._stages = RowList(focusable=False)  # stays in place while the log of a build scrolls
+        self._stages.display = False
+        self._draft = ""  # the location of an archive whose checksum is not confirmed yet
+
+    def compose(self) -> ComposeResult:
+        title, *others = super().compose()
+        yield title
+        yield self._stages
+        yield from others
+
+    # Rendering
+
+    @property
+    def _running_build(self) -> Progress | None:
+        progress = running_work(self.state)
+        return progress if progress is not None and is_build(progress) else None
+
+    def update_content(self) -> None:
+        is_building = self._running_build is not None
+        if is_building != self.row_list.follows:  # the cursor and the filter belong to the previous view
+            self.row_list.follows = is_building
+            self.row_list.set_filter("")
+            self.row_list.set_rows(())
+            self._stages.display = is_building
+        if is_building and self.last_size:
+            context = self.style_context.render_context(self.last_size.width - 2)
+            rows = [*render_software(self.state, context), Row(context.rule("Log"))]
+            self._stages.styles.height = len(rows)
+            self._stages.set_rows(rows)
+        super().update_content()
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        return render_software(state, context, show_ok=self._show_ok)
+        if build := self._running_build:
+            return [LazyRow(partial(faint, entry.text.expandtabs(4)), entry) for entry in self._output(build)]
+        rows = render_software(state, context)
+        failure = state.failed_install
+        if failure is None or failure.progress is None or running_work(state):
+            return rows
+        lines = [entry.text.expandtabs(4) for entry in self._output(failure.progress) if entry.timestamp <= failure.at]
+        if lines:
+            rows += [BLANK_ROW, Row(context.rule("End of the log")), *context.note(*lines[-_FAILURE_LOG_LINES:])]
+        return rows
+
+    def _output(self, progress: Progress) -> list[LogEntry]:
+        """Return the lines that the nodes have printed since the work began."""
+        starts = [cell.since for cells in progress.cells.values() for cell in cells.values() if cell.since]
+        if not starts:
+            return []
+        began = min(starts)
+        entries = self.console.activity_log.entries
+        return [entry for entry in entries if entry.kind == "output" and entry.timestamp >= began]
+
+    @property
+    def selection_name(self) -> str:
+        return "Log" if self._running_build else super().selection_name
+
+    # Keys
+
+    def enter_key(self) -> KeyBinding:
+        key = super().enter_key()
+        kind = self.action().kind
+        if kind in (NextActionKind.DISCOVER, NextActionKind.FIX):
+            return key
+        failure = self.state.failed_install
+        if failure is not None and failure.is_download:
+            return self._choice_key(InstallChoice.ENTER_ARCHIVE)
+        if obstacle := install_obstacle(self.state):
+            return self._choice_key(obstacle.choice)
+        if failure is not None and kind is NextActionKind.INSTALL:
+            return replace(key, label="try again")
+        return key
+
+    def _choice_key(self, choice: InstallChoice) -> KeyBinding:
+        offers: dict[InstallChoice, tuple[str, Callable[[], object]]] = {
+            InstallChoice.USE_PACKAGE: ("use the package", partial(self._use_method, InstallMethod.PACKAGE)),
+            InstallChoice.USE_SOURCE: ("build from source", partial(self._use_method, InstallMethod.SOURCE)),
+            InstallChoice.CHOOSE_RELEASE: ("choose another release", self._open_releases),
+            InstallChoice.ENTER_ARCHIVE: ("give an archive or mirror", self._open_form),
+            InstallChoice.CONFIRM_CHECKSUM: ("download and show the checksum", self._download_chosen),
+        }
+        label, action = offers[choice]
+        return KeyBinding("enter", label, action, disabled_reason=self.console.refusal())
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         reason = self.console.refusal()
-        findings = state.findings_of(Step.SOFTWARE)
-        any_ok = any(finding.severity is Severity.OK for finding in findings)
-        no_method = "" if isinstance(self.selected, InstallMethod) else "Select an installation method first."
-        no_node = "" if self.selected in state.node_names else "Select a node first."
-        from_source = state.cluster.install.method is InstallMethod.SOURCE
-        not_built = reason or (
-            "" if from_source else "This key applies only to the source method. Choose that method first."
-        )
-        label = "hide passed" if self._show_ok else "show passed"
-        nothing_hidden = "" if any_ok else "There are no passed checks to show."
-        build_here = "build from source on the selected node"
-        choose = partial(self._set_install, method=self.selected)
-        toggle_pacemaker = partial(self._set_install, pacemaker=not state.cluster.install.pacemaker)
-        build_there = partial(self._set_install, build_node=self.selected)
-        return (
-            self.fix_key(findings),
-            KeyBinding("space", "choose method", choose, "use the selected method", reason or no_method),
-            self.discover_key(),
-            KeyBinding("o", label, self._toggle_ok, disabled_reason=nothing_hidden),
-            KeyBinding("c", "other release", self._next_release, "build the next known release", not_built),
+        install = state.cluster.install
+        selected = self.selected
+        no_method = "" if isinstance(selected, InstallMethod) else "Select an installation method first."
+        no_node = "" if selected in state.node_names else "Select a node first."
+        if install.method is not InstallMethod.SOURCE:
+            no_node = "This key applies only to the source method. Choose that method first."
+        toggle_pacemaker = partial(self._save, replace(install, pacemaker=not install.pacemaker))
+        keys = [
+            self.fix_key(shown_findings(state)),
+            KeyBinding("space", "choose", self._use_selected, "use the selected method", reason or no_method),
+            KeyBinding("c", "release", self._open_releases, "choose a release to build from source", reason),
+            KeyBinding("e", "archive", self._open_form, "enter an archive, its checksum or a mirror", reason),
+            KeyBinding("B", "build here", self._build_on_selected, disabled_reason=reason or no_node),
             KeyBinding("P", "Pacemaker", toggle_pacemaker, disabled_reason=reason),
-            KeyBinding("B", "build here", build_there, build_here, not_built or no_node),
-        )
+            self.discover_key(),
+        ]
+        if state.failed_install is not None and not state.busy:
+            keys.append(KeyBinding("escape", "back", self._forget_failure, "go back to the choice"))
+        return keys
 
-    def _toggle_ok(self) -> None:
-        self._show_ok = not self._show_ok
+    def _use_selected(self) -> None:
+        self._use_method(InstallMethod(str(self.selected)))
 
-    def _next_release(self) -> None:
+    def _build_on_selected(self) -> None:
+        self._save(replace(self.state.cluster.install, build_node=str(self.selected)))
+
+    def _use_method(self, method: InstallMethod) -> None:
         install = self.state.cluster.install
-        versions = selectable_versions(install)
-        current = versions.index(install.version) if install.version in versions else 0
-        self._set_install(version=versions[(current + 1) % len(versions)])
+        if method is InstallMethod.SOURCE:
+            self._use_release(version_to_build(install))
+        else:
+            self._save(replace(install, method=method))
 
-    def _set_install(self, **changes: Any) -> None:  # Any: the type of each field
+    def _use_release(self, version: str) -> None:
+        if version:
+            self._save(replace(self.state.cluster.install, method=InstallMethod.SOURCE, version=version))
+            self.row_list.select(InstallMethod.SOURCE)
+
+    def _open_releases(self) -> None:
+        dialog = ReleaseList(self.state.cluster.install)
+        self.console.open_dialog(dialog, lambda version: self.console.attempt(partial(self._use_release, version)))
+
+    def _open_form(self) -> None:
+        self.console.open_dialog(SourceForm(self.state.cluster.install, self._use_form, self._draft))
+
+    def _use_form(self, install: Install, unconfirmed: Release | None) -> None:
+        self._save(install)
+        if unconfirmed is not None:
+            self._draft = unconfirmed.urls[0]
+            self.start(self._confirm_checksum, unconfirmed, "")  # this file, not the mirror's file of that name
+
+    def _download_chosen(self) -> None:
+        install = self.state.cluster.install
+        self.start(self._confirm_checksum, read_manifest().find("corosync", install.version), install.mirror)
+
+    async def _confirm_checksum(self, release: Release, mirror: str) -> None:
+        with failure_in_software_pane(self.console):
+            archive = await self.workflow.builds.download_unverified(release, mirror)
+            dialog = checksum_dialog(archive)
+            dialog.is_unexpected = True
+            self.console.open_dialog(dialog, partial(self._checksum_answered, archive.release))
+
+    def _checksum_answered(self, release: Release, key: str) -> None:
+        if key == "y":
+            self.console.attempt(partial(self._save, with_archive(self.state.cluster.install, release)))
+
+    def _forget_failure(self) -> None:
+        self.workflow.update(install_failure=None)
+
+    def _save(self, install: Install) -> None:
         save = self.workflow.edit.set_install
         before = self.state.cluster.install
-        save(replace(before, **changes))
-        self.console.push_undo("the installation settings were changed", partial(save, before))
+        if install != before:
+            save(install)
+            self.console.push_undo("the installation settings were changed", partial(save, before))
+        self._draft = ""
+        self._forget_failure()

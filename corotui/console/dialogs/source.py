@@ -1,0 +1,186 @@
+"""The dialogs that choose a release, its location and its checksum."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+
+from textual import events
+from textual.widget import Widget
+
+from corotui.cluster.model import Install, InstallMethod, sha256_fault
+from corotui.console.dialogs.base import Dialog, Sheet
+from corotui.console.dialogs.forms import Form
+from corotui.console.render.layout import RenderContext, Row, mark, sections
+from corotui.console.widgets import FormFields, RowList
+from corotui.errors import UsageError
+from corotui.source.archives import UnverifiedArchive
+from corotui.source.releases import (
+    Release,
+    named_release,
+    read_manifest,
+    required_components,
+    selectable_releases,
+    version_to_build,
+)
+from corotui.source.settings import own_corosync, parse_location, with_archive, without_archive
+
+_DETAIL_LINES = 8
+
+
+def checksum_source(release: Release) -> str:
+    """Return where the checksum of a release comes from."""
+    listed = read_manifest().find(release.component, release.version)
+    if not release.sha256:
+        return "none known; you will confirm it"
+    if listed is not None and listed.sha256 == release.sha256:
+        return listed.evidence
+    return "entered or confirmed by you"
+
+
+class ReleaseList(Dialog[str]):
+    """Returns the chosen corosync version, or "" if the operator cancels."""
+
+    AUTO_FOCUS = "RowList"
+
+    def __init__(self, install: Install) -> None:
+        super().__init__("Choose a corosync release", {"esc": "cancel", "enter": "choose"})
+        self._releases = {release.version: release for release in selectable_releases(install)}
+        self._current = version_to_build(install)
+        self._details = RowList(focusable=False)
+        self._details.styles.height = _DETAIL_LINES
+        self.rows.can_focus = True
+
+    @property
+    def max_body_height(self) -> int:
+        return max(2, super().max_body_height - _DETAIL_LINES + 1)
+
+    def fields(self) -> Sequence[Widget]:
+        return [self._details]
+
+    def body(self, context: RenderContext) -> Sequence[Row]:
+        lines = []
+        for version, release in self._releases.items():
+            known = read_manifest().vulnerabilities_of_version(release)
+            count = sum(len(vulnerability.cves) for vulnerability in known)
+            lines.append((version, f"{count} known", checksum_source(release)))
+        return context.table(("release", "vulnerabilities", "source of the checksum"), lines, self._releases)
+
+    def on_mount(self) -> None:
+        self.call_after_refresh(self.rows.select, self._current)
+
+    def on_row_list_moved(self) -> None:
+        self.update_content()
+
+    def update_content(self) -> None:
+        super().update_content()
+        context = self.style_context.render_context(max(8, self.app.size.width - 3))
+        release = self._releases[str(self.rows.selected)]
+        rows = [Row(context.rule(release.label))]
+        for vulnerability in read_manifest().vulnerabilities_of_version(release):
+            rows += context.text(vulnerability.phrase, first=mark("needs"))
+        rows += context.note(f"Checksum: {checksum_source(release)}.")
+        self._details.set_rows(rows)
+
+    def on_key(self, event: events.Key) -> None:
+        if event.key == "enter" and self.rows.has_focus:
+            event.stop()
+            event.prevent_default()
+            self.choose("enter")
+
+    def choose(self, key: str) -> None:
+        self.answer(str(self.rows.selected) if key == "enter" else "")
+
+
+class SourceForm(Form):
+    """Prompts for an archive, its checksum and a mirror."""
+
+    def __init__(self, install: Install, save: Callable[[Install, Release | None], object], draft: str = "") -> None:
+        """`save` receives the new settings, and the archive whose checksum the operator has yet to confirm, if any.
+
+        `draft` is the location of an archive that was entered earlier, but not saved.
+        """
+        version = version_to_build(install)
+        self._install = replace(install, method=InstallMethod.SOURCE, version=version)
+        self._own = own_corosync(install, version)
+        self._save = save
+        values = {"archive": draft, "mirror": install.mirror}
+        if self._own is not None and not draft:
+            values |= {"archive": self._own.urls[0], "checksum": self._own.sha256}
+        hints = {
+            "archive": f"URL or local path, such as ~/corosync-{version}.tar.gz",
+            "checksum": "SHA-256 of the archive",
+            "mirror": "URL or local directory that has all archives",
+        }
+        text = (
+            "All fields are optional. The mirror is tried before the projects' sites. If no checksum is known, "
+            "corotui will show the archive's checksum for you to confirm. Tab: next field. Ctrl+U: clear."
+        )
+        super().__init__("Archive and mirror", text, "save", FormFields(hints, values), self._submit)
+
+    @contextmanager
+    def _checking(self, field: str) -> Iterator[None]:
+        try:
+            yield
+        except UsageError as error:
+            raise self.refuse(field, error.what) from None
+
+    def _submit(self, values: Mapping[str, str]) -> None:
+        release = self._parse_release(values["archive"], values["checksum"].lower())
+        with self._checking("mirror"):
+            mirror = values["mirror"] and parse_location(values["mirror"], is_directory=True)
+        install = replace(self._install, mirror=mirror)
+        if release is None:
+            self._save(install if self._own is None else without_archive(install, self._own), None)
+        elif release.sha256:
+            self._save(with_archive(install, release), None)
+        else:
+            self._save(install, release)
+
+    def _parse_release(self, location: str, checksum: str) -> Release | None:
+        """Return the archive that the fields describe, or None if both are empty."""
+        if not location and not checksum:
+            return None
+        release = self._parse_archive(location)
+        own = self._own
+        if own is not None and checksum == own.sha256 and release.label != own.label:
+            checksum = ""  # the field still has the checksum of the previous archive
+        if checksum and (fault := sha256_fault(checksum)):
+            raise self.refuse("checksum", f"This {fault}.")
+        listed = read_manifest().find(release.component, release.version)
+        if not checksum and listed is not None and listed.archive == release.archive:
+            checksum = listed.sha256
+        return replace(release, sha256=checksum)
+
+    def _parse_archive(self, location: str) -> Release:
+        if not location:
+            listed = read_manifest().find("corosync", self._install.version)
+            if listed is None:
+                raise self.refuse("archive", f"Enter the location of corosync {self._install.version}.")
+            return listed
+        with self._checking("archive"):
+            release = named_release(parse_location(location, is_directory=False))
+            if release.component == "corosync":
+                required_components(release.version)
+        return release
+
+
+def checksum_dialog(archive: UnverifiedArchive) -> Sheet:
+    """Return the prompt for a checksum that corotui has only calculated. Its result is "y" or "n"."""
+    release = archive.release
+    listed = read_manifest().find(release.component, release.version)
+    compare = ["Compare it with the checksum from the publisher of the archive."]
+    if listed is not None and listed.signature:
+        folder = listed.urls[0].rpartition("/")[0]
+        compare = ["Compare it with the checksum that the project publishes in:", f"{folder}/"]
+    warning = "This checksum is unverified: corotui has only calculated it from this file."
+    effect = "If you accept it, corotui stores it in cluster.toml. The archive's code will run as root on the nodes."
+
+    def body(context: RenderContext) -> list[Row]:
+        found = context.text(f"{archive.origin} ({release.size:,} bytes)", first="file     ")
+        found += context.text(release.sha256, style="strong", first="SHA-256  ")
+        advice = context.text(warning, first=mark("needs")) + context.text(*compare, first="  ")
+        return sections(found, advice, context.note(effect))
+
+    return Sheet(f"Confirm the checksum of {release.label}", body, n="cancel", y="accept the checksum")
