@@ -155,7 +155,7 @@ def repository_hint(facts: NodeFacts) -> str:
             newer = "upgrade to release 2023.10.20260105 or later, or " if major == "2023" else ""
             return (
                 f"Not every release of Amazon Linux has corosync. If {facts.os.package_tool or 'dnf'} cannot find it, "
-                f'{newer}choose the method "source" in the Software step or in cluster.toml.'
+                f'{newer}choose source in the Software step (method = "source" in cluster.toml).'
             )
         case "sles" | "sled" | "sles_sap":
             return (

@@ -158,6 +158,8 @@ def parse_installed_packages(text: str) -> dict[str, str]:
 DIRECTORIES = ((CONF_DIR, "0755"), (STATE_DIR, "0700"), ("/var/log/cluster", "0755"))
 COMPLETE_INSTALLATION = (
     "; ".join(f"[ -d {path} ] || install -d -m {mode} {path}" for path, mode in DIRECTORIES)
+    # Removing Debian's package disables its init script, and dpkg gives that mode to the script that replaces it.
+    + "; [ ! -f /etc/init.d/corosync ] || chmod 0755 /etc/init.d/corosync"
     + "; ldconfig; systemctl daemon-reload 2>/dev/null; :"
 )
 """A shell command that completes the installation of the built packages.

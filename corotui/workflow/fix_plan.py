@@ -126,7 +126,7 @@ def installation_plan(state: WorkflowState, observed: Fingerprint, build: Sequen
         )
     summary = list(other_installations(state))
     if missing:
-        source = "the distribution's package" if method is InstallMethod.PACKAGE else "a build from source"
+        source = "the distribution's package" if method is InstallMethod.PACKAGE else "source"
         summary.insert(0, f"Install corosync on {missing} from {source}.")
     return FixPlan(
         installs=state.packages_to_install,

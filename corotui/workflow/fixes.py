@@ -36,6 +36,7 @@ from corotui.rollout.model import Outcome, Plan
 from corotui.rollout.node.snapshot import take_snapshot
 from corotui.rollout.plan.situation import take_situation
 from corotui.rollout.status import RolloutStatus
+from corotui.source.releases import chosen_version
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
 from corotui.workflow.builds import Builds
@@ -95,7 +96,7 @@ class Fixes(Operations):
             rollout = await self._plan_while_probing()
             self.store.require_reachable()
             state = self.state
-            if reason := why_not_built(state):
+            if chosen_version(state.cluster.install) and (reason := why_not_built(state)):
                 rollout = replace(rollout, warnings=(*rollout.warnings, reason))
             findings = fixable_errors(state)
             proposed_conf = rollout.conf if state.conf is None else None

@@ -12,7 +12,7 @@ from corotui.errors import RefusedError, UsageError
 from corotui.prerequisites.packages import choose_build_node, install_service, is_too_old
 from corotui.source.build_plan import BuildPlan
 from corotui.source.build_user import USER
-from corotui.source.releases import releases_to_build, version_key, version_to_build
+from corotui.source.releases import chosen_version, releases_to_build, version_key, version_to_build
 from corotui.source.replacement import is_in_use
 from corotui.workflow.state import WorkflowState
 
@@ -91,12 +91,13 @@ def why_not_built(state: WorkflowState) -> str:
     version = version_to_build(install)
     if all(facts.corosync.version == version for facts in state.facts.values()):
         return ""
-    if running := [name for name, facts in state.facts.items() if is_in_use(facts)]:
-        return (
-            f"corosync {version} will not be installed, because a cluster is running on {format_list(running)}. "
-            "To change its release, run `corotui build` and then `corotui upgrade`."
-        )
-    return "The installed corosync will be kept, because no release is chosen."
+    if not chosen_version(install):
+        return "The installed corosync will be kept, because no release is chosen."
+    running = [name for name, facts in state.facts.items() if is_in_use(facts)]
+    return (
+        f"corosync {version} will not be installed, because a cluster is running on {format_list(running)}. "
+        "To change its release, run `corotui build` and then `corotui upgrade`."
+    )
 
 
 def describe_build(plan: BuildPlan, builders: Collection[str]) -> Iterator[str]:

@@ -221,7 +221,7 @@ async def test_failed_fix_keeps_its_error_on_screen() -> None:
 
 async def test_fix_key_fixes_only_the_selected_finding() -> None:
     async with console(console_states.lacking()) as ui:
-        await ui.press("down", "down")
+        await ui.press("down", "down", "down")
         assert "f fix on node2" in ui.text
         await ui.press("f", "y")
         assert ("fix", ("name-on-loopback",)) in ui.workflow.calls
@@ -232,12 +232,12 @@ async def test_install_uses_the_chosen_method_after_confirmation() -> None:
         await ui.press("down", "space")
         assert ui.workflow.state.cluster.install.method is InstallMethod.SOURCE
         assert "corosync 3.1.10, kronosnet 1.35, libqb 2.0.10" in ui.text
-        await ui.press("c")
+        await ui.press("c", "down", "enter")
         assert ui.workflow.state.cluster.install.version == "3.1.9"
         assert "corosync 3.1.9, kronosnet 1.31, libqb 2.0.8" in ui.text
         assert known_vulnerabilities(releases_to_build(ui.workflow.state.cluster.install)[::-1])[:30] in ui.words
         await ui.press("u")
-        assert ui.workflow.state.cluster.install.version == ""
+        assert ui.workflow.state.cluster.install.version == "3.1.10"
         await ui.press("enter")
         assert "source" in ui.app.screen.heading + " ".join(row.line.plain for row in ui.app.screen.rows.rows)
         await ui.press("y")

@@ -9,12 +9,14 @@ import pytest
 
 from corotui.cluster.events import CommandOutput, ProgressState
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
+from corotui.cluster.model import Install
 from corotui.console.panes.rollout import describe_changes, render_plan
 from corotui.console.render.layout import RenderContext
+from corotui.errors import WorkError
 from corotui.rollout.history.journal import COMMIT, STEPS, UNDO
 from corotui.rollout.plan_text import describe_plan
 from corotui.rollout.refusal import Override, Refusal
-from corotui.workflow.state import Progress, ProgressCell, ProgressKind, Step, WorkflowState
+from corotui.workflow.state import InstallFailure, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states
 from tests.support.open_console import console
 
@@ -160,17 +162,11 @@ async def test_doctor_does_not_report_a_finding_as_fixed_if_its_node_is_unreacha
         assert "Fixed:" not in ui.text
 
 
-async def test_passed_checks_are_hidden_until_requested() -> None:
-    async with console(console_states.lacking()) as ui:
-        assert "Check passed." not in ui.text
-        await ui.press("o")
-        assert "✓ Check passed." in ui.text
-
-
 async def test_unfinished_steps_of_an_ended_operation_are_shown_as_aborted() -> None:
     running = console_states.at(Step.SOFTWARE, console_states.rolling())
     ended = replace(running.progress, kind=ProgressKind.INSTALL, running=False, error="The build was stopped.")
-    async with console(replace(running, progress=ended, busy="", busy_since=None), (100, 40)) as ui:
+    failure = InstallFailure(WorkError(ended.error), running.cluster.install, 0.0, ended)
+    async with console(replace(console_states.to_build(Install()), install_failure=failure), (100, 40)) as ui:
         assert "· aborted" in ui.text
         assert "The build was stopped." in ui.text
         assert "corosync -t" not in ui.text

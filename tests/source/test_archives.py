@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 import hashlib
 import shutil
 from pathlib import Path
@@ -10,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from corotui.errors import CorotuiError, RefusedError, UsageError, WorkError
-from corotui.source.archives import fetch, fetch_all, fetch_on_node
+from corotui.source.archives import fetch, fetch_all, fetch_on_node, fetch_unverified
 from corotui.source.build_user import BuildUser
 from corotui.source.releases import Release
 from tests.support.fake_shell import FakeShell, local_processes
@@ -74,6 +75,39 @@ async def test_fetch_error_hides_url_password(tmp_path: Path) -> None:
 async def test_fetch_refuses_checksum_mismatch(tmp_path: Path, served: bytes) -> None:
     with http_server(Site({NAME: served})) as url, pytest.raises(RefusedError, match=NAME):
         await fetch(release(DATA, f"{url}/{NAME}"), cache=tmp_path)
+    assert cached_files(tmp_path) == []
+
+
+async def test_truncated_download_reports_both_sizes(tmp_path: Path) -> None:
+    with http_server(Site({NAME: DATA[:20_000]})) as url, pytest.raises(RefusedError) as refused:
+        await fetch(release(DATA, f"{url}/{NAME}"), cache=tmp_path)
+    assert "20,000 of 200,000 bytes" in refused.value.what
+    assert "mismatch" not in refused.value.what
+
+
+async def test_fetch_all_counts_received_bytes(tmp_path: Path) -> None:
+    counts: list[tuple[int, int]] = []
+    with http_server(Site({NAME: DATA})) as url:
+        await fetch_all([release(DATA, f"{url}/{NAME}")], cache=tmp_path, count=lambda *pair: counts.append(pair))
+    assert 0 < counts[0][0] < len(DATA)
+    assert counts[-1] == (len(DATA), len(DATA))
+
+
+async def test_unverified_archive_is_used_only_with_its_checksum(tmp_path: Path) -> None:
+    data = gzip.compress(DATA)
+    with http_server(Site({NAME: data})) as url:
+        unknown = Release("corosync", "3.1.7", NAME, (f"{url}/{NAME}",))
+        found = await fetch_unverified(unknown, cache=tmp_path)
+        with pytest.raises(RefusedError):
+            await fetch(unknown, cache=tmp_path)
+    assert found.release.sha256 == hashlib.sha256(data).hexdigest()
+    assert (await fetch(found.release, cache=tmp_path)).read_bytes() == data
+
+
+@pytest.mark.parametrize("site", [Site({NAME: b"<html>"}), Site({NAME: gzip.compress(DATA)}, breaks_off=True)])
+async def test_unverified_download_refuses_page_or_partial_file(tmp_path: Path, site: Site) -> None:
+    with http_server(site) as url, pytest.raises(RefusedError):
+        await fetch_unverified(Release("corosync", "3.1.7", NAME, (f"{url}/{NAME}",)), cache=tmp_path)
     assert cached_files(tmp_path) == []
 
 

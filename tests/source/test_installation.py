@@ -249,6 +249,26 @@ async def test_install_refuses_while_corosync_is_running(directory: Directory) -
     assert not any(node.commands for node in node_shells.values())
 
 
+async def replace_running(node: RuleShell, directory: Directory) -> None:
+    cluster = Cluster("db", install=Install(InstallMethod.SOURCE, "3.1.7"))
+    await install(cluster, Shells({"a": node}), {"a": facts("a", running=1)}, directory, lambda _: None, may_stop=["a"])
+
+
+async def test_default_configuration_is_stopped_between_dry_run_and_installation(directory: Directory) -> None:
+    node = make_shells()["a"]
+    await replace_running(node, directory)
+    order = [node.commands.index(node.commands_with(text)[0]) for text in (" -s install", "stop corosync", "setsid")]
+    assert order == sorted(order)
+
+
+async def test_node_that_joined_a_cluster_during_the_build_is_not_stopped(directory: Directory) -> None:
+    node = make_shells({"a": [("corosync-cmapctl", (1, ""))]})["a"]
+    with pytest.raises(WorkError):
+        await replace_running(node, directory)
+    assert not node.commands_with("stop corosync")
+    assert not node.commands_with("setsid")
+
+
 async def test_install_fails_if_any_node_is_not_connected(directory: Directory) -> None:
     connected = make_shells()
     node_facts = {name: facts(name) for name in NAMES}

@@ -14,7 +14,7 @@ from corotui.errors import WorkError
 from corotui.ring.history.legacy import legacy_event
 from corotui.ring.model import Ring
 from corotui.rollout.refusal import Override, Refusal
-from corotui.workflow.state import NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
+from corotui.workflow.state import InstallFailure, NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states as states
 from tests.support import failover_states, fencing_states, overviews, reboot_states, reviews
 from tests.support import incident_samples as samples
@@ -90,7 +90,8 @@ def _installing(*, error: str = "") -> WorkflowState:
     busy = title if running else ""
     since = NOW - 9 if running else None
     base = states.at(Step.SOFTWARE, states.discovered())
-    return replace(base, progress=progress, busy=busy, busy_since=since, error=error)
+    failure = InstallFailure(WorkError(error, changed=""), base.cluster.install, NOW, progress) if error else None
+    return replace(base, progress=progress, busy=busy, busy_since=since, install_failure=failure)
 
 
 def _refused_plan() -> WorkflowState:
@@ -141,6 +142,11 @@ PANES: tuple[Scene, ...] = (
     Scene("software-error", replace(states.lacking(), error="node3: nft returned 1. Nothing was changed there.")),
     Scene("software-lost", _lost(states.lacking())),
     Scene("software-installed", states.at(Step.SOFTWARE)),
+    Scene("software-source", states.to_build()),
+    Scene("software-building", states.building()),
+    Scene("software-build-failed", states.building("links.c:12: fatal error: zstd.h: No such file or directory.")),
+    Scene("dialog-releases", states.to_build(), ("c",)),
+    Scene("dialog-archive", states.to_build(), ("e",)),
     Scene("software-installing", _installing()),
     Scene("software-not-installed", _installing(error="apt-get returned 100: no network.")),
     Scene("network-empty", _empty(Step.NETWORK)),

@@ -5,11 +5,12 @@ from __future__ import annotations
 import hashlib
 from dataclasses import replace
 
-from corotui.cluster.events import Connection, ProgressState
+from corotui.cluster.events import Connection, ProgressState, StepAdvanced
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
-from corotui.cluster.model import Cluster
+from corotui.cluster.model import Cluster, Install, InstallMethod
 from corotui.conf.document import parse
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
+from corotui.errors import WorkError
 from corotui.facts.model import Firewall
 from corotui.network.probe_report import report_probe
 from corotui.network.probing.observe import STEPS
@@ -17,6 +18,7 @@ from corotui.ring.model import DeviceView, LinkView, NodeView, Ring
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import ConfAction, KeyAction, NodePlan, Plan, PlanReport, PlanStep, ServiceAction
 from corotui.workflow.state import (
+    InstallFailure,
     NodeStatus,
     Progress,
     ProgressCell,
@@ -126,6 +128,30 @@ def lacking() -> WorkflowState:
         findings_by_step={Step.SOFTWARE: found},
         steps=steps(nodes=StepState.DONE, software=StepState.NEEDS_ATTENTION),
     )
+
+
+def to_build(install: Install | None = None) -> WorkflowState:
+    """Return the Software step with nodes that lack corosync."""
+    cluster = Cluster("db", NODES, install or Install(InstallMethod.SOURCE, "3.1.10"))
+    return replace(discovered(), step=Step.SOFTWARE, cluster=cluster)
+
+
+def building(error: str = "") -> WorkflowState:
+    """Return the Software step while kronosnet is being compiled, or after that has failed with `error`."""
+    amount = StepAdvanced(step="kronosnet", node="node1", done=2, total=4, phase="make")
+    state = ProgressState.FAILED if error else ProgressState.RUNNING
+    cells = {
+        "archives": {"": ProgressCell(ProgressState.DONE, "3 archives, verified by checksum", NOW - 72, 2.0)},
+        "tools": {"node1": ProgressCell(ProgressState.DONE, "14 packages", NOW - 70, 11.0)},
+        "libqb": {"node1": ProgressCell(ProgressState.DONE, "", NOW - 59, 38.0)},
+        "kronosnet": {"node1": ProgressCell(state, error, NOW - 21, amount=amount)},
+    }
+    progress = Progress(ProgressKind.INSTALL, "", (*cells, "corosync", "install"), NAMES, cells, running=not error)
+    base = to_build()
+    if error:
+        failure = InstallFailure(WorkError(error, node="node1", changed=""), base.cluster.install, NOW, progress)
+        return replace(base, install_failure=failure)
+    return replace(base, progress=progress, busy="building corosync 3.1.10 on node1", busy_since=NOW - 72)
 
 
 def at(step: Step, base: WorkflowState | None = None) -> WorkflowState:

@@ -26,7 +26,7 @@ from corotui.source.releases import (
 )
 from corotui.source.settings import own_corosync, parse_location, with_archive, without_archive
 
-_DETAIL_LINES = 8
+_DETAIL_LINES = 7
 
 
 def checksum_source(release: Release) -> str:
@@ -135,6 +135,8 @@ class SourceForm(Form):
             self._save(install if self._own is None else without_archive(install, self._own), None)
         elif release.sha256:
             self._save(with_archive(install, release), None)
+        elif release.component == "corosync":
+            self._save(replace(install, version=release.version), release)
         else:
             self._save(install, release)
 

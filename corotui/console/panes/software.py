@@ -19,7 +19,7 @@ from corotui.console.render.layout import BLANK_ROW, LazyRow, RenderContext, Row
 from corotui.console.render.software import render_software, running_work, shown_findings
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
-from corotui.source.releases import Release, read_manifest, version_to_build
+from corotui.source.releases import Release, named_release, read_manifest, version_to_build
 from corotui.source.settings import with_archive
 from corotui.workflow.next_action import NextActionKind
 from corotui.workflow.software import InstallChoice, install_obstacle
@@ -64,7 +64,10 @@ class SoftwarePane(StepPane):
             rows = [*render_software(self.state, context), Row(context.rule("Log"))]
             self._stages.styles.height = len(rows)
             self._stages.set_rows(rows)
+        had_selection = self.selected is not None
         super().update_content()
+        if not had_selection and isinstance(self.selected, InstallMethod):
+            self.row_list.select(self.state.cluster.install.method)
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         if build := self._running_build:
@@ -123,6 +126,8 @@ class SoftwarePane(StepPane):
         install = state.cluster.install
         selected = self.selected
         no_method = "" if isinstance(selected, InstallMethod) else "Select an installation method first."
+        if selected is install.method:
+            no_method = "This method is already chosen. Select another one first."
         no_node = "" if selected in state.node_names else "Select a node first."
         if install.method is not InstallMethod.SOURCE:
             no_node = "This key applies only to the source method. Choose that method first."
@@ -173,7 +178,10 @@ class SoftwarePane(StepPane):
 
     def _download_chosen(self) -> None:
         install = self.state.cluster.install
-        self.start(self._confirm_checksum, read_manifest().find("corosync", install.version), install.mirror)
+        if self._draft:
+            self.start(self._confirm_checksum, named_release(self._draft), "")
+        else:
+            self.start(self._confirm_checksum, read_manifest().find("corosync", install.version), install.mirror)
 
     async def _confirm_checksum(self, release: Release, mirror: str) -> None:
         with failure_in_software_pane(self.console):

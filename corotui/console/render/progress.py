@@ -12,13 +12,17 @@ _MIN_COLUMN = 8
 
 
 def render_progress(progress: Progress, context: RenderContext) -> list[Row]:
+    """Return the warnings, the table of steps, and the details of the running and failed steps."""
+    warnings = [row for text in progress.warnings for row in context.text(text, style="broken", first=mark("failed"))]
+    return sections(warnings, render_steps(progress, context), _render_details(progress, context))
+
+
+def render_steps(progress: Progress, context: RenderContext) -> list[Row]:
     """Return a row for each step, with a cell for each node. A cluster-wide step has a single wide cell."""
     first = max([12, *map(len, progress.steps)])
     together = max(1, (context.width - first) // (_MIN_COLUMN + 2))  # number of nodes that fit side by side
     groups = [progress.nodes[start : start + together] for start in range(0, max(1, len(progress.nodes)), together)]
-    tables = [_render_table(progress, nodes, first, context) for nodes in groups]
-    warnings = [row for text in progress.warnings for row in context.text(text, style="broken", first=mark("failed"))]
-    return sections(warnings, *tables, _render_details(progress, context))
+    return sections(*(_render_table(progress, nodes, first, context) for nodes in groups))
 
 
 def describe_wait(progress: Progress, now: float) -> str:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.finding import Finding, Severity, by_severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.cluster.phrasing import format_count
 from corotui.cluster.redaction import without_login
 from corotui.console.render.build import is_build, render_build
 from corotui.console.render.findings import render_finding, system_summary
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, item, mark, sections
-from corotui.console.render.progress import render_progress
+from corotui.console.render.progress import render_progress, render_steps
 from corotui.errors import RefusedError, UsageError
 from corotui.source.releases import Release, known_vulnerabilities, read_manifest, releases_to_build, version_to_build
 from corotui.workflow.software import build_node, install_obstacle, why_not_built
@@ -53,7 +53,7 @@ def render_software(state: WorkflowState, context: RenderContext) -> list[Row]:
 def shown_findings(state: WorkflowState) -> list[Finding]:
     """Return the problems of the installed software. The list of nodes shows what is missing or running."""
     problems = [found for found in state.findings_of(Step.SOFTWARE) if found.severity in _PROBLEMS]
-    return [finding for finding in problems if finding not in state.packages_missing]
+    return [finding for finding in by_severity(problems) if finding not in state.packages_missing]
 
 
 def _render_failure(failure: InstallFailure, state: WorkflowState, context: RenderContext) -> list[Row]:
@@ -71,8 +71,10 @@ def _render_failure(failure: InstallFailure, state: WorkflowState, context: Rend
         keys = "Press Enter to try again, or Esc to change the choice."
     rows += context.text(keys, style="accent", first="  ")
     rows += context.note(*filter(None, (error.changed, advice)), first="  ")
-    if progress is None or failure.is_download or not is_build(progress):
+    if progress is None or failure.is_download:
         return rows
+    if not is_build(progress):
+        return sections(rows, render_steps(progress, context))
     return sections(rows, render_build(progress, _versions(state), context))
 
 
@@ -86,7 +88,7 @@ def _render_verdict(state: WorkflowState, context: RenderContext) -> list[Row]:
         return []
     text = f"corosync is installed on {format_count(len(state.nodes), 'node')}."
     if state.cluster.install.method is InstallMethod.SOURCE:
-        text = "All nodes have this release. Nothing is left to build."
+        text = f"All nodes have corosync {version_to_build(state.cluster.install)}. Nothing is left to build."
     return context.text(text, first=mark("done"))
 
 
@@ -125,7 +127,7 @@ def _render_method(method: InstallMethod, state: WorkflowState, context: RenderC
     rows = context.text(", ".join(release.label for release in releases), first=first)
     for release in releases:
         if release.sha256 and not release.evidence:
-            rows += context.note(without_login(release.urls[0]), first=faint(f"{indent}archive "))
+            rows += context.note(without_login(release.urls[0]), first=indent)
     if install.mirror:
         rows += context.note(without_login(install.mirror), first=faint(f"{indent}mirror "))
     listed = [read_manifest().find(release.component, release.version) or release for release in releases]

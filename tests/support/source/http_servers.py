@@ -19,6 +19,8 @@ class Site:
     """File contents by name."""
     pause: float = 0.0
     """Delay in seconds between the two halves of a response body."""
+    breaks_off: bool = False
+    """True if the second half of a response body is never sent."""
     seen: list[str] = field(default_factory=list)
     """The requested paths, in order."""
 
@@ -42,7 +44,8 @@ def http_server(site: Site, *, address: str = "127.0.0.1") -> Iterator[str]:
             self.end_headers()
             self.wfile.write(body[: len(body) // 2])
             time.sleep(site.pause)
-            self.wfile.write(body[len(body) // 2 :])
+            if not site.breaks_off:
+                self.wfile.write(body[len(body) // 2 :])
 
         def log_message(self, *args: Any) -> None:
             return None
