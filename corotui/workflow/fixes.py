@@ -96,8 +96,9 @@ class Fixes(Operations):
             rollout = await self._plan_while_probing()
             self.store.require_reachable()
             state = self.state
+            warnings = network_notes(state)
             if chosen_version(state.cluster.install) and (reason := why_not_built(state)):
-                rollout = replace(rollout, warnings=(*rollout.warnings, reason))
+                warnings += (reason,)
             findings = fixable_errors(state)
             proposed_conf = rollout.conf if state.conf is None else None
             summary = [f"{finding.what} Fix: {finding.chosen_remedies[0].title}." for finding in findings]
@@ -106,7 +107,9 @@ class Fixes(Operations):
             if not rollout.is_empty:
                 summary += rollout.summary
             summary += other_installations(state)
-            summary += await self.builds.describe_pending()
+            refusals = setup_refusals(state)
+            if all(refusal.override for refusal in refusals):  # the build's query needs the prerequisites
+                summary += await self.builds.describe_pending()
             return FixPlan(
                 findings=findings,
                 installs=state.packages_to_install,
@@ -115,8 +118,8 @@ class Fixes(Operations):
                 kind=FixKind.SETUP,
                 summary=tuple(summary),
                 commands=remedy_commands((*findings, *state.packages_missing)) + stop_commands(state),
-                setup_refusals=setup_refusals(state),
-                warnings=network_notes(state),
+                setup_refusals=refusals,
+                warnings=warnings,
             )
 
     async def _plan_while_probing(self) -> Plan:

@@ -221,7 +221,7 @@ async def test_failed_fix_keeps_its_error_on_screen() -> None:
 
 async def test_fix_key_fixes_only_the_selected_finding() -> None:
     async with console(console_states.lacking()) as ui:
-        await ui.press("down", "down", "down")
+        await ui.press("down")
         assert "f fix on node2" in ui.text
         await ui.press("f", "y")
         assert ("fix", ("name-on-loopback",)) in ui.workflow.calls

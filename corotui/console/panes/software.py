@@ -99,7 +99,7 @@ class SoftwarePane(StepPane):
     def enter_key(self) -> KeyBinding:
         key = super().enter_key()
         kind = self.action().kind
-        if kind in (NextActionKind.DISCOVER, NextActionKind.FIX):
+        if kind in (NextActionKind.DISCOVER, NextActionKind.GO_BACK, NextActionKind.FIX):
             return key
         failure = self.state.failed_install
         if failure is not None and failure.is_download:
@@ -139,6 +139,7 @@ class SoftwarePane(StepPane):
             KeyBinding("e", "archive", self._open_form, "enter an archive, its checksum or a mirror", reason),
             KeyBinding("B", "build here", self._build_on_selected, disabled_reason=reason or no_node),
             KeyBinding("P", "Pacemaker", toggle_pacemaker, disabled_reason=reason),
+            self.commands_key(shown_findings(state)),
             self.discover_key(),
         ]
         if state.failed_install is not None and not state.busy:

@@ -7,7 +7,7 @@ from corotui.cluster.model import Install, InstallMethod
 from corotui.cluster.phrasing import format_count
 from corotui.cluster.redaction import without_login
 from corotui.console.render.build import is_build, render_build
-from corotui.console.render.findings import render_finding, system_summary
+from corotui.console.render.findings import render_findings, system_summary
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, item, mark, sections
 from corotui.console.render.progress import render_progress, render_steps
 from corotui.errors import RefusedError, UsageError
@@ -44,7 +44,7 @@ def render_software(state: WorkflowState, context: RenderContext) -> list[Row]:
     methods = [row for method in _METHODS for row in _render_method(method, state, context)]
     return sections(
         _render_verdict(state, context),
-        [row for finding in shown_findings(state) for row in render_finding(finding, context)],
+        render_findings(shown_findings(state), context),
         methods + _render_pacemaker(state, context),
         _render_nodes(state, context),
     )
