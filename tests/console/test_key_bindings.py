@@ -78,7 +78,7 @@ def refused(override: Override | None, **more: str) -> WorkflowState:
 INTERRUPTED = replace(console_states.planned(), interrupted="A rollout to 3 nodes")
 PROMPTS = {
     "fix all": (
-        (console_states.lacking(), "enter"),
+        (console_states.lacking(), "enter", "v"),
         "$ nft insert rule inet filter input udp dport 5405 accept",
         ("fix", ("host-firewall",) * 3),
     ),
@@ -168,7 +168,7 @@ async def test_ring_menu_offers_stop_and_restart() -> None:
 async def test_left_and_right_move_between_steps() -> None:
     async with console(console_states.fresh()) as ui:
         await ui.press("right", "right", "left")
-        assert ui.step == "software"
+        assert ui.step == "prerequisites"
         await ui.press("escape")
         assert ui.step == "nodes"
         await ui.press("left")
@@ -258,10 +258,11 @@ async def test_network_step_selects_probes_and_accepts_links() -> None:
         await ui.press("space")
         assert "This is the only link. Add another one first." in ui.words
         assert "choose_links" not in ui.called
-        await ui.press("down", "down", "space")
+        await ui.press("down", "space")
         assert "cannot be a link: node3" in ui.words
         await ui.press("p")
         assert "probe" in ui.called
+        ui.workflow.update(probe=console_states.PASSED)
         await ui.press("enter")
         assert "propose_conf" in ui.called
         assert ui.step == "configuration"
@@ -286,7 +287,8 @@ async def test_typed_network_is_validated_while_typing() -> None:
 
 
 async def test_enter_saves_the_proposed_configuration() -> None:
-    async with console(console_states.configured()) as ui:
+    state = console_states.configured()
+    async with console(replace(state, conf_links=state.selected_links)) as ui:  # the fake derives no links
         await ui.press("enter")
         assert ("save_conf", CONF) in ui.workflow.calls
         assert ui.step == "rollout"

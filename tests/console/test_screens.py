@@ -81,7 +81,7 @@ async def test_ascii_mode_shows_only_ascii() -> None:
 
 async def test_narrow_terminals_show_the_step_in_the_title() -> None:
     async with console(console_states.network(), (60, 20)) as ui:
-        assert "3/5 Network" in ui.text
+        assert "4/6 Network" in ui.text
         assert "Software" not in ui.text
 
 
