@@ -142,10 +142,10 @@ class ActivityLog:
                 text = f"{step} failed: {detail}" if detail else f"{step} failed"
                 self.append(LogEntry("bad", at, text, (node,) if node else ()))
 
-    def commands(self) -> list[LogEntry]:
+    def commands(self, *, with_output: bool = True) -> list[LogEntry]:
         """Return the commands, plus the latest output line while a command is running. Messages are left out."""
         kept = [entry for entry in self.entries if entry.kind == "command"]
-        if self._running and self.entries and self.entries[-1].kind == "output":
+        if with_output and self._running and self.entries and self.entries[-1].kind == "output":
             kept.append(self.entries[-1])
         return kept
 
@@ -300,12 +300,12 @@ class LogPane(RowList):
     def on_resize(self) -> None:
         self.set_rows(self._all_rows)  # keep the last row visible
 
-    def update_entries(self, activity_log: ActivityLog, node_count: int) -> None:
+    def update_entries(self, activity_log: ActivityLog, node_count: int, *, with_output: bool = True) -> None:
         """Show the newest entries. `node_count` is the number of nodes in the cluster."""
         if self.display:
             context = self.style_context.render_context(self.content_width - (not self.is_enlarged))
             context = replace(context, shows_commands=self.is_enlarged or self.has_focus)
-            entries = activity_log.entries if context.shows_commands else activity_log.commands()
+            entries = activity_log.entries if context.shows_commands else activity_log.commands(with_output=with_output)
             last = next((entry for entry in reversed(entries) if entry.kind == "command"), None)
             self.shows_failure = last is not None and bool(last.failures)
             self.set_rows(render_log(entries, context, node_count))

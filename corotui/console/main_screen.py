@@ -329,7 +329,8 @@ class MainScreen(ConsolePart, Screen[None]):
         self._render_change(state)
         self.pane.update_content()
         was_line = self.log_pane.is_line
-        self.log_pane.update_entries(console.activity_log, len(state.cluster.nodes))
+        has_own_log = self.pane.row_list.follows
+        self.log_pane.update_entries(console.activity_log, len(state.cluster.nodes), with_output=not has_own_log)
         if self.log_pane.is_line is not was_line:
             self._apply_breakpoints()
         self.update_key_hints()

@@ -9,7 +9,7 @@ from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.version import Version, version_or_none
 from corotui.facts.model import NodeFacts
 from corotui.source.releases import version_to_build
-from corotui.source.replacement import nodes_to_build_for
+from corotui.source.replacement import is_configured, nodes_to_build_for
 
 
 def release_for(facts: Mapping[str, NodeFacts], install: Install) -> Version:
@@ -30,8 +30,7 @@ def release_for(facts: Mapping[str, NodeFacts], install: Install) -> Version:
     for name, node in facts.items():
         release = node.corosync.release
         # A stopped cluster can be started or diagnosed before its corosync is replaced.
-        is_configured = release is not None and node.corosync.conf is not None and not node.corosync.sample
-        if name in built_for and not is_configured:
+        if name in built_for and not is_configured(node):
             release = planned
         if release is not None:
             releases.append(release)

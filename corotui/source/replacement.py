@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from corotui.cluster.model import Install, InstallMethod
+from corotui.conf.version import version_or_none
 from corotui.source.releases import chosen_version, version_to_build
 
 if TYPE_CHECKING:
@@ -31,9 +32,25 @@ def nodes_to_build_for(facts: Mapping[str, NodeFacts], install: Install) -> tupl
         return idle
     if len(idle) < len(facts):  # only `upgrade` changes the release of a running cluster
         return ()
+    if any(_is_upgraded_member(node, install) for node in facts.values()):
+        return ()
     if any(_has_other_release(node, install) for node in facts.values()):
         return idle
     return ()
+
+
+def is_configured(facts: NodeFacts) -> bool:
+    """True if the node has corosync with the configuration of a cluster."""
+    return facts.corosync.release is not None and facts.corosync.conf is not None and not facts.corosync.sample
+
+
+def _is_upgraded_member(facts: NodeFacts, install: Install) -> bool:
+    """`upgrade` does not edit cluster.toml, so an `apply` that starts a stopped cluster must not downgrade it."""
+    installed = facts.corosync.release
+    wanted = version_or_none(version_to_build(install))
+    if installed is None or wanted is None:
+        return False
+    return is_configured(facts) and installed > wanted
 
 
 def _has_other_release(facts: NodeFacts, install: Install) -> bool:

@@ -94,6 +94,11 @@ def why_not_built(state: WorkflowState) -> str:
     if not chosen_version(install):
         return "The installed corosync will be kept, because no release is chosen."
     running = [name for name, facts in state.facts.items() if is_in_use(facts)]
+    if not running:
+        return (
+            f"corosync {version} will not be installed, because the stopped cluster has a newer release. "
+            "To downgrade it, run `corotui build --install`."
+        )
     return (
         f"corosync {version} will not be installed, because a cluster is running on {format_list(running)}. "
         "To change its release, run `corotui build` and then `corotui upgrade`."

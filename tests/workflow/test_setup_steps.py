@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.events import Connection
-from corotui.cluster.model import Ssh
+from corotui.cluster.model import Install, InstallMethod, Ssh
 from corotui.conf.document import parse
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.console.render.layout import RenderContext, plain_text
@@ -184,3 +184,10 @@ def test_table_of_many_nodes_shows_the_failing_node():
     rows = render_checks(replace(state, nodes=(*sound, *state.nodes)), RenderContext(61, NOW))
     assert len(rows) == len(PREREQUISITES) + 1
     assert plain_text(rows).split()[0] == "node3"
+
+
+@pytest.mark.parametrize(("version", "replaced"), [("3.1.2", ()), ("3.1.10", NAMES)])
+def test_stopped_cluster_is_not_downgraded_to_the_release_in_cluster_toml(version, replaced):
+    state = machines(corosync=corosync(KNET, running=0))
+    cluster = replace(state.cluster, install=Install(InstallMethod.SOURCE, version))
+    assert replace(state, cluster=cluster).nodes_to_install == replaced
