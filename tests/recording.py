@@ -3,8 +3,8 @@
     python -m tests.recording            # screenshots/recording.cast and recording.svg
     python -m tests.recording --film     # regenerate the SVG from the existing recording.cast
 
-Starts three bare nodes, sets up a cluster with key presses, blocks a node's firewall, runs the doctor, applies its fix,
-and removes the nodes again. It has the same requirements as `corotui practice`.
+Starts three bare nodes, builds a cluster from source by keys, blocks a node's firewall, runs the doctor, applies its
+fix, and removes the nodes again. It has the same requirements as `corotui practice`.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from pathlib import Path
 
 from corotui import practice
 from tests.support.nodes.console_driver import OVERVIEW, PROMPT
+from tests.support.nodes.release_archives import local_mirror, rows_below_default
 from tests.support.screen_emulator import Look, Screen
 from tests.support.screen_film import render_film
 from tests.support.terminal import Terminal
@@ -29,7 +30,7 @@ from tests.support.terminal import Terminal
 FOLDER = Path(__file__).parent.parent / "screenshots"
 NAME = "recording"
 SIZE = (80, 24)
-TIMEOUT = 300.0  # seconds to wait for a screen
+TIMEOUT = 900.0  # seconds to wait for a screen
 PAUSE = 0.6  # seconds without output after which the screen counts as stable
 SHOWN = {True: 2.2, False: 0.8}  # seconds per picture, by whether it waits for a key
 STAND_IN = "mirror.example"
@@ -66,9 +67,13 @@ def without_hosts(text: str) -> str:
     return re.sub(r"(?<=://)[\w.-]+", lambda host: STAND_IN[: len(host[0])].ljust(len(host[0]), "-"), text)
 
 
-def set_up(recorder: Recorder) -> None:
-    """Press Enter for each step and y for each prompt until the cluster is quorate."""
+def set_up(recorder: Recorder, mirror: Path, version: str) -> None:
+    """Choose a release and its mirror. Otherwise press Enter for each step and y for each prompt, until quorum."""
     recorder.until(waits_for_a_key)
+    recorder.press("Enter", lambda text: "no other cluster" in text)
+    recorder.press("Enter", lambda text: "c release" in text)
+    for key in ("c", *["Down"] * rows_below_default(version), "Enter", "e", "Tab", "Tab", str(mirror), "Enter"):
+        recorder.press(key, bool)
     while OVERVIEW not in recorder.console.screen.text:
         recorder.press("y" if PROMPT in recorder.console.screen.text else "Enter", waits_for_a_key)
     recorder.until(lambda text: "● healthy" in text)
@@ -108,6 +113,8 @@ def pictures(output: Sequence[tuple[float, str, str]]) -> list[Picture]:
         lines = screen.text.splitlines()
         if after - at > PAUSE and "".join(lines[2:4]).strip():
             scene = (lines[1], re.sub(r"[◐\d].*", "", lines[2][17:]).strip(), lines[-1], re.sub(r"\d+ s", "", lines[0]))
+            if "build tools" in screen.text:  # each component of a build is a scene
+                scene += (str(screen.text.count("✓")),)
             seen.append(Picture(scene, waits_for_a_key(screen.text), screen.cells))
     kept: list[Picture] = []
     for _, group in groupby(seen, key=lambda picture: picture.scene):
@@ -129,7 +136,8 @@ def record(cast: Path) -> None:
     try:
         console = Terminal(str(cluster.directory), size=SIZE)
         recorder = Recorder(console)
-        set_up(recorder)
+        with local_mirror() as (mirror, version):
+            set_up(recorder, mirror, version)
         break_and_fix(recorder)
         console.press("q")
         console.end()

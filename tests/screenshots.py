@@ -5,7 +5,7 @@
     python -m tests.screenshots --only overview --name NAME   # on a formed `practice up --postgresql` cluster
     python -m tests.screenshots --only reboot --name NAME     # the same
 
-The part "setup" starts three bare nodes with two links, sets up a cluster with key presses, blocks a node's firewall
+The part "setup" starts three bare nodes with two links, builds a cluster from source by keys, blocks a node's firewall
 and runs the doctor. The parts "overview" and "reboot" start replicated PostgreSQL, and isolate its primary or reboot
 its nodes. The part "fencing" sets up fencing on bare nodes with BMCs, and tests it.
 All remove their nodes again, and have the same requirements as `corotui practice`. The cluster list
@@ -50,6 +50,7 @@ from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
 from tests.support.nodes.postgresql import Database, output_of
 from tests.support.nodes.reboots import ALLOWED, Event, run_until, second_directory
+from tests.support.nodes.release_archives import local_mirror, rows_below_default
 
 _OVERVIEW = ClusterOverview(Path(), "", 0.0)
 LISTED = {
@@ -61,7 +62,7 @@ LISTED = {
 NAME = "screenshots"
 SIZE = (80, 24)
 WIDE = (160, 48)
-TIMEOUT = 300.0  # seconds to wait for a screen
+TIMEOUT = 900.0  # seconds to wait for a screen
 
 
 class Camera:
@@ -110,13 +111,17 @@ class Camera:
         await self.take(name)
         await self._pilot.resize_terminal(*SIZE)
 
+    async def take_both(self, name: str) -> None:
+        """Save the screen at both sizes."""
+        await self.take(name)
+        await self.take_wide(f"{name}-wide")
+
     async def take_still(self, name: str) -> None:
         """Stop the monitoring, and save the state of this moment at both sizes and in the light theme."""
         self._session.background.cancel_watch("ring")
         now = time.time()
         self._app.style_context.now = lambda: now
-        await self.take(name)
-        await self.take_wide(f"{name}-wide")
+        await self.take_both(name)
         self._app.use_theme("light")
         await self._pilot.pause(1)
         await self.take(f"{name}-light")
@@ -165,26 +170,42 @@ async def take_list(folder: Path) -> None:
             save(app, folder / "clusters.svg")
 
 
-async def take_setup(camera: Camera) -> None:
+async def take_setup(camera: Camera, mirror: Path, version: str) -> None:
     """Take a screenshot of each step of the setup, then of a fault and its diagnosis."""
+    for node in ("node2", "node3"):
+        practice.inject("host-firewall", node, name=NAME)
     await camera.press("enter")
     await camera.press("6")
-    await camera.take("nodes")
+    await camera.take_both("nodes")
     await camera.press("right")
-    await camera.take("software")
+    await camera.take_both("prerequisites")
+    practice.heal(name=NAME)  # the same fault is needed again later
+    await camera.press("r")
+    await camera.press("enter")
+    await camera.take_both("software")
+    await camera.press("c")
+    await camera.press(*["down"] * rows_below_default(version))
+    await camera.take("releases")
+    await camera.press("enter")
+    await camera.press("e", "tab", "tab", *str(mirror), "enter")
     await camera.press("enter")
     await camera.take("install-prompt")
-    await camera.press("y")
-    await camera.press("enter", "p")
-    await camera.take("network")
+    await camera.begin("y")
+    await camera.until(_is_compiling_corosync)
+    await asyncio.sleep(3)
+    await camera.take_both("build")
+    await camera.idle()
     await camera.press("enter")
-    await camera.take("configuration")
+    await camera.until(lambda state: state.probe is not None and not state.busy)
+    await camera.take_both("network")
+    await camera.press("enter")
+    await camera.take_both("configuration")
     row = next(i for i, line in enumerate(camera.text.splitlines()) if line.strip() == "nodeid: 2")
     await camera.press("e", *["down"] * row, "end", "backspace", "1")
     await camera.take("configuration-error")
     await camera.press("ctrl+z", "ctrl+z", "escape", "enter")
     await camera.until(lambda state: state.plan is not None)
-    await camera.take("rollout-plan")
+    await camera.take_both("rollout-plan")
     await camera.press("enter")
     await camera.take("rollout-prompt")
     await camera.begin("y")
@@ -217,7 +238,7 @@ async def take_setup(camera: Camera) -> None:
 
 async def take_fencing(camera: Camera, cluster: PracticeCluster) -> None:
     """Build a cluster with Pacemaker, add its BMCs as fence devices, and fence each node."""
-    for key in ("enter", "P", "enter", "y", "enter", "enter", "enter", "enter", "y"):
+    for key in ("enter", "enter", "P", "enter", "y", "enter", "enter", "enter", "enter", "y"):
         await camera.press(key)
     await camera.until(lambda state: fencing_stage(state) is FencingStage.NO_DEVICES)
     for key in ("enter", "enter", "y"):
@@ -237,6 +258,11 @@ async def take_fencing(camera: Camera, cluster: PracticeCluster) -> None:
     await camera.idle()
     await camera.press("enter")
     await camera.take("fencing")
+
+
+def _is_compiling_corosync(state: WorkflowState) -> bool:
+    cells = state.progress.cells.get("corosync", {}) if state.progress else {}
+    return any(cell.amount and cell.amount.phase == "make" for cell in cells.values())
 
 
 def _reached(state: WorkflowState, step: str) -> bool:
@@ -315,8 +341,9 @@ async def open_camera(directory: Path, folder: Path) -> AsyncIterator[Camera]:
 async def run_setup(folder: Path) -> None:
     cluster = practice.up(NAME, practice.Shape(nodes=3, links=2))
     try:
-        async with open_camera(cluster.directory, folder) as camera:
-            await take_setup(camera)
+        with local_mirror() as (mirror, version):
+            async with open_camera(cluster.directory, folder) as camera:
+                await take_setup(camera, mirror, version)
     finally:
         practice.down(NAME)
 

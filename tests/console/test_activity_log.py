@@ -151,6 +151,6 @@ async def test_flood_of_command_output_does_not_block_keyboard_input() -> None:
             ui.workflow.report_event(CommandOutput(node="node1", run=1, text=f"cc {number}", at=NOW))
         ui.workflow.report_event(CommandOutput(node="node1", run=1, text=HOSTILE, at=NOW))
         await ui.press("right")
-        assert ui.step == "software"
+        assert ui.step == "prerequisites"
         assert "[bold red]not markup[/]" in ui.text
         assert len(ui.session.activity_log.entries) <= 2000

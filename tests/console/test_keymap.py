@@ -241,7 +241,8 @@ def test_guide_lists_every_action_with_its_key_and_its_example_loads_without_not
 @pytest.mark.parametrize("screen", SCREENS)
 def test_guide_section_of_each_screen_lists_its_keys(screen: str) -> None:
     guide = (CHECKOUT / "corotui/guide/screens.md").read_text(encoding="utf-8")
-    titles = ("Overview", "Ring", "Doctor", "Incidents") if screen == "ring" else (screen.capitalize(),)
+    shared = {"ring": ("Overview", "Ring", "Doctor", "Incidents"), "software": ("Prerequisites", "Software")}
+    titles = shared.get(screen, (screen.capitalize(),))
     sections = [guide.partition(f"\n## {title}\n")[2].partition("\n## ")[0] for title in titles]
     listed = {name for section in sections for _, name in KEY_TABLE_ROW.findall(section)}
     assert {name for name, action in ACTIONS.items() if screen in action.screens and not action.is_global} <= listed

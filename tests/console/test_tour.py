@@ -74,8 +74,8 @@ async def test_tour_instructions_fit_their_panel_at_every_terminal_size(size: tu
 
 async def test_tour_shows_the_purpose_and_shell_commands_of_a_step() -> None:
     async with console(console_states.lacking(), screen_type=TourScreen) as ui:
-        assert "Tour, 2 of 13: Software" in ui.text
-        assert help_topic("Software").why[:40] in ui.words
+        assert "Tour, 2 of 14: Prerequisites" in ui.text
+        assert help_topic("Prerequisites").why[:40] in ui.words
         assert "shell  corotui check" in ui.text
 
 

@@ -120,13 +120,13 @@ def discovered(corosync: str = "", *, running: int = 0) -> WorkflowState:
 
 
 def lacking() -> WorkflowState:
-    """Return the Software step with a finding to fix on each node."""
-    found = (LOOPBACK, *MISSING, *FINE)
+    """Return the Prerequisites step with a finding to fix on each node."""
+    found = (LOOPBACK, *MISSING)
     return replace(
         discovered(),
-        step=Step.SOFTWARE,
-        findings_by_step={Step.SOFTWARE: found},
-        steps=steps(nodes=StepState.DONE, software=StepState.NEEDS_ATTENTION),
+        step=Step.PREREQUISITES,
+        findings_by_step={Step.PREREQUISITES: found},
+        steps=steps(nodes=StepState.DONE, prerequisites=StepState.NEEDS_ATTENTION),
     )
 
 

@@ -8,12 +8,16 @@ from __future__ import annotations
 import platform
 import re
 import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
+from corotui.cluster.model import Install
 from corotui.practice import image
-from corotui.source.releases import own_release, read_manifest
+from corotui.source.releases import own_release, read_manifest, selectable_releases, version_to_build
 
 COMPONENTS = ("libqb", "kronosnet", "corosync")
 
@@ -23,6 +27,17 @@ def release_archives(folder: Path) -> dict[str, bytes]:
     if not _fetched:
         _fetched.update(_release_archives(folder))
     return dict(_fetched)
+
+
+@contextmanager
+def local_mirror() -> Iterator[tuple[Path, str]]:
+    """Yield a temporary directory with the archives, and the version of corosync in it."""
+    with tempfile.TemporaryDirectory(prefix="mirror-") as name:
+        folder = Path(name)
+        archives = release_archives(folder / "apt")
+        for archive, content in archives.items():
+            (folder / archive).write_bytes(content)
+        yield folder, corosync_version(archives)
 
 
 _fetched: dict[str, bytes] = {}
@@ -66,3 +81,9 @@ def corosync_version(archives: dict[str, bytes]) -> str:
         assert release is not None
         assert release.archive in archives, f"corosync {version} needs {release.archive}, not {sorted(archives)}"
     return version
+
+
+def rows_below_default(version: str) -> int:
+    """Return how far the cursor must move down from the default release in the console's list of releases."""
+    versions = [release.version for release in selectable_releases(Install())]
+    return versions.index(version) - versions.index(version_to_build(Install()))
