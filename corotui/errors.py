@@ -148,16 +148,28 @@ class FileError(UsageError):
 class NodeUnreachableError(CorotuiError):
     """There is no usable connection to a node.
 
-    `stage` is the stage that failed: resolve, connect, host key, authenticate, sudo or run.
+    `stage` is the stage that failed: resolve, connect, host key, authenticate, sudo or run. `form_step` replaces a
+    `next_step` that refers to flags or files, if the operator has a form for the SSH settings. `needs_password` is True
+    if a prompt for a password or passphrase was declined or could not be shown.
     """
 
     exit_code = 3
 
     def __init__(
-        self, what: str, *, node: str, stage: str, next_step: str = "", changed: str = NOTHING_CHANGED
+        self,
+        what: str,
+        *,
+        node: str,
+        stage: str,
+        next_step: str = "",
+        changed: str = NOTHING_CHANGED,
+        form_step: str = "",
+        needs_password: bool = False,
     ) -> None:
         super().__init__(what, node=node, changed=changed, next_step=next_step)
         self.stage = stage
+        self.form_step = form_step
+        self.needs_password = needs_password
 
     def to_json(self) -> dict[str, object]:
         return {**super().to_json(), "stage": self.stage}
@@ -194,12 +206,23 @@ class PlanChangedError(RefusedError):
 
 
 class HostKeyError(RefusedError):
-    """The node's host key is unknown and was not accepted, or it differs from the known key."""
+    """The node's host key is unknown and was not accepted, or it differs from the known key.
+
+    See NodeUnreachableError for `form_step`.
+    """
 
     def __init__(
-        self, what: str, *, node: str, fingerprint: str, known_fingerprints: str | None, next_step: str = ""
+        self,
+        what: str,
+        *,
+        node: str,
+        fingerprint: str,
+        known_fingerprints: str | None,
+        next_step: str = "",
+        form_step: str = "",
     ) -> None:
         super().__init__(what, node=node, changed="Nothing was sent.", next_step=next_step)
+        self.form_step = form_step
         self.fingerprint = fingerprint
         self.known_fingerprints = known_fingerprints
 

@@ -9,7 +9,7 @@ from corotui.cli.output import Output, has_terminal
 from corotui.cli.terminal_input import prompt_secret, prompt_text
 from corotui.cluster.phrasing import format_list
 from corotui.errors import RefusedError
-from corotui.ssh.prompts import Secret, SudoAnswer
+from corotui.ssh.prompts import Secret, SudoAnswer, UnknownKey
 
 
 async def confirm(out: Output, question: str, *, yes: bool, refusal: str) -> None:
@@ -57,20 +57,36 @@ class TerminalPrompter:
             answer = await prompt_text(self._out, f"Trust this host key for {node}? [yes/N] ")
         return answer is not None and answer.strip().lower() == "yes"
 
+    async def all_host_keys(self, keys: Sequence[UnknownKey]) -> bool | None:
+        if self._accept_new_host_keys or not self._can_prompt():
+            return None
+        async with self._lock:
+            self._out.important(f"The host keys of {len(keys)} nodes are unknown.")
+            for key in keys:
+                self._out.important(f"{key.owner}:")
+                self._out.important(f"  {key.key_type} {key.fingerprint}")
+            answer = await prompt_text(self._out, f"Trust all {len(keys)} host keys, or decide for each? [all/each/N] ")
+        word = (answer or "").strip().lower()
+        return None if word == "each" else word in ("all", "yes")
+
     async def password(self, node: str, prompt: str) -> Secret | None:
         return await self._secret(f"{node}: {prompt.strip() or 'Password:'} ")
 
     async def passphrase(self, path: str) -> Secret | None:
         return await self._secret(f"Passphrase for {path}: ")
 
-    async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
+    async def sudo_password(
+        self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
+    ) -> SudoAnswer | None:
         if not self._can_prompt():
             return None
         names = format_list(others)
         async with self._lock:
             # Prompt for the password first. Some operators type it immediately, and it would be echoed at the
             # yes/no prompt about the other nodes.
-            if others:
+            if is_retry:
+                self._out.important(f"{node}: wrong password. Try again.")
+            elif others:
                 self._out.important(f"{node}: sudo requires a password for {user}. You can then reuse it on {names}.")
             password = await prompt_secret(self._out, f"{node}: sudo password for {user}: ")
             if password is None:

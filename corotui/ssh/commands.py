@@ -543,6 +543,7 @@ class CommandShell(ABC):
                         # If parallel commands all tried a mistyped password, pam_faillock would lock the account.
                         with paused(command.clock):
                             await stack.enter_async_context(self._sudo_turns.turn(self.user))
+                            await stack.enter_async_context(self._prompts.sudo_trial(self.node, self.user))
                     await self._answer_sudo(command, process, answers)
                 chunk = await process.read(process.stderr)
                 total += len(chunk)
@@ -562,12 +563,14 @@ class CommandShell(ABC):
                 self.node, self.user, wrong=answers[-1] if answers else None, may_prompt=command.may_prompt
             )
         if answer is None:
+            problem = "the password was wrong" if answers else "no password was given"
             raise AuthenticationError(
-                f"sudo requires the password of {self.user}, but no password was given",
+                f"sudo requires the password of {self.user}, but {problem}",
                 node=self.node,
                 stage="sudo",
                 next_step=f"Try again with the correct password, or allow passwordless sudo for {self.user}. sudo "
                 "also wants a password from a user who is missing from sudoers.",
+                needs_password=True,
             )
         answers.append(answer)
         with answer.line() as line:

@@ -256,6 +256,7 @@ class Connector:
                 node=self.node,
                 stage="resolve",
                 next_step="Check the name, use an address as the host, or add the name to DNS or the local /etc/hosts.",
+                form_step="Check the name, or use an address.",
             ) from None
         failure = OSError(errno.EHOSTUNREACH, "No route to host")
         for kind, _, _, _, address in addresses:
@@ -266,13 +267,15 @@ class Connector:
         if failure.errno == errno.ECONNREFUSED:
             what = f"{host} refused the connection on port {port}"
             step = "Start sshd on the node, or correct the port (HOST:PORT, or `port` in cluster.toml)."
+            form_step = "Check the port, and that sshd is running."
         else:
+            form_step = ""
             why = failure.strerror or f"timed out after {PORT_TIMEOUT:g} s"
             what = f"cannot connect to {host} on port {port}: {why}"
             step = (
                 "Check that the machine is running, that the address is correct, and that no firewall blocks the port."
             )
-        raise NodeUnreachableError(what, node=self.node, stage="connect", next_step=step)
+        raise NodeUnreachableError(what, node=self.node, stage="connect", next_step=step, form_step=form_step)
 
     async def _connect_to(self, kind: int, address: Any, seconds: float) -> socket.socket:
         """Return a TCP connection to one address. Raises OSError."""
@@ -297,13 +300,16 @@ class Connector:
         key = login.presented
         shown = f"{fingerprint(key)} ({key.partition(' ')[0]})" if key else ""
 
-        def refusal(what: str, next_step: str, known_fingerprints: str | None = None) -> HostKeyError:
+        def refusal(
+            what: str, next_step: str, known_fingerprints: str | None = None, form_step: str = ""
+        ) -> HostKeyError:
             return HostKeyError(
                 what,
                 node=self.node,
                 fingerprint=shown.partition(" ")[0],
                 known_fingerprints=known_fingerprints,
                 next_step=next_step,
+                form_step=form_step,
             )
 
         if login.revoked_because or not key:
@@ -330,7 +336,8 @@ class Connector:
         if not await self.prompts.host_key(self.node, host, target.port, kind, fingerprint(key)):
             raise refusal(
                 f"the host key {shown} of {target.known_name} is unknown and was not accepted",
-                f"{compare}, then accept the key in the console or use --accept-new-host-keys.",
+                f"{compare}, then connect again and accept the key, or use --accept-new-host-keys.",
+                form_step="corotui will show the key again when you connect.",
             )
         remember_key(self.known_hosts, target, key)
 
@@ -356,6 +363,7 @@ class Connector:
     def _auth_error(self, login: LoginClient, error: Exception, reason: str) -> AuthenticationError:
         """Return the error for a login that was rejected or timed out."""
         what = f"login as {self.target.destination} failed: {reason}. Tried: {login.tried}"
+        form_step = ""
         if login.refused_because:
             what = f"login as {self.target.destination} failed. sshd reported: {login.refused_because}"
             step = f"Fix the account {self.target.user} on that host, or log in as another user."
@@ -367,18 +375,31 @@ class Connector:
                 f"Load the key with `ssh-add`, or set IdentityFile and User below `Host {self.target.name}` in "
                 "~/.ssh/config."
             )
+            form_step = (
+                "The node's user and key do not apply to the jump host. Write the jump host as USER@HOST. It gets your "
+                "default keys, the keys of `ssh-add`, or a password."
+            )
         else:
             step = (
                 f"Install your key with `ssh-copy-id {self.target.destination}`, or correct the user and the key "
                 "(USER@HOST and --key, or `user` and `key` in cluster.toml). The sshd log on that host may have "
                 "details."
             )
+            form_step = "Check the user and the key."
+        notes = ""
         if self.target.user == "root" and not login.refused_because and not self.is_jump_host:
             step += " On Proxmox VE, root's keys are in /etc/pve: check `systemctl status pve-cluster` on the console."
             step += " A wrong entry for the node in /etc/hosts is a common reason why that service fails."
         if ignored := self.target.without_effect:
-            step += f" corotui ignores these settings in your ssh configuration: {', '.join(ignored)}."
-        return AuthenticationError(what, node=self.node, stage="authenticate", next_step=step)
+            notes = f" corotui ignores these settings in your ssh configuration: {', '.join(ignored)}."
+        return AuthenticationError(
+            what,
+            node=self.node,
+            stage="authenticate",
+            next_step=step + notes,
+            form_step=(form_step or step) + notes,
+            needs_password=login.was_declined,
+        )
 
 
 def _arguments(target: SshTarget) -> dict[str, Any]:

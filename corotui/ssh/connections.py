@@ -106,6 +106,9 @@ class Connections:
         closed = []
         for node in before.values():
             if not self._is_current(node):
+                for new in self._nodes.values():
+                    if new.name not in before and replace(node, name=new.name) == new:
+                        self._prompts.copy_sudo(node.name, new.name)
                 self._prompts.forget_sudo(node.name)
                 self._local_shells.pop(node, None)
                 if node in self._remote_shells:
@@ -166,8 +169,9 @@ class Connections:
         self._closing = False
         self._report(NodeState(node=node.name, state=Connection.CONNECTING))
         try:
-            connector = await self._load_connector()
-            shell = await connector.connect(node, old, self._report, lost)
+            with self._prompts.connecting(node.name):
+                connector = await self._load_connector()
+                shell = await connector.connect(node, old, self._report, lost)
             if not self._is_current(node):
                 await connector.close_shells([shell])
                 what = "the node's settings changed while corotui was connecting"

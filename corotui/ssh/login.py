@@ -70,6 +70,8 @@ class LoginClient(asyncssh.SSHClient):
         """Any message that sshd sent after authentication began, for example that the account has expired."""
         self.was_prompted = False
         """True if the operator was prompted. sshd may have closed the connection in the meantime (LoginGraceTime)."""
+        self.was_declined = False
+        """True if a prompt for a password or passphrase got no answer."""
         self.has_connection = False
         """True once asyncssh has taken over the connection and is responsible for closing it.
 
@@ -185,6 +187,7 @@ class LoginClient(asyncssh.SSHClient):
                 else:
                     answer = await self._prompts.code(self._node, f"{destination} asks: {question}")
             if answer is None:
+                self.was_declined = True
                 self._password_tries = PASSWORD_TRIES  # also ends the other method, which uses the same password
                 return None
             if is_password:
@@ -202,7 +205,10 @@ class LoginClient(asyncssh.SSHClient):
 
     async def _passphrase(self, path: str, wrong: Secret | None) -> Secret | None:
         with self._waiting():
-            return await self._prompts.passphrase(path, wrong=wrong)
+            answer = await self._prompts.passphrase(path, wrong=wrong)
+        if answer is None:
+            self.was_declined = True
+        return answer
 
     @contextmanager
     def _waiting(self) -> Iterator[None]:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Protocol
 from weakref import WeakSet
 
 from corotui.classes import dataclass
+
+_KEY_WAIT = 1.0  # seconds for which a host key prompt waits for the keys of slower nodes
 
 
 class Secret:
@@ -76,6 +78,28 @@ class SudoAnswer:
     """The names of the nodes that may receive the password."""
 
 
+@dataclass(frozen=True, slots=True)
+class UnknownKey:
+    """The key of a host that has no key in known_hosts. A changed key never leads to a prompt."""
+
+    node: str
+    host: str
+    port: int
+    key_type: str
+    fingerprint: str
+
+    @property
+    def identity(self) -> tuple[str, int, str]:
+        """What the operator accepts. The node is no part of it, because nodes can share a jump host."""
+        return self.host, self.port, self.fingerprint
+
+    @property
+    def owner(self) -> str:
+        """The node and its address, such as "db1 (10.0.0.1 port 2222)"."""
+        address = self.host if self.port == 22 else f"{self.host} port {self.port}"
+        return address if self.node == self.host else f"{self.node} ({address})"
+
+
 class Prompter(Protocol):
     """The interface for prompting the operator. A result of None or False means that the operator declined.
 
@@ -85,17 +109,22 @@ class Prompter(Protocol):
     async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
         """Ask the operator to confirm the SHA256 fingerprint of an unknown host key."""
 
+    async def all_host_keys(self, keys: Sequence[UnknownKey]) -> bool | None:
+        """Show several keys. Return True to accept all, False to reject all, or None to decide with `host_key`."""
+
     async def password(self, node: str, prompt: str) -> Secret | None:
         """Prompt for a login password or a keyboard-interactive response."""
 
     async def passphrase(self, path: str) -> Secret | None:
         """Prompt for the passphrase of a private key."""
 
-    async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
+    async def sudo_password(
+        self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
+    ) -> SudoAnswer | None:
         """Prompt for the sudo password on `node`.
 
         `others` lists further nodes on which sudo may need the same user's password. The prompt shows their names, and
-        the operator decides whether they also receive the password.
+        the operator decides whether they also receive the password. `is_retry` is True after a wrong password.
         """
 
     async def confirm(self, question: str, explanation: str) -> bool:
@@ -111,13 +140,18 @@ class NonInteractive:
     async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
         return self._accept
 
+    async def all_host_keys(self, keys: Sequence[UnknownKey]) -> bool | None:
+        return None
+
     async def password(self, node: str, prompt: str) -> Secret | None:
         return None
 
     async def passphrase(self, path: str) -> Secret | None:
         return None
 
-    async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
+    async def sudo_password(
+        self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
+    ) -> SudoAnswer | None:
         return None
 
     async def confirm(self, question: str, explanation: str) -> bool:
@@ -135,6 +169,11 @@ class CachedPrompts:
         self._prompter = prompter
         self._prompt_lock = asyncio.Lock()
         self._accepted: set[tuple[str, int, str]] = set()
+        self._connecting: set[str] = set()
+        self._waiting_keys: set[UnknownKey] = set()  # not shown yet
+        self._shown_keys: dict[UnknownKey, bool | None] = {}  # with the answer of `all_host_keys`
+        self._arrival = asyncio.Event()
+        self._trial_lock = asyncio.Lock()
         self._logins: dict[object, Secret] = {}  # passphrases by path, passwords by scope
         self._sudo_users: dict[str, str] = {}  # by node
         self._sudo: dict[tuple[str, str], Secret] = {}  # by node and user
@@ -158,19 +197,59 @@ class CachedPrompts:
             del self._logins[scope]
 
     def sudo_refused(self, node: str, user: str, password: Secret) -> None:
-        """Record that sudo rejected a password, so that it is not tried on that node again."""
-        if self._sudo.get((node, user)) is password:
-            del self._sudo[node, user]
+        """Record that sudo rejected a password. Other nodes keep it only if one of them has accepted it."""
+        if self._sudo.get((node, user)) is not password:
+            return
+        del self._sudo[node, user]
+        self._sudo_accepted.discard((node, user))
+        if not self._is_verified(password):
+            self._sudo = {key: known for key, known in self._sudo.items() if known is not password}
+
+    @contextmanager
+    def connecting(self, node: str) -> Iterator[None]:
+        """Mark a node that may soon present an unknown host key, so that one prompt can show all keys."""
+        self._connecting.add(node)
+        try:
+            yield
+        finally:
+            self._connecting.discard(node)
+            self._arrival.set()
 
     async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
         """Return True if the operator accepts the host key."""
-        question = (host, port, fingerprint)
-        async with self._prompt_lock:
-            if question not in self._accepted and await self._prompter.host_key(
-                node, host, port, key_type, fingerprint
-            ):
-                self._accepted.add(question)
-            return question in self._accepted
+        key = UnknownKey(node, host, port, key_type, fingerprint)
+        self._waiting_keys.add(key)
+        self._arrival.set()
+        try:
+            await self._wait_for_other_keys(key)
+            async with self._prompt_lock:
+                if key.identity not in self._accepted and await self._prompt_for_key(key):
+                    self._accepted.add(key.identity)
+                return key.identity in self._accepted
+        finally:
+            self._waiting_keys.discard(key)
+            self._shown_keys.pop(key, None)  # after a rejection, the next connection prompts again
+
+    async def _wait_for_other_keys(self, key: UnknownKey) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_KEY_WAIT):
+                while key in self._waiting_keys and self._connecting - {other.node for other in self._waiting_keys}:
+                    self._arrival.clear()
+                    await self._arrival.wait()
+
+    async def _prompt_for_key(self, key: UnknownKey) -> bool:
+        if key in self._waiting_keys and len(self._waiting_keys) > 1:
+            # The answer does not cover a key that arrives while the prompt is open.
+            shown = sorted(self._waiting_keys, key=lambda other: other.node)
+            answer = await self._prompter.all_host_keys(shown)
+            for other in self._waiting_keys.intersection(shown):
+                self._waiting_keys.remove(other)
+                self._shown_keys[other] = answer
+            self._arrival.set()
+        answer = self._shown_keys.get(key)
+        if answer is None:
+            return await self._prompter.host_key(key.node, key.host, key.port, key.key_type, key.fingerprint)
+        return answer
 
     async def passphrase(self, path: str, *, wrong: Secret | None = None) -> Secret | None:
         """Return a key file's passphrase, or None if the operator declines. `wrong` is the last rejected answer."""
@@ -183,6 +262,8 @@ class CachedPrompts:
 
         The answer is cached for `scope` (see `SshTarget.password_scope`). `wrong` is the last rejected answer.
         """
+        if wrong is not None:
+            prompt = f"Wrong password. {prompt}"
         return await self._answer(scope, wrong, lambda: self._prompter.password(node, prompt))
 
     async def code(self, node: str, question: str) -> Secret | None:
@@ -219,6 +300,12 @@ class CachedPrompts:
         """
         self._sudo_users[node] = user
 
+    def copy_sudo(self, old: str, new: str) -> None:
+        """Keep the accepted sudo password of a machine that has only got a new name."""
+        for (node, user), password in list(self._sudo.items()):
+            if node == old and (node, user) in self._sudo_accepted:
+                self.sudo_accepted(new, user, password)
+
     def forget_sudo(self, node: str) -> None:
         """Forget the sudo user and passwords of a node, because its name may now refer to another machine."""
         self._sudo_users.pop(node, None)
@@ -241,18 +328,33 @@ class CachedPrompts:
             known = self._sudo.get(own)
             if known is not None and known is not wrong:
                 return known
-            self._sudo.pop(own, None)
+            if wrong is not None:
+                self.sudo_refused(node, user, wrong)
             self._sudo_accepted.discard(own)
             if not may_prompt:
                 return None
             others = self._nodes_without_password(node, user, wrong)
-            answer = await self._prompter.sudo_password(node, user, others)
+            answer = await self._prompter.sudo_password(node, user, others, is_retry=wrong is not None)
             if answer is None:
                 return None
             self._answers.add(answer.password)
             for name in {node, *others}.intersection((node, *answer.nodes)):
                 self._sudo[name, user] = answer.password
             return answer.password
+
+    @asynccontextmanager
+    async def sudo_trial(self, node: str, user: str) -> AsyncIterator[None]:
+        """Let one node at a time answer sudo until the password is verified, so that a typo fails on one node only."""
+        if not self._is_verified(self._sudo.get((node, user))):
+            async with self._trial_lock:
+                if not self._is_verified(self._sudo.get((node, user))):
+                    yield
+                    return
+        yield
+
+    def _is_verified(self, password: Secret | None) -> bool:
+        """True if sudo on any node has accepted the password."""
+        return password is not None and any(self._sudo.get(key) is password for key in self._sudo_accepted)
 
     def sudo_accepted(self, node: str, user: str, password: Secret) -> None:
         """Record that sudo on a node accepted a password. Passwords entered later for other nodes do not replace it."""

@@ -8,7 +8,7 @@ from pathlib import Path
 from corotui.cluster.model import Cluster, Node
 from corotui.directory.unsaved import UnsavedDirectory
 from corotui.errors import AuthenticationError, CorotuiError
-from corotui.ssh.prompts import Prompter, Secret, SudoAnswer
+from corotui.ssh.prompts import Prompter, Secret, SudoAnswer, UnknownKey
 from corotui.ssh.reachability import default_target, has_identity, is_own_login
 from corotui.workflow.discovery import DiscoveredCluster, discover
 from corotui.workflow.new_directory import new_directory_path, write_directory
@@ -38,6 +38,9 @@ class PeerPrompter:
             )
         return await self.prompter.host_key(node, host, port, key_type, fingerprint)
 
+    async def all_host_keys(self, keys: Sequence[UnknownKey]) -> bool | None:
+        return await self.prompter.all_host_keys(keys) if self.prompts_for_host_keys else None
+
     async def confirm(self, question: str, explanation: str) -> bool:
         return await self.prompter.confirm(question, explanation)
 
@@ -50,8 +53,10 @@ class PeerPrompter:
     async def passphrase(self, path: str) -> Secret | None:
         return await self.prompter.passphrase(path)
 
-    async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
-        return await self.prompter.sudo_password(node, user, others)
+    async def sudo_password(
+        self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
+    ) -> SudoAnswer | None:
+        return await self.prompter.sudo_password(node, user, others, is_retry=is_retry)
 
 
 class UnsavedWorkflow(Workflow):

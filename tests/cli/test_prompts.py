@@ -13,7 +13,7 @@ from corotui.cli import exit_codes, prompts
 from corotui.cli.output import Output
 from corotui.cli.prompts import TerminalPrompter, confirm
 from corotui.errors import RefusedError
-from corotui.ssh.prompts import Secret
+from corotui.ssh.prompts import Secret, UnknownKey
 from tests.support.terminal import terminal
 
 
@@ -34,6 +34,21 @@ def answer(monkeypatch: pytest.MonkeyPatch, *lines: str | None) -> None:
         return None if line is None else Secret.from_text(line)
 
     monkeypatch.setattr("corotui.cli.terminal_input.read_line", typed)
+
+
+@pytest.mark.parametrize(("line", "result"), [("all", True), ("each", None), ("", False), ("y", False), (None, False)])
+async def test_one_prompt_lists_all_unknown_host_keys(
+    prompter: TerminalPrompter,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    line: str | None,
+    result: bool | None,
+) -> None:
+    keys = [UnknownKey(name, name, 22, "ssh-ed25519", f"SHA256:{name}") for name in ("n1", "n2")]
+    answer(monkeypatch, line)
+    assert await prompter.all_host_keys(keys) is result
+    shown = capsys.readouterr().err
+    assert all(key.fingerprint in shown for key in keys)
 
 
 @pytest.mark.parametrize(

@@ -157,9 +157,10 @@ def test_console_marks_unreachable_node_and_connects_to_the_other_nodes(clean: P
         inside(practice, "node3", "systemctl start ssh 2>/dev/null || systemctl start sshd")
 
 
-def contacts(ui: Terminal) -> set[str]:
-    """Return the node whose host key prompt is open, as a set with at most one name."""
-    return set(re.findall(r"Unknown host key for (\S+)", ui.screen.text))
+def prompted_keys(ui: Terminal) -> set[str]:
+    """Return the fingerprints in the open host key prompt."""
+    prompt = ui.screen.text.partition("Unknown host key")[2]
+    return set(re.findall(r"SHA256:\S{43}", prompt)) if "n reject" in prompt else set()
 
 
 def test_unknown_host_key_prompts_and_is_rejected_by_default(clean: Path) -> None:
@@ -168,14 +169,11 @@ def test_unknown_host_key_prompts_and_is_rejected_by_default(clean: Path) -> Non
     with terminal(str(clean)) as ui:
         wait_for_first_screen(ui)
         ui.press("Enter")
-        pending: set[str] = set()
-
-        def next_one() -> bool:
-            return not contacts(ui) <= pending and "SHA256:" in ui.screen.text
-
-        for _ in range(3):
-            assert ui.read(next_one, LONG), ui.screen.text
-            pending.update(contacts(ui))
+        # A slow node can miss the first prompt, so there may be up to three.
+        rejected: set[str] = set()
+        while len(rejected) < 3:
+            assert ui.read(lambda: bool(prompted_keys(ui) - rejected), LONG), ui.screen.text
+            rejected.update(prompted_keys(ui))
             ui.answer("Enter")
         assert ui.read(lambda: "cannot reach node1, node2, node3" in ui.screen.text, LONG), ui.screen.text
     assert not any(known.read_text() for known in clean.rglob("known_hosts"))

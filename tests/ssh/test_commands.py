@@ -119,7 +119,9 @@ async def test_command_that_does_not_start_reports_the_cause(
 
 async def test_password_prompt_pauses_the_start_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     class Slow(Operator):
-        async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
+        async def sudo_password(
+            self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
+        ) -> SudoAnswer | None:
             await asyncio.sleep(0.4)
             return await super().sudo_password(node, user, others)
 
@@ -140,11 +142,24 @@ async def test_sudo_password_accepted_by_a_node_is_cached_for_that_node() -> Non
     assert operator.asked == [("sudo", "node1", "eva", "node2"), ("sudo", "node2", "eva")]
 
 
+async def test_wrong_sudo_password_reaches_one_node_only() -> None:
+    prompts = CachedPrompts(Operator(sudo_passwords=["typo", "right"]))
+    nodes = [Node(b"PROMPT", b"PROMPT", b"BEGUN"), Node(b"PROMPT", b"BEGUN"), Node(b"PROMPT", b"BEGUN")]
+    for number, node in enumerate(nodes):
+        node.node = f"n{number}"
+        node._prompts = prompts
+        prompts.register_sudo(node.node, "eva")
+    await asyncio.gather(*(node.run("true", privileged=True) for node in nodes))
+    assert [b"".join(node.processes[0].written) for node in nodes] == [b"typo\nright\n", b"right\n", b"right\n"]
+
+
 async def test_rejected_sudo_password_is_not_reused() -> None:
     given_answers: list[weakref.ref[Secret]] = []
 
     class Remembered(Operator):
-        async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
+        async def sudo_password(
+            self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
+        ) -> SudoAnswer | None:
             answer = await super().sudo_password(node, user, others)
             assert answer is not None
             given_answers.append(weakref.ref(answer.password))

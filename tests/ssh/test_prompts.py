@@ -158,7 +158,9 @@ def test_node_receives_only_passwords_that_were_allowed_for_it(
         shares = False
         agreed: ClassVar[dict[str, tuple[str, ...]]] = {}
 
-        async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer:
+        async def sudo_password(
+            self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
+        ) -> SudoAnswer:
             assert {users[int(name)] for name in (node, *others)} == {user}
             password = Secret.from_text(f"p{len(self.agreed)}")
             self.agreed[password.text()] = nodes = (node, *others) if self.shares else (node,)

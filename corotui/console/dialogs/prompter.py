@@ -19,10 +19,11 @@ from corotui.console.dialogs.base import Dialog, Sheet
 from corotui.console.render.layout import (
     RenderContext,
     Row,
+    StyledLine,
     faint,
     sections,
 )
-from corotui.ssh.prompts import Secret, SudoAnswer, key_command
+from corotui.ssh.prompts import Secret, SudoAnswer, UnknownKey, key_command
 
 T = TypeVar("T")
 
@@ -36,15 +37,45 @@ def host_key_dialog(node: str, host: str, port: int, key_type: str, fingerprint:
     def render(context: RenderContext) -> list[Row]:
         return sections(
             context.text(f"{address} presented an unknown host key:"),
-            context.text(fingerprint, style="strong", first=faint(f"  {key_type}  "), indent=2),
-            [
-                *context.note("To verify the key, run this command on the node's own console:"),
-                *context.note(key_command(key_type), first="  "),
-                *context.note("corotui remembers an accepted key. Other keys are then rejected."),
-            ],
+            _render_fingerprint(key_type, fingerprint, context),
+            _render_verification([key_type], context),
         )
 
     return Sheet(f"Unknown host key for {node}", render, n="reject", y="accept")
+
+
+class HostKeysDialog(Dialog[str]):
+    """Verifies the host keys of several new nodes."""
+
+    def __init__(self, keys: Sequence[UnknownKey]) -> None:
+        buttons = {"n": "reject", "e": "decide for each", "y": f"accept all {len(keys)}"}
+        super().__init__(f"Unknown host keys for {len(keys)} nodes", buttons)
+        self._keys = keys
+
+    def body(self, context: RenderContext) -> Sequence[Row]:
+        rows: list[Row] = []
+        for key in self._keys:
+            rows += context.text(key.owner)
+            rows += _render_fingerprint(key.key_type, key.fingerprint, context)
+        return sections(_render_verification([key.key_type for key in self._keys], context), rows)
+
+    def choose(self, key: str) -> None:
+        if key == "y" and self.rows.scroll_y < self.rows.max_scroll_y:  # never accept a key that was not shown
+            self.action_scroll_body(self.max_body_height)
+            self._notice.show(StyledLine(" ", ("There are more keys. Check these too, then press y again.", "needs")))
+        else:
+            self.answer(key)
+
+
+def _render_fingerprint(key_type: str, fingerprint: str, context: RenderContext) -> Sequence[Row]:
+    return context.text(fingerprint, style="strong", first=faint(f"  {key_type}  "), indent=2)
+
+
+def _render_verification(key_types: Sequence[str], context: RenderContext) -> list[Row]:
+    rows = [*context.note("To verify the key, run this command on the node's own console:")]
+    for command in dict.fromkeys(map(key_command, key_types)):
+        rows += context.note(command, first="  ")
+    return [*rows, *context.note("corotui remembers an accepted key. Other keys are then rejected.")]
 
 
 def decision_dialog(question: str, explanation: str) -> Sheet:
@@ -127,18 +158,30 @@ class ConsolePrompter:
             return True
         return await self._prompt(host_key_dialog, node, host, port, key_type, fingerprint) == "y"
 
+    async def all_host_keys(self, keys: Sequence[UnknownKey]) -> bool | None:
+        if self.accepts_new_host_keys:
+            return True
+        answer = await self._prompt(HostKeysDialog, keys)
+        return None if answer == "e" else answer == "y"
+
     async def password(self, node: str, prompt: str) -> Secret | None:
         return await self._prompt_for_secret(f"Log in to {node}", prompt.strip() or "Password:")
 
     async def passphrase(self, path: str) -> Secret | None:
         return await self._prompt_for_secret("Key passphrase", f"{path} is protected by a passphrase.")
 
-    async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
+    async def sudo_password(
+        self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
+    ) -> SudoAnswer | None:
         if node in self.skipped_sudo:
             return None
         where = f"You can also use it on {format_list(others)}." if others else f"It is used only on {node}."
         text = f"sudo on {node} requires {user}'s password. The password is kept in memory.\n{where}"
-        answer = await self._prompt(SecretDialog, f"sudo on {node}", text, (node, *others))
+        heading = f"sudo on {node}"
+        if is_retry:
+            heading += ": wrong password"
+            text = f"sudo on {node} rejected the password. Type {user}'s password again.\n{where}"
+        answer = await self._prompt(SecretDialog, heading, text, (node, *others))
         if answer is None and self._open_dialog is not None:
             self.skipped_sudo.add(node)
         return answer

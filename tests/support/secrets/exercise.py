@@ -19,6 +19,7 @@ def run_command(ground: Ground, *words: str) -> bytes:
         b"sudo password for": ground.sudo_password.value.decode(),
         b"Passphrase for": ground.passphrase.value.decode(),
         b"Trust this host key for": "yes",
+        b"host keys, or decide for each?": "all",
         b"? [Y/n]": "y",
     }
     answered = 0

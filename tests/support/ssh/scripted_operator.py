@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable, Sequence
 
-from corotui.ssh.prompts import Secret, SudoAnswer
+from corotui.ssh.prompts import Secret, SudoAnswer, UnknownKey
 
 
 class Operator:
@@ -37,6 +37,9 @@ class Operator:
         await self._record("host key", node, host, str(port), key_type, fingerprint)
         return self._host_keys
 
+    async def all_host_keys(self, keys: Sequence[UnknownKey]) -> bool | None:
+        return None
+
     async def password(self, node: str, prompt: str) -> Secret | None:
         await self._record("password", node, prompt)
         return _next(self._passwords)
@@ -45,7 +48,9 @@ class Operator:
         await self._record("passphrase", path)
         return _next(self._passphrases)
 
-    async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
+    async def sudo_password(
+        self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
+    ) -> SudoAnswer | None:
         await self._record("sudo", node, user, *others)
         password = _next(self._sudo_passwords)
         if password is None:
