@@ -253,6 +253,7 @@ class ChangeTracker:
         Use `patient` only if updates are frequent.
         """
         self._debounce = patient
+        self._has_formed = False
         self._members = MemberTracker()
         self._nodes = NodeTracker()
         self._links = LinkTracker()
@@ -274,7 +275,7 @@ class ChangeTracker:
         without delay.
         """
         causes = self._resources.observe(latest)
-        views = ring.nodes
+        views = self._without_default_daemons(ring.nodes)
         self._members.observe(views)
         if self._debounce and (settles_at := self._members.settles_at(views, at)) is not None:
             self.due = settles_at
@@ -308,8 +309,22 @@ class ChangeTracker:
 
     def update_membership(self, views: tuple[NodeView, ...], at: float) -> list[RingEvent]:
         """Return only the membership events, for a cluster state too short-lived to evaluate its links and nodes."""
+        views = self._without_default_daemons(views)
         self._members.observe(views)
         return self._members.update(views, at)
+
+    def _without_default_daemons(self, views: tuple[NodeView, ...]) -> tuple[NodeView, ...]:
+        """Until the cluster has formed, treat a corosync with the package's default configuration as stopped.
+
+        Each of these daemons has a quorate membership of its own, and all have the same node ID.
+        """
+        if any(len(view.members) > 1 for view in views):
+            self._has_formed = True
+        if self._has_formed or len(views) == 1:
+            return views
+        return tuple(
+            NodeView(view.name, view.reachable, view.taken_at) if view.runs_default_conf else view for view in views
+        )
 
     def _reformed(self, at: float, timers: RingTimers) -> list[RingEvent]:
         """Return the event for a membership that re-formed with the same members, unless another event explains why."""

@@ -146,6 +146,8 @@ class NodeView:
     """Whether sshd responded, but rejected the login or did not complete it."""
     sudo_advice: str = field(default="", metadata=TRANSIENT)
     """What to do if the login worked, but sudo refused. The node then does not count as reachable."""
+    needs_password: bool = field(default=False, metadata=TRANSIENT)
+    """Whether SSH or sudo prompted for a password or passphrase, and got none."""
     is_connecting: bool = field(default=False, metadata=TRANSIENT)
     """Whether the first login has neither succeeded nor failed, for example during a prompt."""
     settings: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False, metadata=TRANSIENT)
@@ -167,6 +169,12 @@ class NodeView:
     def is_responding(self) -> bool:
         """True if corosync responded to the last query."""
         return self.reachable and self.running and not self.hung
+
+    @property
+    def runs_default_conf(self) -> bool:
+        """True if corosync runs alone on loopback, as it does after the installation of Debian's package."""
+        address = self.settings.get("nodelist.node.0.ring0_addr")
+        return address == "127.0.0.1" and "nodelist.node.1.ring0_addr" not in self.settings
 
     @property
     def rejects_clients(self) -> bool:
@@ -476,6 +484,12 @@ def _summarise_links(nodes: Iterable[NodeView]) -> Iterator[LinkSummary]:
             latency=sum(latencies) // len(latencies) if latencies else None,
             down_count=sum(downs) if downs else None,
         )
+
+
+def runs_only_default_conf(views: tuple[NodeView, ...]) -> bool:
+    """True if corosync runs on some of several nodes, but only with the package's default configuration."""
+    running = [view for view in views if view.running]
+    return len(views) > 1 and bool(running) and all(view.runs_default_conf for view in running)
 
 
 def responding_views(views: Sequence[NodeView]) -> tuple[NodeView, ...]:

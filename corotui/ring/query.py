@@ -123,6 +123,7 @@ def as_unreachable(view: NodeView, error: CorotuiError) -> NodeView:
         error_reason=ErrorReason.UNREACHABLE,
         login_failed=stage == "authenticate",
         sudo_advice=error.next_step if stage == "sudo" else "",
+        needs_password=isinstance(error, NodeUnreachableError) and error.needs_password,
         is_connecting=False,
     )
 

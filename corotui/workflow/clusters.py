@@ -18,7 +18,7 @@ from corotui.directory.files import read_optional, write_atomic
 from corotui.directory.hosts import LOCALHOST
 from corotui.errors import CorotuiError, RefusedError, known_errors
 from corotui.ring.health import HealthState, cluster_health, ring_document
-from corotui.ring.model import Ring
+from corotui.ring.model import Ring, runs_only_default_conf
 from corotui.ring.overview.text import describe_health
 from corotui.ring.ready import Need, ring_need
 from corotui.rollout.plan.refusals import format_nodes_by_value
@@ -73,9 +73,11 @@ class ClusterOverview:
         if self.ring is None:
             return "no nodes yet"
         if not self.ring.any_reachable:
-            return "no node could be reached"
+            return _describe_no_access(self.ring)
         if not any(node.running for node in self.ring.nodes if node.reachable):
             return "corosync is not running"
+        if runs_only_default_conf(self.ring.nodes):
+            return "not formed yet"
         if self.ring.is_operational:
             state = describe_health(self.ring)
         elif self.ring.quorate:
@@ -100,6 +102,16 @@ class ClusterOverview:
             "ring": ring_document(self.ring) if self.ring is not None else None,
             "error": self.error.to_json() if self.error is not None else None,
         }
+
+
+def _describe_no_access(ring: Ring) -> str:
+    if any(node.needs_password for node in ring.nodes):
+        return "needs a password"
+    if any(node.sudo_advice for node in ring.nodes):
+        return "sudo was refused"
+    if any(node.login_failed for node in ring.nodes):
+        return "the login failed"
+    return "no node could be reached"
 
 
 _MAX_CONCURRENT = 8  # clusters that are queried in parallel; each may have dozens of nodes

@@ -25,7 +25,7 @@ from corotui.ring.history.fill import fill_last_gap
 from corotui.ring.history.record import longest_pause, recording
 from corotui.ring.history.store import as_inferred, latest_events
 from corotui.ring.log import follow_logs
-from corotui.ring.model import LoggedLine, Ring, RingEvent
+from corotui.ring.model import LoggedLine, Ring, RingEvent, runs_only_default_conf
 from corotui.ring.overview.model import are_services_unread
 from corotui.ring.overview.nodes import overview_nodes
 from corotui.ring.service_query import OpenShell
@@ -104,7 +104,8 @@ class WatchedRing(Operations):
         async with recorder if record else disabled as record_change, filling as fill_gap_since, aclosing(changes):
             async for seen in changes:
                 change = as_inferred(seen) if isinstance(seen, RingEvent) and seen.at < late_until else seen
-                record_change(change)
+                if not (isinstance(change, Ring) and runs_only_default_conf(change.nodes)):
+                    record_change(change)  # the history begins with the cluster
                 if isinstance(change, Ring):
                     with suppress(CorotuiError):  # a journal that cannot be read must not end the monitoring
                         change = with_unfinished(change, self.directory)

@@ -236,11 +236,19 @@ def test_large_cluster_shows_32_rows_with_problems_first() -> None:
     assert any("68 more nodes not shown" in line for line in lines)
 
 
-@pytest.mark.parametrize(("count", "heads"), [(3, "node1      node2 "), (4, "node1  node2 "), (7, "de1  de2 ")])
+@pytest.mark.parametrize(("count", "heads"), [(3, "node1      node2 "), (4, "node1  node2 "), (7, "…e1  …e2 ")])
 def test_link_matrix_column_headers_show_as_much_of_each_node_name_as_fits(count: int, heads: str) -> None:
     ring = merge_views([view(name) for name in HUNDRED[:count]], ExpectedRing(HUNDRED[:count]))
     head = render_matrix(ring, replace(CONTEXT, width=61))[0].line.plain
     assert head.removeprefix("to →").lstrip().startswith(heads)
+
+
+@pytest.mark.parametrize("prefix", ["10.77.2.3", "ip-10-77-2-1"])
+def test_link_matrix_shows_long_names_whole_if_they_fit(prefix: str) -> None:
+    names = tuple(f"{prefix}{number}" for number in (1, 2, 3))
+    ring = merge_views([view(name) for name in names], ExpectedRing(names))
+    head = render_matrix(ring, replace(CONTEXT, width=78))[0].line.plain
+    assert tuple(head.split()[2:5]) == names
 
 
 async def test_enter_prepares_the_configuration_for_corosync_3_2(directory: Directory) -> None:

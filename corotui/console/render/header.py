@@ -20,7 +20,7 @@ from corotui.console.render.overview import stale_services_time
 from corotui.console.render.reboot import describe_reboot, is_planned_outage, without_planned
 from corotui.pacemaker.services import ServiceState
 from corotui.ring.health import HealthKind
-from corotui.ring.model import Ring
+from corotui.ring.model import Ring, runs_only_default_conf
 from corotui.ring.overview.grid import RowKind
 from corotui.ring.overview.model import Overview, Trouble, are_services_unread, make_overview
 from corotui.ring.overview.text import MAX_TROUBLES, describe_trouble
@@ -50,7 +50,8 @@ def render_header(
     branded = StyledLine(" ", ("corotui", "accent"), "  ", name)
     ring = state.ring
     has_responded = ring is not None and any(node.taken_at for node in ring.nodes)
-    if ring is None or not has_responded or not (state.step is Step.RING or state.is_formed):
+    is_monitored = has_responded and (state.step is Step.RING or state.is_formed)
+    if ring is None or not is_monitored or runs_only_default_conf(ring.nodes):
         nodes = format_count(len(state.cluster.nodes), "node")
         return spread(branded, StyledLine(nodes, faint(_SEPARATOR), _describe_setup(state), " "), context.width)
     overview = overview or make_overview(ring)
@@ -176,6 +177,9 @@ def _describe_setup(state: WorkflowState) -> StyledLine:
     """Return the state of a cluster that is being built, or that has not been queried yet."""
     ring = state.ring
     if ring is None:
+        running = [facts.corosync for facts in state.facts.values() if facts.corosync.running]
+        if running and (state.conf is None or all(corosync.sample for corosync in running)):
+            return StyledLine("not formed yet")
         may_be_running = state.conf is not None and not state.facts  # as after `adopt`
         return StyledLine("not checked yet" if state.runs_corosync or may_be_running else "not running yet")
     if not any(node.taken_at for node in ring.nodes):

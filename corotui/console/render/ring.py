@@ -127,8 +127,10 @@ _OPTIONAL_COLUMNS = (
 
 def _peer_column(peer: str, label: str, width: int) -> Column[NodeView]:
     """Return the column that shows each node's links to `peer`. Only a wide column shows latencies."""
-    is_wide = width == _WIDE_CELL
-    heading = label[-width:].ljust(width) if is_wide else label[-width:]
+    is_wide = width >= _WIDE_CELL
+    if len(label) > width:
+        label = f"…{label[1 - width :]}"  # the names of nodes usually differ at the end
+    heading = label.ljust(width) if is_wide else label
     return Column(heading, partial(_render_peer, peer=peer, wide=is_wide))
 
 
@@ -146,7 +148,7 @@ def render_matrix(ring: Ring, context: RenderContext) -> list[Row]:
     labels = table_labels(names)
     name_width = max([9, *(len(labels[name]) for name in names[:_MAX_ROWS])])
     room = context.width - name_width - _FIXED_WIDTH
-    peer_width = min(_WIDE_CELL, room // max(1, len(names)) - _GAP)
+    peer_width = min(max(_WIDE_CELL, name_width), room // max(1, len(names)) - _GAP)
     nodes: Sequence[NodeView] = ring.nodes
     if len(names) > _MAX_COLUMNS or peer_width < _NARROW_CELL:
         nodes = sorted(ring.nodes, key=lambda node: _health(node, ring))[:_MAX_ROWS]
