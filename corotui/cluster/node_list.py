@@ -321,6 +321,9 @@ def _rows(words: Line, *, prefer_separate: bool, is_alone: bool) -> list[_HostsR
     runs = [list(run) for _, run in groupby(words, _is_address_or_range)]
     starts_with_address = _is_address_or_range(words[0])
     addresses, names = (runs[::2], runs[1::2]) if starts_with_address else (runs[1::2], runs[::2])
+    has_loopback = any(word.startswith("127.") or word == "::1" for word in words)
+    if is_alone and names == [["localhost"]] and not has_loopback:
+        return []  # this machine and its peers, not a line of /etc/hosts
     has_range = any(expand_ranges(word) != [word] for word in words)
     has_alias = len(set(map(default_name, names[0]))) < len(names[0]) or _LOCAL_NAME.fullmatch(names[0][-1])
     if prefer_separate and len(runs) < 4 and not (has_range or (has_alias and len(names[0]) > 1)):

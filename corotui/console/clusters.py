@@ -36,7 +36,7 @@ from corotui.console.terminal.pages import OpenCluster
 from corotui.console.widgets import CommandInput, FormFields, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import known_clusters, remember_cluster, user_state_folder
-from corotui.errors import CorotuiError
+from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError
 
 if TYPE_CHECKING:
     from corotui.workflow.clusters import ClusterOverview
@@ -149,6 +149,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self._selected = selected
         self._readonly = readonly
         self._slow = slow
+        self._adoption_draft: dict[str, str] = {}  # the fields of both forms, for another attempt
         self._prompter = ConsolePrompter()  # used only for adoption; an open cluster has its own
         # Report failures in the list. In an open cluster, they would seem to concern that cluster's nodes.
         self.background = BackgroundTasks(self.show_message, user_state_folder() / "console.log")
@@ -168,7 +169,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
             KeyBinding(
                 "enter",
                 "open",
-                lambda: self._open(self._rows.selected),
+                lambda: self._open(self._rows.selected) if self.directories else self.action_click_key("n"),
                 "open the selected cluster; q returns to this list",
             ),
             KeyBinding("n", "new", new, about_new, reason),
@@ -298,7 +299,15 @@ class ClusterListScreen(ConsolePart, Screen[None]):
     async def _read_cluster(self, node: Node, path: Path) -> None:
         from corotui.workflow.clusters import adopt
 
-        adopted = await adopt(path, node, self._prompter)
+        try:
+            adopted = await adopt(path, node, self._prompter)
+        except (NodeUnreachableError, HostKeyError) as error:
+            if not self.is_active or self._command.display:
+                raise
+            self.show_message("")
+            self._adoption_draft["folder"] = str(path)
+            self.call_later(self._adopt, error)
+            return
         self.directories = known_clusters(self._here)
         if self.is_active and not self._command.display:  # otherwise the operator is typing elsewhere
             self._open(path)
@@ -355,27 +364,30 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         ]
         self.console_app.open_dialog(PaletteDialog(entries, "a cluster or a command"))
 
-    def _prompt_for_folder(self, create: Callable[[Path], None], text: str) -> None:
+    def _prompt_for_folder(self, create: Callable[[Path], None], text: str, folder: str = "") -> None:
         """Prompt for the directory of a new cluster and pass the path to `create`.
 
         `text` describes what the directory will contain.
         """
-        form = FormFields({"folder": "new directory, such as db; also used as the cluster name"}, {})
+        form = FormFields({"folder": "new directory, such as db; also used as the cluster name"}, {"folder": folder})
         dialog = Form(
             "New cluster", text, "create", form, lambda values: create(typed_directory(values["folder"], self._here))
         )
         self.console_app.open_dialog(dialog)
 
-    def _adopt(self) -> None:
+    def _adopt(self, failure: NodeUnreachableError | HostKeyError | None = None) -> None:
         """Prompt for a node of the running cluster to import, and then for the new cluster directory."""
+        draft = self._adoption_draft if failure else {}
 
         def prompt_for_folder(node: Node) -> None:
             text = f"corosync.conf and the node list will be read from {node.name}. No node will be changed."
-            self._prompt_for_folder(partial(self.adopt_cluster, node), text)
+            self._adoption_draft = dict(dialog.form.values)
+            self._prompt_for_folder(partial(self.adopt_cluster, node), text, draft.get("folder", ""))
 
-        self.console_app.open_dialog(
-            NodeForm(prompt_for_folder, title="Adopt a running cluster through any of its nodes")
-        )
+        dialog = NodeForm(prompt_for_folder, title="Adopt a running cluster through any of its nodes", draft=draft)
+        if failure is not None:
+            dialog.show_failure(failure)
+        self.console_app.open_dialog(dialog)
 
     def _show_help(self) -> None:
         self.console_app.open_dialog(HelpDialog(help_topic("Clusters"), CLUSTER_LIST, self._keys, self._always))

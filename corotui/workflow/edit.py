@@ -113,6 +113,12 @@ class Edit(Operations):
             self.saved.push_conf(before)
         self.write_conf(conf)
 
+    def discard_conf(self) -> None:
+        """Delete the directory's corosync.conf and the choice of links, and keep the file for `undo_conf`."""
+        self.saved.push_conf(self.directory.read_conf())
+        self.write_conf(None)
+        self.choose_links(())
+
     def ready_conf(self) -> bytes:
         """Return the directory's corosync.conf, converted so that it also works with corosync 3.2.
 

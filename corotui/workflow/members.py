@@ -167,6 +167,7 @@ class Members(Operations):
         """
         given = format_list([entry.node.name for entry in entries], most=4)
         async with self.store.busy(f"reading the addresses of {given}"):
+            self.nodes.shells.forget_failures()  # the operator may now accept a host key, or know the password
             defaults = self.directory.read_cluster().ssh
             nodes = [with_ssh_defaults(entry.node, defaults) for entry in entries]
             try:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import asdict, replace
+from itertools import count
 
 from corotui.cluster.destination import NodeEntry, default_name, is_named_by_address
-from corotui.cluster.model import Cluster, Node, name_fault
+from corotui.cluster.model import Cluster, Node, Ssh, name_fault
 from corotui.cluster.node_ranges import is_address
 from corotui.facts.model import NodeFacts
 
@@ -23,6 +25,29 @@ def host_names(nodes: Sequence[Node], facts: Mapping[str, NodeFacts], taken: Col
     }
     counts = Counter(name.lower() for name in (*found.values(), *taken, "localhost"))
     return {old: new for old, new in found.items() if counts[new.lower()] == 1 and not name_fault(new)}
+
+
+def is_unnamed(node: Node) -> bool:
+    """True if a node's name is only its address, or the placeholder localhost."""
+    return is_named_by_address(node) or node.name == "localhost"
+
+
+def suggested_names(nodes: Sequence[Node], facts: Mapping[str, NodeFacts], all_names: Sequence[str]) -> dict[str, str]:
+    """Return a new name for each of `nodes`: its host name if that is unique, or else one such as node2."""
+    found = host_names(nodes, facts, all_names)
+    used = {name.lower() for name in (*all_names, *found.values())}
+    names = {}
+    for node in nodes:
+        numbered = (f"node{number}" for number in count(all_names.index(node.name) + 1))
+        names[node.name] = found.get(node.name) or next(name for name in numbered if name not in used)
+        used.add(names[node.name])
+    return names
+
+
+def with_ssh_changes(node: Node, before: Ssh, after: Ssh) -> Node:
+    """Return a node with the settings that differ between `before` and `after`."""
+    changes = {key: value for key, value in asdict(after).items() if value != getattr(before, key)}
+    return replace(node, ssh=replace(node.ssh, **changes))
 
 
 def is_member(entry: NodeEntry, cluster: Cluster, *, by_name: bool) -> bool:

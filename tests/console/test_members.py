@@ -11,8 +11,13 @@ from corotui.errors import RefusedError
 from corotui.workflow.state import MemberEdit, Step
 from tests.support import console_states
 from tests.support.open_console import console
+from tests.support.states import facts
 
 LISTED = replace(console_states.configured(), step=Step.NODES, conf=console_states.CONF)
+LISTED = replace(
+    LISTED,
+    nodes=tuple(replace(node, facts=facts(node.name, conf=console_states.CONF.decode())) for node in LISTED.nodes),
+)
 
 
 async def test_proposed_removal_can_be_discarded() -> None:

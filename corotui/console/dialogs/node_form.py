@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -9,21 +10,24 @@ from pathlib import Path
 from typing import ClassVar
 
 from corotui.cluster.cluster_toml import resolve_key
-from corotui.cluster.destination import NodeEntry, format_destination
+from corotui.cluster.destination import NodeEntry, default_name, format_destination
 from corotui.cluster.model import Node, Ssh, jump_fault, name_fault, name_from_host, path_fault, user_fault
 from corotui.cluster.node_list import NodeList, parse_node_list
 from corotui.cluster.phrasing import format_count
 from corotui.console.dialogs.forms import Form
 from corotui.console.render.layout import RenderContext, Row, mark
 from corotui.console.widgets import YES_OR_NO, FormFields
-from corotui.errors import UsageError
+from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError, UsageError
+
+_THIS_MACHINE = ("localhost", "127.0.0.1", "::1")
+_ALL = "all nodes"
 
 
 class NodeListForm(Form):
     """The form for adding nodes. The host field accepts a node list, and the other fields apply to all of its nodes."""
 
     HINTS: ClassVar = {
-        "host": "user@host, a list such as db[1-3], or pasted lines",
+        "host": "user@host, localhost, a list such as db[1-3], or pasted lines",
         "name": "node name (default: the host)",
         "user": "ssh user (default: from ~/.ssh/config)",
         "sudo": "yes to become root with sudo, otherwise no",
@@ -39,10 +43,12 @@ class NodeListForm(Form):
         changed: Node | None = None,
         like: Node | None = None,
         title: str = "Add a node",
+        draft: Mapping[str, str] | None = None,
     ) -> None:
         """`save` can reject the nodes by raising a CorotuiError.
 
         `changed` is the node to edit, or None for new nodes. New nodes start with the ssh settings of `like`.
+        `draft` replaces the initial values of fields.
         """
         node = changed or like
         ssh = node.ssh if node is not None else Ssh()
@@ -54,13 +60,20 @@ class NodeListForm(Form):
             "port": str(ssh.port or ""),
             "key": ssh.key or "",
             "through": ssh.jump or "",
+            **(draft or {}),
         }
         title = f"Edit the ssh settings of {changed.name}" if changed else title
         text = "Tab or ↓: next field. Space: switch sudo. Enter: save. Esc: cancel."
-        fields = FormFields(self.HINTS, values, multiline=("host",), choices={"sudo": YES_OR_NO})
+        fields = FormFields(self.HINTS, values, multiline=("host",), choices={"sudo": YES_OR_NO, _ALL: YES_OR_NO})
         super().__init__(title, text, "save", fields, lambda values: save(self._parse(values)))
         self._changed = changed
         self._preview: NodeList | None = None
+
+    def show_failure(self, error: NodeUnreachableError | HostKeyError) -> None:
+        """Prepare a form that opens again because the connection with its values has failed."""
+        problem = CorotuiError(error.what, node=error.node, next_step=error.form_step or error.next_step)
+        self.problem = f"{problem} Correct the fields if necessary, and press Enter to connect again."
+        self.is_unexpected = True
 
     def on_input_changed(self) -> None:
         """Show how a list will be read, before it is saved."""
@@ -71,7 +84,8 @@ class NodeListForm(Form):
             preview = listed if len(listed.entries) > 1 or len(host.split()) > 1 else None
         if preview != self._preview:
             self._preview = preview
-            self.problem = ""
+            if self.accepts_keys:  # the initial values also count as a change
+                self.problem = ""
             self.update_content()
 
     def body(self, context: RenderContext) -> Sequence[Row]:
@@ -124,10 +138,33 @@ class NodeListForm(Form):
         old = self._changed
         if entry.is_named and old is not None and name == old.name:
             name = ""  # the operator has typed a new name into the host field
-        default_name = entry.node.name if entry.is_named else name_from_host(host)
-        is_local = entry.node.local or (old is not None and old.local and old.host == host)
-        node = Node(name or default_name, host, ssh, is_local)
+        is_same_host = old is not None and old.host == host
+        # With a port or a jump host, localhost leads to another machine. USER@localhost requests a login.
+        is_direct = ssh.port in (None, 22) and not ssh.jump and not own.user
+        is_local = entry.node.local or (host.lower() in _THIS_MACHINE and is_direct)
+        if old is not None and old.local and is_same_host:
+            is_local = True
+        if entry.is_named:
+            default = entry.node.name
+        elif is_local:
+            default = _local_name()
+        elif old is not None and is_same_host and _has_default_name(old):
+            default = old.name
+        else:
+            default = name_from_host(host)
+        node = Node(name or default, host, ssh, is_local)
         return replace(entry, node=node, is_named=entry.is_named or bool(name))
+
+
+def _local_name() -> str:
+    name = os.uname().nodename.partition(".")[0]
+    return "localhost" if name_fault(name) else name
+
+
+def _has_default_name(node: Node) -> bool:
+    if node.local:
+        return node.name == _local_name()
+    return node.name in (name_from_host(node.host), default_name(node.host))
 
 
 def _describe(node: Node) -> str:
@@ -141,6 +178,56 @@ class NodeForm(NodeListForm):
     HINTS: ClassVar = NodeListForm.HINTS | {"host": "host name or address for ssh, or user@host"}
 
     def __init__(
-        self, save: Callable[[Node], object], *, title: str = "", changed: Node | None = None, like: Node | None = None
+        self,
+        save: Callable[[Node], object],
+        *,
+        title: str,
+        like: Node | None = None,
+        draft: Mapping[str, str] | None = None,
     ) -> None:
-        super().__init__(lambda listed: save(listed.only().node), changed=changed, like=like, title=title)
+        super().__init__(lambda listed: save(listed.only().node), like=like, title=title, draft=draft)
+
+
+class EditNodeForm(NodeListForm):
+    """The form for a node of cluster.toml."""
+
+    HINTS: ClassVar = NodeForm.HINTS | {_ALL: "yes to make the same ssh changes on the other nodes"}
+
+    def __init__(self, save: Callable[[Node, bool], object], node: Node, *, is_member: bool) -> None:
+        """`save` receives the node, and True if its changes apply to all nodes.
+
+        A default name follows the host, unless the node is a member, whose name only a rollout can change.
+        """
+        draft = {_ALL: "no"}
+        if _has_default_name(node) and not is_member:
+            draft["name"] = ""
+        super().__init__(lambda listed: save(listed.only().node, self.is_yes(_ALL)), changed=node, draft=draft)
+        self.text = (
+            'Tab or ↓: next field. Space: yes or no. With "all nodes", your changes of user, sudo, port, key and jump '
+            "host also apply to the other nodes."
+        )
+
+
+class NamesForm(Form):
+    """The form for the names of nodes that have only an address."""
+
+    def __init__(
+        self, save: Callable[[Mapping[str, str]], object], suggested: Mapping[str, str], taken: Sequence[str]
+    ) -> None:
+        """`suggested` and the argument of `save` map current names to new names. `taken` has all current names."""
+        text = (
+            "corosync and Pacemaker show these names, and a later change needs a rollout. If a machine has no unique "
+            "host name, corotui suggests a name. No host name will be changed."
+        )
+        fields = FormFields(dict.fromkeys(suggested, "node name"), suggested)
+        super().__init__("Name the nodes", text, "save", fields, lambda names: save(self._checked(names, taken)))
+
+    def _checked(self, names: Mapping[str, str], taken: Sequence[str]) -> Mapping[str, str]:
+        used = {name.lower() for name in taken}
+        for old, new in names.items():
+            if problem := name_fault(new):
+                raise self.refuse(old, f"{new!r} {problem}.")
+            if new != old and new.lower() in used:
+                raise self.refuse(old, f"{new} is the name of another node.")
+            used.add(new.lower())
+        return names

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 
@@ -11,12 +11,13 @@ from corotui.cluster.finding import NOT_ROOT, RUNNING_CLUSTER
 from corotui.cluster.model import Node
 from corotui.cluster.node_list import NodeList, without_link_addresses
 from corotui.cluster.phrasing import format_list
-from corotui.console.dialogs.node_form import NodeForm, NodeListForm
+from corotui.console.dialogs.node_form import EditNodeForm, NamesForm, NodeListForm
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane
 from corotui.console.render.findings import system_summary
 from corotui.console.render.layout import BLANK_ROW, GLYPHS, WIDE, Cell, RenderContext, Row, StyledLine, item, mark
-from corotui.errors import UsageError
+from corotui.errors import HostKeyError, NodeUnreachableError, UsageError
+from corotui.workflow.next_action import NextAction, NextActionKind, run_action
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
 from corotui.workflow.step_status import step_status
 
@@ -34,7 +35,7 @@ def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
     """Return a selectable list item for each node."""
     nodes = state.cluster.nodes
     if not nodes:
-        text = "Press a to add a node. A cluster needs at least two nodes, and three are recommended."
+        text = "Press Enter to add nodes. A cluster needs at least two nodes, and three are recommended."
         return [*context.text("No nodes yet."), *context.note(text)]
     rows = _render_blockers(state, context)
     if state.without:
@@ -52,12 +53,15 @@ def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
         lines.append([*cells, *[""] * (len(heads) - len(cells))])
     head, *table = context.table(heads, lines, right_aligned=[3])
     rows.append(head)
+    advised = set()
     for row, status in zip(table, state.nodes, strict=True):
         below: list[Row] = []
         if status.error and status.connection.is_down:
             below += context.text(status.error, first="    ")
-            if status.failure and status.failure.next_step:
-                below += context.text(status.failure.next_step, first="    ")
+            advice = _advice(status)
+            if advice not in advised:
+                advised.add(advice)
+                below += context.text(advice, first="    ", style="needs")
         if status.facts is not None and not is_wide:
             below += context.note(system_summary(status.facts), first="    ")
         rows += item(status.name, [row], below)
@@ -79,6 +83,15 @@ def _render_blockers(state: WorkflowState, context: RenderContext) -> list[Row]:
         )
         rows += context.text(text, style="accent", first="  ")
     return [*rows, BLANK_ROW] if rows else []
+
+
+def _advice(status: NodeStatus) -> str:
+    """Return the next step for a node that is down. It ends with the keys."""
+    failure = status.failure
+    step = failure.next_step if failure else ""
+    if isinstance(failure, NodeUnreachableError | HostKeyError):
+        step = failure.form_step or step
+    return f"{step} Press e to edit the ssh settings, or Enter to connect again.".lstrip()
 
 
 def ssh_target(node: Node) -> str:
@@ -108,6 +121,18 @@ class NodesPane(StepPane):
     """Adds, changes and removes nodes. Enter connects to them."""
 
     step = Step.NODES
+    _failed: tuple[str, ...] = ()
+
+    def update_content(self) -> None:
+        super().update_content()
+        state = self.state
+        if state.busy or state.is_formed or not self.row_list.rows:
+            return
+        # The advice refers to `e`, which edits the selected node.
+        failed = tuple(node.name for node in state.nodes if node.failure is not None)
+        if failed and failed != self._failed:
+            self.row_list.select(failed[0])
+        self._failed = failed
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> list[Row]:
         return render_nodes(state, context)
@@ -119,6 +144,8 @@ class NodesPane(StepPane):
         if node is None:
             no_node = "Select a node first." if state.nodes else "There are no nodes yet."
         not_listed = "" if node and _is_listed(state, node) else "This node is not listed in corosync.conf."
+        if _is_draft(state):
+            not_listed = "The cluster has not formed yet. Press x to remove the node."
 
         def key(name: str, label: str, act: Callable[[Node], object], text: str, why: str = "") -> KeyBinding:
             return KeyBinding(name, label, partial(act, node) if node else do_nothing, text, reason or no_node or why)
@@ -136,15 +163,105 @@ class NodesPane(StepPane):
             self.ignore_key(),
         )
 
-    def _add_node(self) -> None:
-        nodes = self.state.cluster.nodes
-        self.console.open_dialog(NodeListForm(self._save_new, like=nodes[-1] if nodes else None))
+    # Enter
 
-    def _save_new(self, listed: NodeList) -> None:
+    def enter_key(self) -> KeyBinding:
+        if not self.state.nodes:
+            return KeyBinding("enter", "add nodes", self._add_node, disabled_reason=self.console.refusal())
+        key = super().enter_key()
+        if self.action().kind is NextActionKind.NEXT and not self.console.readonly and _is_draft_outdated(self.state):
+            return replace(key, label="update corosync.conf")
+        return key
+
+    def run_main_action(self, action: NextAction) -> None:
+        may_continue = action.kind in (NextActionKind.DISCOVER, NextActionKind.USE_SUDO, NextActionKind.NEXT)
+        if may_continue and not self.console.refusal() and not self.state.is_formed:
+            if action.kind is NextActionKind.USE_SUDO:
+                self.workflow.edit.set_login(sudo=True)
+            self.start(partial(self._continue, reconnects=action.kind is not NextActionKind.NEXT))
+        else:
+            super().run_main_action(action)
+
+    async def _continue(self, *, reconnects: bool = False, asks_for_names: bool = True) -> None:
+        """Connect if necessary. Go to the next step once all nodes have names and corosync.conf lists them."""
+        if reconnects or self.action().kind is NextActionKind.DISCOVER:
+            await self.workflow.nodes.discover(again=True)
+        await self.workflow.evaluated()
+        action = self.action()
+        if self.state.step is not Step.NODES or action.kind is not NextActionKind.NEXT or action.reason:
+            return
+        if asks_for_names and (suggested := self._names_to_confirm()):
+            dialog = NamesForm(self._save_names, suggested, self.state.node_names)
+            dialog.is_unexpected = True
+            self.console.open_dialog(dialog)
+        elif _is_draft_outdated(self.state):
+            self._offer_draft_update()
+        else:
+            await run_action(self.workflow, action)
+
+    def _names_to_confirm(self) -> Mapping[str, str]:
+        """Return suggestions for the unnamed nodes, unless all of them get their host names automatically."""
+        from corotui.source.installation import baseline_store_of
+        from corotui.workflow.new_nodes import host_names, is_unnamed, suggested_names
+
+        state = self.state
+        unnamed = [node for node in state.cluster.nodes if is_unnamed(node) and not _is_listed(state, node)]
+        # `build --remove` finds the record of a node's original packages by the node's name.
+        unnamed = [node for node in unnamed if baseline_store_of(self.workflow.directory).load(node.name) is None]
+        suggested = suggested_names(unnamed, state.facts, state.node_names)
+        if state.conf is not None:
+            return suggested if _is_draft(state) else {}
+        return {} if suggested == host_names(unnamed, state.facts, state.node_names) else suggested
+
+    def _save_names(self, names: Mapping[str, str]) -> None:
+        renamed = {node: replace(node, name=names.get(node.name, node.name)) for node in self.state.cluster.nodes}
+        self._replace_nodes({old: new for old, new in renamed.items() if old != new}, "the nodes were named")
+        self.start(partial(self._continue, asks_for_names=False))
+
+    def _offer_draft_update(self) -> None:
+        from corotui.workflow.draft_conf import updated_draft
+
+        edit = self.workflow.edit
+        change: Callable[[], None]
+        try:
+            change = partial(edit.save_conf, updated_draft(self.state), [self.state.conf])
+            title = "Update corosync.conf"
+            text = f"The file will list {format_list(self.state.node_names, most=8)}, and keep your other settings."
+        except UsageError as error:
+            change = edit.discard_conf
+            title = "Start corosync.conf again"
+            text = (
+                f"The nodes have changed, and corosync.conf cannot be updated. {error.what.rstrip('.')}.\n"
+                "The file and your edits will be discarded, and the Network step will propose a new file."
+            )
+
+        def accept() -> None:
+            change()
+            self.push_conf_undo("corosync.conf was changed for the new node list")
+            self.start(partial(self._continue, asks_for_names=False))
+
+        self.console.confirm(title, accept, text=f"{text}\nNo node will be changed.")
+
+    # Adding, editing and removing
+
+    def _add_node(
+        self, draft: Mapping[str, str] | None = None, failure: NodeUnreachableError | HostKeyError | None = None
+    ) -> None:
+        def save(listed: NodeList) -> None:
+            self._save_new(listed, dialog.form.values)
+
+        nodes = self.state.cluster.nodes
+        dialog = NodeListForm(save, like=nodes[-1] if nodes else None, draft=draft)
+        if failure is not None:
+            dialog.show_failure(failure)
+        self.console.open_dialog(dialog)
+
+    def _save_new(self, listed: NodeList, typed: Mapping[str, str]) -> None:
         from corotui.workflow.members import is_cluster_running
 
-        if is_cluster_running(self.state.conf, self.state.facts):
-            self.start(self._propose_additions, listed)
+        state = self.state
+        if state.is_formed or (is_cluster_running(state.conf, state.facts) and not _is_draft(state)):
+            self.start(self._propose_additions, listed, typed)
             return
         nodes = without_link_addresses(listed.entries)
         edit = self.workflow.edit
@@ -158,19 +275,43 @@ class NodesPane(StepPane):
         self.console.push_undo(f"{names} {'was' if len(nodes) == 1 else 'were'} added", undo)
         self.row_list.select(nodes[-1].name)
 
-    async def _propose_additions(self, listed: NodeList) -> None:
-        await self.workflow.members.propose_additions(listed.entries)
+    async def _propose_additions(self, listed: NodeList, typed: Mapping[str, str]) -> None:
+        try:
+            await self.workflow.members.propose_additions(listed.entries)
+        except (NodeUnreachableError, HostKeyError) as error:
+            if not self.is_attached or not self.display:
+                raise
+            self.workflow.update(error="")  # the form shows it
+            self._add_node(typed, error)
+            return
         if self.state.member_edit is not None:
             self.console.go_to_step(Step.ROLLOUT)
 
     def _change_node(self, node: Node) -> None:
-        self.console.open_dialog(NodeForm(partial(self._save_changed, node), changed=node))
+        is_member = self.state.conf is not None and not _is_draft(self.state)
+        self.console.open_dialog(EditNodeForm(partial(self._save_changed, node), node, is_member=is_member))
 
-    def _save_changed(self, old: Node, new: Node) -> None:
+    def _replace_nodes(self, changes: Mapping[Node, Node], description: str) -> None:
+        edit = self.workflow.edit
+        for old, new in changes.items():
+            edit.replace_node(old.name, new)
+
+        def undo() -> None:
+            for old, new in changes.items():
+                edit.replace_node(new.name, old)
+
+        self.console.push_undo(description, undo)
+
+    def _save_changed(self, old: Node, new: Node, is_for_all: bool) -> None:
+        from corotui.workflow.new_nodes import with_ssh_changes
+
         workflow = self.workflow
-        if new.name == old.name or not _is_listed(self.state, old):
-            workflow.edit.replace_node(old.name, new)
-            self.console.push_undo(f"{old.name} was changed", partial(workflow.edit.replace_node, new.name, old))
+        if new.name == old.name or not _is_member(self.state, old):
+            changes = {old: new}
+            if is_for_all:
+                for other in self.state.cluster.nodes:
+                    changes.setdefault(other, with_ssh_changes(other, old.ssh, new.ssh))
+            self._replace_nodes(changes, "all nodes were changed" if is_for_all else f"{old.name} was changed")
         elif replace(new, name=old.name) != old:
             raise UsageError("Renaming a node requires a rollout. Change the other settings separately.", changed="")
         else:
@@ -178,7 +319,7 @@ class NodesPane(StepPane):
             self.console.go_to_step(Step.ROLLOUT)
 
     def _remove_node(self, node: Node) -> None:
-        if _is_listed(self.state, node):
+        if _is_member(self.state, node):
             self._propose_removal(node)
             return
 
@@ -199,6 +340,27 @@ class NodesPane(StepPane):
 
     def _toggle_without(self, node: Node) -> None:
         self.workflow.members.skip_nodes(() if self.state.without else (node.name,))
+
+
+def _is_draft(state: WorkflowState) -> bool:
+    if state.conf is None:
+        return False
+    from corotui.workflow.draft_conf import is_draft
+
+    return is_draft(state)
+
+
+def _is_draft_outdated(state: WorkflowState) -> bool:
+    if state.conf is None:
+        return False
+    from corotui.workflow.draft_conf import is_draft_outdated
+
+    return is_draft_outdated(state)
+
+
+def _is_member(state: WorkflowState, node: Node) -> bool:
+    """True if only a rollout can rename or remove the node."""
+    return _is_listed(state, node) and not _is_draft(state)
 
 
 def _is_listed(state: WorkflowState, node: Node) -> bool:
