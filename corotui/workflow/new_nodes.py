@@ -10,6 +10,7 @@ from itertools import count
 from corotui.cluster.destination import NodeEntry, default_name, is_named_by_address
 from corotui.cluster.model import Cluster, Node, Ssh, name_fault
 from corotui.cluster.node_ranges import is_address
+from corotui.cluster.short_names import comparable_name
 from corotui.facts.model import NodeFacts
 
 
@@ -23,7 +24,8 @@ def host_names(nodes: Sequence[Node], facts: Mapping[str, NodeFacts], taken: Col
         for node in nodes
         if is_named_by_address(node) and node.name in facts and not is_address(facts[node.name].hostname)
     }
-    counts = Counter(name.lower() for name in (*found.values(), *taken, "localhost"))
+    others = [comparable_name(machine.hostname) for name, machine in facts.items() if name not in found]
+    counts = Counter(name.lower() for name in (*found.values(), *taken, *others, "localhost"))
     return {old: new for old, new in found.items() if counts[new.lower()] == 1 and not name_fault(new)}
 
 
@@ -36,6 +38,8 @@ def suggested_names(nodes: Sequence[Node], facts: Mapping[str, NodeFacts], all_n
     """Return a new name for each of `nodes`: its host name if that is unique, or else one such as node2."""
     found = host_names(nodes, facts, all_names)
     used = {name.lower() for name in (*all_names, *found.values())}
+    # corosync takes the nodelist entry that has its host name, even if the entry is meant for another machine.
+    used.update(comparable_name(machine.hostname) for machine in facts.values())
     names = {}
     for node in nodes:
         numbered = (f"node{number}" for number in count(all_names.index(node.name) + 1))

@@ -14,6 +14,7 @@ from corotui.cluster.destination import NodeEntry, default_name, format_destinat
 from corotui.cluster.model import Node, Ssh, jump_fault, name_fault, name_from_host, path_fault, user_fault
 from corotui.cluster.node_list import NodeList, parse_node_list
 from corotui.cluster.phrasing import format_count
+from corotui.cluster.short_names import comparable_name
 from corotui.console.dialogs.forms import Form
 from corotui.console.render.layout import RenderContext, Row, mark
 from corotui.console.widgets import YES_OR_NO, FormFields
@@ -212,22 +213,25 @@ class NamesForm(Form):
     """The form for the names of nodes that have only an address."""
 
     def __init__(
-        self, save: Callable[[Mapping[str, str]], object], suggested: Mapping[str, str], taken: Sequence[str]
+        self, save: Callable[[Mapping[str, str]], object], suggested: Mapping[str, str], hosts: Mapping[str, str]
     ) -> None:
-        """`suggested` and the argument of `save` map current names to new names. `taken` has all current names."""
+        """`suggested` and the argument of `save` map current names to new names. `hosts` has all host names."""
         text = (
             "corosync and Pacemaker show these names, and a later change needs a rollout. If a machine has no unique "
             "host name, corotui suggests a name. No host name will be changed."
         )
         fields = FormFields(dict.fromkeys(suggested, "node name"), suggested)
-        super().__init__("Name the nodes", text, "save", fields, lambda names: save(self._checked(names, taken)))
+        super().__init__("Name the nodes", text, "save", fields, lambda names: save(self._checked(names, hosts)))
 
-    def _checked(self, names: Mapping[str, str], taken: Sequence[str]) -> Mapping[str, str]:
-        used = {name.lower() for name in taken}
+    def _checked(self, names: Mapping[str, str], hosts: Mapping[str, str]) -> Mapping[str, str]:
+        used = {name.lower() for name in hosts}
         for old, new in names.items():
             if problem := name_fault(new):
                 raise self.refuse(old, f"{new!r} {problem}.")
             if new != old and new.lower() in used:
                 raise self.refuse(old, f"{new} is the name of another node.")
+            for node, host in hosts.items():
+                if node != old and comparable_name(host) == comparable_name(new):
+                    raise self.refuse(old, f"{host} is the host name of {node}, so corosync would confuse the nodes.")
             used.add(new.lower())
         return names

@@ -191,7 +191,8 @@ class NodesPane(StepPane):
         if self.state.step is not Step.NODES or action.kind is not NextActionKind.NEXT or action.reason:
             return
         if asks_for_names and (suggested := self._names_to_confirm()):
-            dialog = NamesForm(self._save_names, suggested, self.state.node_names)
+            hosts = {name: facts.hostname for name, facts in self.state.facts.items()}
+            dialog = NamesForm(self._save_names, suggested, hosts)
             dialog.is_unexpected = True
             self.console.open_dialog(dialog)
         elif _is_draft_outdated(self.state):
