@@ -34,15 +34,18 @@ def is_unnamed(node: Node) -> bool:
     return is_named_by_address(node) or node.name == "localhost"
 
 
-def suggested_names(nodes: Sequence[Node], facts: Mapping[str, NodeFacts], all_names: Sequence[str]) -> dict[str, str]:
-    """Return a new name for each of `nodes`: its host name if that is unique, or else one such as node2."""
+def suggested_names(nodes: Sequence[Node], facts: Mapping[str, NodeFacts], cluster: Cluster) -> dict[str, str]:
+    """Return a new name for each of `nodes`: its host name if that is unique, or else one such as db-node2."""
+    all_names = [node.name for node in cluster.nodes]
     found = host_names(nodes, facts, all_names)
     used = {name.lower() for name in (*all_names, *found.values())}
     # corosync takes the nodelist entry that has its host name, even if the entry is meant for another machine.
     used.update(comparable_name(machine.hostname) for machine in facts.values())
+    prefix = cluster.name.lower().replace(".", "-")
     names = {}
     for node in nodes:
-        numbered = (f"node{number}" for number in count(all_names.index(node.name) + 1))
+        # corosync also resolves the names, and a plain node2 may be another machine in DNS or /etc/hosts.
+        numbered = (f"{prefix}-node{number}" for number in count(all_names.index(node.name) + 1))
         names[node.name] = found.get(node.name) or next(name for name in numbered if name not in used)
         used.add(names[node.name])
     return names

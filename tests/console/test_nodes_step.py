@@ -26,7 +26,7 @@ def by_address() -> WorkflowState:
     state = workflow_state()
     hosts = ("10.77.0.1", "10.77.0.2")
     nodes = tuple(
-        NodeStatus(host, Connection.CONNECTED, facts=replace(facts(host), hostname="node1"), live=True)
+        NodeStatus(host, Connection.CONNECTED, facts=replace(facts(host), hostname="db-node1"), live=True)
         for host in hosts
     )
     cluster = replace(state.cluster, nodes=tuple(Node(host, host) for host in hosts))
@@ -59,12 +59,12 @@ async def test_equal_host_names_prompt_for_distinct_names(tmp_path: Path) -> Non
     async with console(replace(by_address(), directory=str(tmp_path))) as ui:
         await ui.press("enter")
         assert isinstance(ui.app.screen, NamesForm), ui.text
-        assert list(ui.app.screen.form.values.values()) == ["node2", "node3"]
+        assert list(ui.app.screen.form.values.values()) == ["db-node2", "db-node3"]
         for digit in "13":  # the other machine's host name, then its node name
             await ui.press("end", "backspace", digit, "enter")
             assert "replace_node" not in ui.called
         await ui.press("end", "0", "enter")
-        assert ui.workflow.state.node_names == ("node3", "node30")
+        assert ui.workflow.state.node_names == ("db-node3", "db-node30")
 
 
 async def test_failed_addition_to_a_running_cluster_reopens_the_form() -> None:

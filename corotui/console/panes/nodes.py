@@ -209,7 +209,7 @@ class NodesPane(StepPane):
         unnamed = [node for node in state.cluster.nodes if is_unnamed(node) and not _is_listed(state, node)]
         # `build --remove` finds the record of a node's original packages by the node's name.
         unnamed = [node for node in unnamed if baseline_store_of(self.workflow.directory).load(node.name) is None]
-        suggested = suggested_names(unnamed, state.facts, state.node_names)
+        suggested = suggested_names(unnamed, state.facts, state.cluster)
         if state.conf is not None:
             return suggested if _is_draft(state) else {}
         return {} if suggested == host_names(unnamed, state.facts, state.node_names) else suggested
