@@ -22,6 +22,7 @@ from corotui.conf.effects import effective_ip_version, effective_transport
 from corotui.conf.summary import ring_ports, summarize
 from corotui.facts.model import NodeFacts
 from corotui.network import findings as network
+from corotui.network.own_entry import own_entry_findings
 from corotui.network.proposals import propose_links
 from corotui.network.shared_interfaces import shared_interface_findings
 from corotui.prerequisites import checks as prerequisites
@@ -32,6 +33,7 @@ from corotui.prerequisites.table import PREREQUISITE_CODES
 from corotui.rollout.model import Plan
 from corotui.rollout.refusal import Override, Refusal
 from corotui.source.oldest_release import release_for
+from corotui.workflow.draft_conf import is_draft_outdated, lists_other_machines
 from corotui.workflow.link_selection import chosen_link_findings, link_addresses, links_of_conf
 from corotui.workflow.probe_paths import current_probe, paths_to_probe
 from corotui.workflow.state import StateChanges, Step, WorkflowState
@@ -72,6 +74,7 @@ def evaluate_state(state: WorkflowState, known_digests: Collection[str] = ()) ->
         "conf_links": conf_links,
         "findings_by_step": findings,
         "probe": probe,
+        "has_outdated_nodelist": is_draft_outdated(state) and lists_other_machines(state),
     }
 
 
@@ -103,6 +106,9 @@ def collect_findings(
     used = ring_addresses(document)
     ip_version = effective_ip_version(document.cmap(release), release)
     names_and_links = network.findings(facts, used, is_complete=is_complete, ip_version=ip_version) if facts else ()
+    if release.grammar >= 3:
+        listed = list(facts) if conf is None else [node.name for node in conf_nodes(document) if node.name]
+        names_and_links += tuple(own_entry_findings(facts, listed))
     shared = shared_interface_findings(facts, link_addresses(document, facts))
     ports = ring_ports(summarize(conf, release)) if conf is not None else proposed_ports
     transport = effective_transport(document.cmap(release), release)

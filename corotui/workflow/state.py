@@ -340,6 +340,8 @@ class WorkflowState:
     """The result of the last network probe; None if the links, ports or transport have changed since."""
     checking: frozenset[str] = frozenset()
     """The nodes whose facts are being gathered and evaluated."""
+    has_outdated_nodelist: bool = False
+    """True if the corosync.conf of a new cluster lists other machines than cluster.toml."""
     ignored_codes: frozenset[str] = frozenset()
     """The codes of the blocking findings that the operator has chosen to pass. They still prevent a step's tick."""
     outcome: Outcome | None = None
@@ -573,6 +575,7 @@ class StateChanges(TypedDict, total=False):
     findings_by_step: Mapping[Step, tuple[Finding, ...]]
     probe: ProbeReport | None
     checking: frozenset[str]
+    has_outdated_nodelist: bool
     ignored_codes: frozenset[str]
     outcome: Outcome | None
     plan_options: PlanOptions

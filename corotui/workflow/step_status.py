@@ -85,6 +85,8 @@ def _nodes(state: WorkflowState) -> _Result:
     if all(node.live for node in state.nodes):
         if errors := state.errors_of(Step.NODES):
             return _blocked(errors)
+        if state.has_outdated_nodelist:
+            return _Result(StepState.NEEDS_ATTENTION, "corosync.conf lists other nodes")
         return _Result(StepState.DONE, f"{count} of {format_count(count, 'node')} connected")
     if not _lacks_facts(state):
         return _Result(StepState.STALE, f"{format_count(count, 'node')}, not connected now")

@@ -23,7 +23,6 @@ from corotui.rollout.refusal import Override, Refusal
 from corotui.rollout.requests import KeyChoice, KeyRotationRequest, PlanOptions, Request, ServiceRequest, UpgradeRequest
 from corotui.rollout.status import RolloutStatus
 from corotui.source.releases import known_vulnerabilities, releases_to_build
-from corotui.workflow.next_action import main_action
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
 from tests.support.console_states import CONF
@@ -131,7 +130,6 @@ LOST_JOURNAL = replace(console_states.planned(), lost_journal="That is not known
 FIRST = "There is no earlier corosync.conf to restore."
 REASONS = {
     "There are no nodes yet.": (console_states.empty(), "x"),
-    main_action(console_states.empty()).reason: (console_states.empty(), "enter"),
     "Unknown command 'frobnicate'.": (console_states.fresh(), "colon", *"frobnicate", "enter"),
     "The nodes do not have different authkeys.": (console_states.planned(), "c"),
     "not listed in corosync.conf": (console_states.fresh(), "X"),

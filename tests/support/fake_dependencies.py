@@ -11,6 +11,7 @@ from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.model import Cluster, Node
 from corotui.errors import NodeUnreachableError
 from corotui.facts.model import NodeFacts
+from corotui.network.probing.observations import EndObservation, EndState, Observations, ProbePath
 from corotui.ssh.fanout import NodeResults, Shells
 from corotui.ssh.prompts import Prompter
 from corotui.ssh.shell import Shell
@@ -62,6 +63,12 @@ def gatherer(facts_of: Callable[[str], NodeFacts]) -> Callable[..., Awaitable[No
         return NodeResults({**shells.errors, **{name: facts_of(name) for name in shells.ok}})
 
     return gather
+
+
+async def probe_without_tools(shells: Shells, paths: Sequence[ProbePath], *_: object, **__: object) -> Observations:
+    """Replace `observe` for fake nodes, which have neither Python nor Perl. Their links stay untested."""
+    ends = [EndObservation(end.node, path.link, path.port, EndState.FAILED) for path in paths for end in path.ends]
+    return Observations(tuple(paths), tuple(ends), ())
 
 
 _TARGETS = {

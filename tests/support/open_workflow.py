@@ -14,14 +14,16 @@ from corotui.ssh.prompts import NonInteractive
 from corotui.ssh.shell import Shell
 from corotui.workflow.fix_plan import FixPlan
 from corotui.workflow.workflow import Workflow
-from tests.support.fake_dependencies import FakeConnections, gatherer, use
+from tests.support.fake_dependencies import FakeConnections, gatherer, probe_without_tools, use
 from tests.support.rollout.approved import with_flags
 from tests.support.states import facts
 
 
 def opened(directory: Directory, shells: Mapping[str, Shell] | None = None, **doubles: object) -> Workflow:
     """Return a loaded workflow with healthy nodes, on `shells` or on shells with empty output. See `use`."""
-    use(**{"connect": FakeConnections(shells), "gather_facts": gatherer(facts), **doubles})
+    use(
+        **{"connect": FakeConnections(shells), "gather_facts": gatherer(facts), "probe": probe_without_tools, **doubles}
+    )
     workflow = Workflow(directory, prompter=NonInteractive())
     workflow.load()
     return workflow

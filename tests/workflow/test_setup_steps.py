@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import replace
+from ipaddress import ip_address
 
 import pytest
 
@@ -191,3 +192,22 @@ def test_stopped_cluster_is_not_downgraded_to_the_release_in_cluster_toml(versio
     state = machines(corosync=corosync(KNET, running=0))
     cluster = replace(state.cluster, install=Install(InstallMethod.SOURCE, version))
     assert replace(state, cluster=cluster).nodes_to_install == replaced
+
+
+@pytest.mark.parametrize("conf", [None, KNET])
+@pytest.mark.parametrize(
+    ("node3", "is_confused"),
+    [
+        ({"hostname": "node1.example.org"}, True),
+        ({"hostname": "vm", "resolves": {"node2": (ip_address("10.77.0.3"),)}}, True),
+        ({"resolves": {"node2": (ip_address("10.77.0.3"),)}}, False),
+        ({"hostname": "vm"}, False),
+    ],
+)
+def test_name_that_points_to_another_machine_blocks(conf, node3, is_confused):
+    blockers = step_status(machines(conf, **node3), Step.NETWORK).blockers
+    assert ("name-of-other-node" in {finding.code for finding in blockers}) is is_confused
+
+
+def test_node_that_was_added_after_saving_the_file_reopens_the_first_step():
+    assert open_step_before(machines(conf_of("db", 1, 2)), Step.ROLLOUT).step is Step.NODES

@@ -17,7 +17,8 @@ from corotui.ring.membership import merge_views
 from corotui.ring.model import NodeView
 from corotui.ring.query import unreachable_view
 from corotui.workflow.clusters import ClusterOverview
-from corotui.workflow.draft_conf import is_draft, is_draft_outdated, updated_draft
+from corotui.workflow.draft_conf import is_draft, is_draft_outdated
+from corotui.workflow.draft_update import updated_draft
 from corotui.workflow.findings import evaluate_state
 from corotui.workflow.link_selection import proposed_conf
 from corotui.workflow.state import NodeStatus, WorkflowState

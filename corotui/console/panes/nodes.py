@@ -220,7 +220,7 @@ class NodesPane(StepPane):
         self.start(partial(self._continue, asks_for_names=False))
 
     def _offer_draft_update(self) -> None:
-        from corotui.workflow.draft_conf import updated_draft
+        from corotui.workflow.draft_update import updated_draft
 
         edit = self.workflow.edit
         change: Callable[[], None]
