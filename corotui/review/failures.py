@@ -69,7 +69,9 @@ def _failure(
 def _links(evidence: ReviewEvidence) -> list[int]:
     if len(evidence.ring.members) < 2:
         return []
-    return sorted({link for addresses in evidence.addresses.values() for link in addresses}) or [0]
+    configured = {link for addresses in evidence.addresses.values() for link in addresses}
+    running = {link.link for view in evidence.views for link in view.links}  # corosync 1.x has no nodelist
+    return sorted(configured or running) or [0]
 
 
 def _partitions(evidence: ReviewEvidence, failed_link: int) -> list[Partition]:

@@ -27,13 +27,14 @@ def names_from_conf(conf: bytes | None, cluster_nodes: Sequence[Node] = ()) -> d
         return {}
     listed = numbered_nodes(parse(conf))
     if not listed:
-        return {node_id: node.name for node in cluster_nodes if (node_id := _nodeid_from_ipv4(node.host)) is not None}
+        return {node_id: node.name for node in cluster_nodes if (node_id := nodeid_from_ipv4(node.host)) is not None}
     by_address = {address: node.name for node in cluster_nodes for address in (node.host, node.name)}
     names = {node_id: node.name or by_address.get(node.addresses.get(0, "")) for node_id, node in listed.items()}
     return {node_id: name for node_id, name in names.items() if name}
 
 
-def _nodeid_from_ipv4(host: str) -> int | None:
+def nodeid_from_ipv4(host: str) -> int | None:
+    """Return the ID that corosync 1.x gives a node with this address on ring 0; None if it is not an IPv4 address."""
     try:
         return int.from_bytes(IPv4Address(host).packed, "little")
     except AddressValueError:

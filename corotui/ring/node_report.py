@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 
 from corotui.classes import dataclass
@@ -15,6 +15,7 @@ from corotui.facts.pmxcfs import parse_pmxcfs
 from corotui.patterns import regex
 from corotui.ring import tools
 from corotui.ring.change_record import SECTION, parse_node_changes
+from corotui.ring.expected import nodeid_from_ipv4
 from corotui.ring.model import DeviceView, ErrorReason, LinkView, NodeView
 from corotui.ssh.remote_script import MISSING_SECTION, OutputSection, describe_limits, text_of
 
@@ -24,6 +25,8 @@ _MAX_ERROR_LENGTH = 400  # characters of unparsable output that are kept in an e
 
 _VERSION = regex(r"version '([^']{1,40})'")
 _STAT = regex(r"^stats\.knet\.node(\d{1,10})\.link(\d{1,2})\.(\w+)$")
+_RING_OPTION = regex(r"^totem\.interface\.\w+=", re.MULTILINE)
+_MEMBER_ADDRESS = regex(r"^totem\.interface\.member\.memberaddr=(.+)$", re.MULTILINE)
 _COUNTERS = ("stats.srp.", "runtime.totem.pg.mrp.srp.")
 KnetCounters = Mapping[tuple[int, int], Mapping[str, int]]
 """knet's counters by name (such as "rx_ping_packets"), for each pair of peer node ID and link number."""
@@ -132,7 +135,8 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     hung_tools = describe_limits(queries or report.sections)[0]  # empty if the script ended early
     responded = bool(report.cmap) or report.quorum is not None or report.status is not None
     running_names = {node.nodeid: node.label for node in running_nodes(report.cmap, ()) if node.nodeid is not None}
-    known = {**running_names, **names}
+    addresses = tools.member_addresses(report.cmap) if "objects" in report.sections else {}
+    known = {**running_names, **_with_running_ids(names, addresses)}
     if report.node_id is not None:
         known[report.node_id] = report.node  # the name of the queried node overrides the name in its file
     quorum = report.quorum or tools.QuorumStatus()
@@ -152,8 +156,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         reason, error = _explain_failure(report)
     refuses = reason in (ErrorReason.NO_ACCESS, ErrorReason.NO_SPACE)  # only a running daemon returns these
     # Node IDs in 1.4 are not meaningful to users, so its members are shown by address.
-    addresses = tools.member_addresses(report.cmap) if "objects" in report.sections else {}
-    named = {**{member: addresses.get(member, str(member)) for member in ids}, **known}
+    named = {**{member: addresses.get(member, [str(member)])[0] for member in ids}, **known}
     version = _VERSION.search(text_of(report.sections, "version"))
     return NodeView(
         name=report.node,
@@ -191,6 +194,15 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     )
 
 
+def _with_running_ids(names: Mapping[int, str], addresses: Mapping[int, Sequence[str]]) -> dict[int, str]:
+    """Return `names` with the IDs that corosync 1.4 uses. `addresses` has the addresses of each running ID.
+
+    The ID of a node that did not respond is derived from its SSH address, which may be on ring 1 instead of ring 0.
+    """
+    running_ids = {nodeid_from_ipv4(address): node_id for node_id, own in addresses.items() for address in own}
+    return {running_ids.get(node_id, node_id): name for node_id, name in names.items()}
+
+
 def _device(report: NodeReport, quorum: tools.QuorumStatus, names: Mapping[int, str]) -> DeviceView | None:
     """Return the quorum device's state, from the running configuration and from votequorum."""
     if "quorum.device.model" not in report.cmap and quorum.device_votes is None:
@@ -226,10 +238,11 @@ def _quorate(
 def _member_blocks(report: NodeReport) -> int:
     """Return the number of nodes in a corosync 1.4 cluster, which has no nodelist.
 
-    All member addresses have the same key in the object database, so they are counted in the raw output.
+    Each ring lists every node, with another address. All member addresses have the same key in the object database,
+    so they are counted in the raw output. corosync-objctl prints the options of a ring before its members.
     """
-    text = text_of(report.sections, "objects")
-    return len(set(re.findall(r"^totem\.interface\.member\.memberaddr=(.+)$", text, re.MULTILINE)))
+    rings = _RING_OPTION.split(text_of(report.sections, "objects"))
+    return max(len(set(_MEMBER_ADDRESS.findall(ring))) for ring in rings)
 
 
 def _links(report: NodeReport, named: Mapping[int, str], ids: tuple[int, ...]) -> tuple[LinkView, ...]:

@@ -37,13 +37,13 @@ def local_node_id(values: Mapping[str, str]) -> int | None:
 
 _MEMBER_STATUS = regex(r"^runtime\.(?:totem\.pg\.mrp\.srp\.)?members\.(\d{1,10})\.status$")
 _MEMBER_IP = regex(r"^runtime\.(?:totem\.pg\.mrp\.srp\.)?members\.(\d{1,10})\.ip$")
-_RING_0 = regex(r"\br\(0\) ip\(([0-9A-Fa-f.:]{2,45})\)")
+_RING_ADDRESS = regex(r"\br\([01]\) ip\(([0-9A-Fa-f.:]{2,45})\)")
 
 
-def member_addresses(values: Mapping[str, str]) -> dict[int, str]:
-    """Return the ring 0 address of every node that totem knows, by node ID."""
-    found = ((_MEMBER_IP.match(key), _RING_0.search(value)) for key, value in values.items())
-    return {int(member[1]): address[1] for member, address in found if member and address}
+def member_addresses(values: Mapping[str, str]) -> dict[int, list[str]]:
+    """Return the addresses of every node that totem knows, by node ID. The address on ring 0 comes first."""
+    found = ((_MEMBER_IP.match(key), _RING_ADDRESS.findall(value)) for key, value in values.items())
+    return {int(member[1]): addresses for member, addresses in found if member and addresses}
 
 
 def member_ids(values: Mapping[str, str]) -> tuple[int, ...]:

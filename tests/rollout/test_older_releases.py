@@ -23,6 +23,7 @@ from corotui.rollout.node import service
 from corotui.rollout.node.snapshot import SCRIPT, NodeSnapshot, parse_snapshot
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.planner import make_plan
+from corotui.rollout.plan.report import plan_steps
 from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.remote_script import OutputSection
 from tests.support.fake_proc import fake_proc, fake_process
@@ -90,6 +91,15 @@ def test_stopped_service_is_started_and_enabled() -> None:
     stopped = "LoadState=loaded\nActiveState=inactive\nUnitFileState=disabled"
     actions = starts({name: snapshot(name, service=stopped, processes="") for name in NAMES})
     assert set(actions.values()) == {(ServiceAction.START, True)}
+
+
+@pytest.mark.parametrize(("version", "is_tested"), [("1.4.2", False), ("2.3.3", False), ("2.4.6", True)])
+def test_plan_lists_the_configuration_test_only_if_the_release_has_it(version: str, is_tested: bool) -> None:
+    stopped = {name: snapshot(name, service="LoadState=loaded\nActiveState=inactive", processes="") for name in NAMES}
+    plan = planned(CONF, stopped, {name: facts(name, version) for name in NAMES})
+    commands = [step.command for step in plan_steps(plan)]
+    assert "service corosync start" in commands
+    assert ("corosync -t" in commands) is is_tested
 
 
 def test_snapshot_script_is_valid_sh() -> None:

@@ -123,7 +123,8 @@ def _link_move_steps(plan: Plan, move: LinkMove) -> Iterator[PlanStep]:
 
 def _file_steps(plan: Plan) -> Iterator[PlanStep]:
     if plan.service_change is None:
-        tested = _nodes_with(plan, ConfAction.WRITE, *STARTS)
+        without_test = {node.name for node in plan.nodes if node.release and not node.release.has_config_test}
+        tested = tuple(name for name in _nodes_with(plan, ConfAction.WRITE, *STARTS) if name not in without_test)
         yield PlanStep("Test corosync.conf", tested, "corosync -t", _NO_RISK, "remove the staged files")
     yield from proxmox.pause_steps(plan)
     written = proxmox.direct_nodes(plan)
