@@ -21,10 +21,12 @@ cp -r /var/cache/apt/archives /var/local/debian && cd /var/local/debian
 apt-cache show $(ls *.deb | sed 's/_/=/; s/_.*//; s/%3a/:/') | sed 's#^Filename: .*/#Filename: ./#' >Packages
 echo "deb [trusted=yes] file:$PWD ./" >/etc/apt/sources.list
 apt-get -q update
-rm /etc/apt/apt.conf.d/70debconf
 # For SysV compatibility, `systemctl enable` reloads systemd two more times, which takes 0.1 s each.
 ln -sf /bin/true /usr/lib/systemd/systemd-sysv-install
 ln -s /dev/null /etc/systemd/system-generators/systemd-sysv-generator
+"""
+QUICK_COMMANDS = r"""
+rm /etc/apt/apt.conf.d/70debconf
 # Even without passwords, PAM loads its modules for each login and command. That takes 3 of sudo's 11 ms.
 if grep -q 'PasswordAuthentication no' /etc/ssh/sshd_config.d/practice.conf; then
     printf '%s required pam_permit.so\n' auth account session | tee /etc/pam.d/sudo /etc/pam.d/sshd >/etc/pam.d/other
@@ -37,7 +39,7 @@ echo 'Defaults !fqdn, env_file=/etc/sudo.env' >/etc/sudoers.d/light
 def lighten(practice: PracticeCluster) -> PracticeCluster:
     """Make apt, systemd and sudo faster on all nodes. Do not use this for bare nodes or for a specific release."""
     for machine in filter(None, (*practice.nodes, practice.qnetd)):
-        inside(practice, machine.name, _LIGHTEN)
+        inside(practice, machine.name, _LIGHTEN + QUICK_COMMANDS)
     return practice
 
 
