@@ -80,14 +80,18 @@ class WorkError(CorotuiError):
 class CommandError(WorkError):
     """A command failed on a node.
 
-    `returncode` is None if the command was killed by a signal. `output` is the last part of its output.
+    `returncode` is None if the command was killed by a signal. `output` is the last part of its output. `purpose`
+    replaces the command in the message.
     """
 
-    def __init__(self, *, node: str, command: str, returncode: int | None, output: str, next_step: str = "") -> None:
+    def __init__(
+        self, *, node: str, command: str, returncode: int | None, output: str, next_step: str = "", purpose: str = ""
+    ) -> None:
         ended = "was killed by a signal" if returncode is None else f"exited with status {returncode}"
         last = " | ".join(line.strip() for line in output[-400:].split("\n") if line.strip())
         detail = f": {last}" if last else ""
-        super().__init__(f"`{command}` {ended}{detail}", node=node, changed="", next_step=next_step)
+        subject = f"The command to {purpose}" if purpose else f"`{command}`"
+        super().__init__(f"{subject} {ended}{detail}", node=node, changed="", next_step=next_step)
         self.command = command
         self.returncode = returncode
         self.output = output

@@ -152,7 +152,7 @@ class _FixRun:
         for line in remedy.commands:
             if line not in commands_run:
                 commands_run.add(line)
-                await _run_command(shell, line, privileged=remedy.privileged)
+                await _run_command(shell, line, remedy)
         if remedy.verify and not remedy.starts_daemon:
             result = await _run_verify(shell, remedy)
             if not result.ok:
@@ -173,21 +173,21 @@ async def _run_verify(shell: Shell, remedy: Remedy) -> CommandResult:
     return await shell.run(remedy.verify, privileged=remedy.privileged, timeout=_VERIFY_LIMIT)
 
 
-async def _run_command(shell: Shell, line: str, *, privileged: bool) -> None:
+async def _run_command(shell: Shell, line: str, remedy: Remedy) -> None:
     last: list[str] = []
     try:
-        async with shell.stream(line, privileged=privileged, timeout=LIMIT) as lines:
+        async with shell.stream(line, privileged=remedy.privileged, timeout=LIMIT) as lines:
             async for text in lines:
                 if text.strip():
                     last = [*last, text][-_LAST_LINES:]
     except CommandError as error:
-        if error.output.strip() or not last:
-            raise
         raise CommandError(
             node=shell.node,
             command=line,
             returncode=error.returncode,
-            output=excerpt(" | ".join(last), 400),
+            output=error.output.strip() or excerpt(" | ".join(last), 400),
+            next_step=error.next_step,
+            purpose=remedy.title,
         ) from None
     if reason := reload_error("\n".join(last)):
         raise WorkError(

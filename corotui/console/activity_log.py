@@ -75,7 +75,7 @@ class LogEntry:
     """An identifier that is equal for the same command on different nodes, so that their log entries can be merged."""
     is_summary: bool = False
     """True if `text` summarizes a script instead of quoting the command."""
-    purpose: str = "command on"
+    purpose: str = "ran a command on"
     """What is shown before the node names, instead of the command, unless the operator has asked for commands."""
 
     @property

@@ -105,11 +105,15 @@ def service_manager(text: str) -> ServiceManager:
 def service(text: str) -> Service:
     """Parse the state of the corosync service from the `service` section."""
     values = _values(text)
+    enabled = values.get("UnitFileState", "")
+    # systemd generates the unit of corosync 1.x from its init script. The state is the same with and without a link.
+    if enabled == "generated" and "StartLink" in values:
+        enabled = "enabled"
     return Service(
         load=values.get("LoadState", ""),
         active=values.get("ActiveState", ""),
         sub=values.get("SubState", ""),
-        enabled=values.get("UnitFileState", ""),
+        enabled=enabled,
         exit_status=_number(values["ExecMainStatus"]) if values.get("ExecMainStatus") else None,
         result=values.get("Result", ""),
         main_pid=_number(values.get("MainPID", "")),

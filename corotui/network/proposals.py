@@ -500,7 +500,7 @@ def _with_reason(link: LinkProposal, selected: Sequence[LinkProposal], nodes: No
         notes = (*link.notes, failure) if failure else link.notes
         return replace(link, recommended=True, reason=", ".join(phrases), notes=notes)
     why = _why_not_recommended(link, selected, nodes) or "2 links are enough"
-    return replace(link, reason=", ".join([*phrases, f"not used: {why}"]))
+    return replace(link, reason=", ".join([*phrases, f"not recommended: {why}"]))
 
 
 def _properties(link: LinkProposal, nodes: NodesNetwork) -> Iterator[str]:

@@ -11,7 +11,7 @@ from corotui.cluster.model import Install, InstallMethod
 from corotui.cluster.phrasing import excerpt, format_count
 from corotui.conf.check import check
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.conf.document import Document
+from corotui.conf.document import Document, conf_nodes, member_addresses, parse
 from corotui.conf.lint.context import Environment
 from corotui.conf.summary import log_directories, summarize
 from corotui.conf.version import Version, version_or_none
@@ -185,13 +185,16 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
         )
     elif corosync.running:
         name = _conf_value(corosync.conf, "cluster_name")
-        count = len(re.findall(r"^\s*(?:node|member)\s*\{", corosync.conf or "", re.MULTILINE))
+        document = parse((corosync.conf or "").encode())
+        # 1.x lists every node once for each ring, and none with multicast.
+        count = len(conf_nodes(document)) or max(map(len, member_addresses(document)), default=0)
         cluster = f'cluster "{name}"' if name else "unnamed cluster"
+        if count:
+            cluster += f", {format_count(count, 'node')} in its corosync.conf"
         yield Finding(
             Severity.INFO,
             "corosync-running",
-            f"corosync {corosync.version} is already running on {node} ({cluster}, "
-            f"{format_count(count, 'node')} in its corosync.conf).",
+            f"corosync {corosync.version} is already running on {node} ({cluster}).",
             node=node,
         )
     if corosync.running > 1:

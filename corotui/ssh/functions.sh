@@ -175,6 +175,7 @@ service_state() {
     [ ! -e /var/lib/pacemaker/cib/cib.xml ] || set -- corosync pacemaker
     if [ -d /run/systemd/system ]; then
         echo Manager=systemd
+        for link in /etc/rc3.d/S*corosync /etc/rc.d/rc3.d/S*corosync; do [ ! -e "$link" ] || echo StartLink=yes; done
         limit 5 systemctl show "$@" -p LoadState -p ActiveState -p SubState -p UnitFileState -p Result -p ExecMainStatus \
             -p MainPID -p Job -p FreezerState -p InactiveEnterTimestampMonotonic -p ActiveExitTimestampMonotonic
         return

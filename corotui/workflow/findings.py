@@ -34,7 +34,7 @@ from corotui.rollout.model import Plan
 from corotui.rollout.refusal import Override, Refusal
 from corotui.source.oldest_release import release_for
 from corotui.workflow.draft_conf import is_draft_outdated, lists_other_machines
-from corotui.workflow.link_selection import chosen_link_findings, link_addresses, links_of_conf
+from corotui.workflow.link_selection import chosen_link_findings, link_addresses, links_of_conf, old_release_findings
 from corotui.workflow.probe_paths import current_probe, paths_to_probe
 from corotui.workflow.state import StateChanges, Step, WorkflowState
 
@@ -51,11 +51,12 @@ def evaluate_state(state: WorkflowState, known_digests: Collection[str] = ()) ->
     conf_links = links_of_conf(conf, facts, links, release_for(facts, install))
     known = {link.network for link in (*links, *conf_links.values())}
     chosen = tuple(network for network in state.chosen_links if network in known)
-    paths = paths_to_probe(replace(state, links=links, chosen_links=chosen, conf_links=conf_links))
+    state = replace(state, links=links, chosen_links=chosen, conf_links=conf_links)
+    paths = paths_to_probe(state)
     probe = current_probe(state.probe, paths)
     is_complete = all(node.facts is not None for node in state.nodes)
     # A node without facts seems to have no address, which would make every link unusable.
-    unusable = chosen_link_findings(links, chosen) if is_complete else ()
+    unusable = (chosen_link_findings(links, chosen) or old_release_findings(state)) if is_complete else ()
     findings = collect_findings(
         facts,
         install,

@@ -137,6 +137,19 @@ def chosen_link_findings(proposals: Sequence[LinkProposal], chosen: Sequence[IpN
     )
 
 
+def old_release_findings(state: WorkflowState) -> tuple[Finding, ...]:
+    """Return an error if no corosync.conf for 1.x or 2.x can describe the selected links of a new cluster."""
+    links = tuple(state.selected_links.values())
+    if state.conf is not None or not links or release_for(state.facts, state.cluster.install).grammar >= 3:
+        return ()
+    try:
+        conf_from_links(state.cluster, links, state.facts)
+    except UsageError as error:
+        remedy = Remedy("choose other links", manual="Choose other links, or a newer corosync in the Software step.")
+        return (Finding(Severity.ERROR, "link-unusable", error.what, remedies=(remedy,)),)
+    return ()
+
+
 def validate_link_input(state: WorkflowState, text: str) -> tuple[IpNetwork, str]:
     """Validate the operator's input for an additional link. Return the link's network and a message to display.
 

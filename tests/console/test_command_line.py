@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
@@ -57,7 +58,8 @@ async def test_tab_completes_a_command_and_escape_cancels_it() -> None:
 
 
 async def test_command_palette_selects_a_finding_and_the_n_key_cycles_through_filter_matches() -> None:
-    async with console(console_states.lacking()) as ui:
+    distinct = [replace(finding, place=finding.node) for finding in console_states.lacking().findings]
+    async with console(replace(console_states.lacking(), findings_by_step={Step.PREREQUISITES: distinct})) as ui:
         await ui.press("ctrl+p", *"127.0", "enter")
         assert "f fix on node2" in ui.text
         await ui.press("n")
@@ -70,7 +72,7 @@ async def test_command_palette_selects_a_finding_and_the_n_key_cycles_through_fi
         assert len(set(seen[:3])) == 3
         assert seen[3] == seen[1]
         await ui.press("ctrl+p", "escape")
-        assert ui.step == "software"
+        assert ui.step == "prerequisites"
 
 
 async def test_switch_to_another_workflow_step_does_not_interrupt_typing_a_command() -> None:

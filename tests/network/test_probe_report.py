@@ -128,7 +128,7 @@ def test_firewall_remedy_uses_the_tool_that_manages_the_firewall(
     (remedy,) = finding.remedies
     assert remedy.node == finding.node == "node2"
     assert any(command in line for line in remedy.commands), remedy.commands
-    assert "undo" in remedy.consequence
+    assert "undo" in remedy.to_json()["consequence"]
     assert f"{tool} chain" in finding.why
 
 

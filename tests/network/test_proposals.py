@@ -313,7 +313,7 @@ NETWORKS: dict[str, tuple[Mapping[str, NodeFacts], list[str]]] = {
     ),
     "IPv6 alone on the dedicated NIC": (
         build_nodes(2, "eth0 10.0.0.{n}/24 fd00::{n}/64 gw=10.0.0.254", "eth1 fd01::{n}/64"),
-        ["fd01::/64 0 dedicated", "10.0.0.0/24 + not used", "fd00::/64 1 different interfaces ... fd01::/64"],
+        ["fd01::/64 0 dedicated", "10.0.0.0/24 + not recommended", "fd00::/64 1 different interfaces ... fd01::/64"],
     ),
     "second link has only the other IP version": (
         build_nodes(2, "eth0 10.0.0.{n}/24", "eth1 fd01::{n}/64"),

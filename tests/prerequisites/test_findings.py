@@ -50,7 +50,7 @@ def test_missing_root_access_is_an_error() -> None:
     found = only("not-root", node(root=False))
     assert found.severity is Severity.ERROR
     assert found.remedies[0].commands == ()
-    assert "sudo = true" in found.remedies[0].manual
+    assert "set-login --sudo" in found.remedies[0].manual
 
 
 def test_unknown_service_manager_is_reported() -> None:

@@ -155,3 +155,10 @@ def test_conf_is_checked_against_release_of_source_build() -> None:
     assert make_plan(PlanInputs(Cluster("db", nodes), CONF, bare, snapshots)).refusals, "3.1.7 requires a nodelist"
     named = replace(coming, install=Install(InstallMethod.SOURCE, "1.4.10"))
     assert not make_plan(PlanInputs(named, CONF, bare, snapshots)).refusals, "the version setting selects the release"
+
+
+@pytest.mark.parametrize(("link", "enables"), [("StartLink=yes\n", False), ("", True)])
+def test_init_script_under_systemd_is_enabled_only_if_it_has_no_start_link(link: str, enables: bool) -> None:
+    state = f"Manager=systemd\n{link}LoadState=loaded\nActiveState=inactive\nUnitFileState=generated"
+    actions = starts({name: snapshot(name, service=state, processes="") for name in NAMES})
+    assert set(actions.values()) == {(ServiceAction.START, enables)}

@@ -22,7 +22,7 @@ from corotui.cli.commands.schema import command_schema
 from corotui.cli.definitions import COMMANDS, console_parser
 from corotui.cli.parser import subcommands
 from corotui.conf.codes import CODES
-from corotui.console.keymap.actions import ACTIONS
+from corotui.console.keymap.actions import ACTIONS, key_table
 from corotui.console.keymap.entries import OLD_KEYS
 from corotui.directory.directory import Directory
 from corotui.messages.glossary import load_finding_codes
@@ -168,11 +168,11 @@ async def _keys() -> dict[str, dict[str, str]]:
             if scene.is_passive:
                 await driver.show(scene)
                 for key in driver.pane.key_bindings(driver.workflow.state):
-                    found[driver.step].setdefault(key.key, key.label)
-    tables = {name: dict(found[step.value]) for name, step in STEP_NAMES.items()}
+                    found[key_table(Step(driver.step))].setdefault(key.key, key.label)
+    tables = {name: dict(found[key_table(step)]) for name, step in STEP_NAMES.items()}
     for name, step in STEP_NAMES.items():
         moved = {key: ACTIONS[action].key for key, action in OLD_KEYS.get(name, {}).items()}
-        tables[name] |= {former: found[step.value][now] for former, now in moved.items()}
+        tables[name] |= {former: found[key_table(step)][now] for former, now in moved.items()}
     tables["everywhere"] = everywhere
     return tables
 

@@ -11,6 +11,7 @@ from corotui.cluster.finding import Finding
 from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane
+from corotui.console.render.findings import identity
 from corotui.console.render.layout import RenderContext, Row
 from corotui.console.render.network import name_warnings, render_network
 from corotui.console.widgets import FormFields
@@ -18,7 +19,7 @@ from corotui.errors import UsageError
 from corotui.facts.model import IpNetwork
 from corotui.workflow.link_selection import validate_link_input
 from corotui.workflow.state import Step, WorkflowState
-from corotui.workflow.step_status import needs_probe
+from corotui.workflow.step_status import needs_probe, step_status
 
 
 class LinkForm(Form):
@@ -48,12 +49,17 @@ class NetworkPane(StepPane):
 
     step = Step.NETWORK
     _shows_names = False
+    _blocker: object = None
     _probed: object = None
     """What the last automatic probe was started for, so that one that fails is not repeated endlessly."""
 
     def update_content(self) -> None:
         super().update_content()
         state = self.state
+        blocker = next(map(identity, step_status(state, self.step).blockers), None)
+        if blocker != self._blocker and not state.busy and self.row_list.rows:
+            self._blocker = blocker
+            self.row_list.select(blocker)  # this scrolls a new cause into view
         is_idle = not (self.console.refusal() or self.console.background.running)
         subject = (state.selected_links, state.conf, state.facts)
         if self.display and is_idle and needs_probe(state) and subject != self._probed:

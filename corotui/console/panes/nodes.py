@@ -128,8 +128,9 @@ class NodesPane(StepPane):
         state = self.state
         if state.busy or state.is_formed or not self.row_list.rows:
             return
-        # The advice refers to `e`, which edits the selected node.
-        failed = tuple(node.name for node in state.nodes if node.failure is not None)
+        # The advice refers to `e` and `x`, which act on the selected node.
+        blocked = {finding.node for finding in step_status(state, Step.NODES).blockers}
+        failed = tuple(node.name for node in state.nodes if node.failure is not None or node.name in blocked)
         if failed and failed != self._failed:
             self.row_list.select(failed[0])
         self._failed = failed

@@ -183,12 +183,12 @@ def render_probe(observations: Observations, context: RenderContext) -> list[Row
         senders[sender] += score
         receivers[receiver] += score
     room = context.width - max([9, *map(len, names)])
-    width = _WIDE_CELL if room >= len(names) * (_WIDE_CELL + 2) else 3
+    width = max(3, min(_WIDE_CELL, room // len(names) - 2))
     rows = sorted(names, key=lambda name: -senders[name])[:_MAX_ROWS]
     columns = sorted(names, key=lambda name: -receivers[name])[: max(1, room // (width + 2))]
     heads = ["from ↓ to", *(f"{name[-width:]:<{width}}" for name in columns)]
     lines = [
-        [StyledLine(row), *(_render_pairs(seen.get((row, column), ()), wide=width > 3) for column in columns)]
+        [StyledLine(row), *(_render_pairs(seen.get((row, column), ()), wide=width == _WIDE_CELL) for column in columns)]
         for row in rows
     ]
     table = context.table(heads, lines, [("from", row) for row in rows])
