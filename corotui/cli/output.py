@@ -292,7 +292,8 @@ def finding_lines(finding: Finding, mark: str, *, certainty: bool = False) -> It
     diagnosis is certain or likely.
     """
     node = finding.node if finding.node and finding.node not in finding.what else ""
-    place = "" if f". {finding.place} " in f". {finding.what}" else finding.place
+    has_place = f". {finding.place} " in f". {finding.what}" or f"({finding.place})" in finding.what
+    place = "" if has_place else finding.place
     location = " ".join(part for part in (node, place) if part)
     prefix = f"{location}: " if location else ""
     label = finding.code

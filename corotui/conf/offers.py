@@ -127,6 +127,8 @@ def _offer_adjustment(rewrite: Rewrite, found: list[Diagnostic], environment: En
     cause = _worst(resolved)
     if cause.code == "unencrypted" or (len(resolved) == 1 and cause.severity is not Severity.ERROR):
         message = cause.message
+    if cause.code == "unencrypted":
+        title = "turn on encryption"
     if rewrite.losses:
         rewrite.notes.append("To avoid that, use transport: knet.")
     elif rewrite.transport == "knet" and len(rewrite.links) == 1:

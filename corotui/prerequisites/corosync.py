@@ -47,6 +47,7 @@ def findings(facts: Mapping[str, NodeFacts], install: Install) -> Iterator[Findi
             yield _broken(node, node_facts) if node_facts.corosync.path else _missing(node, node_facts, install)
         else:
             yield from _present(node, node_facts)
+        yield from _masked(node, node_facts)
         if install.pacemaker and "pacemakerd" not in node_facts.commands:
             yield _without_pacemaker(node, node_facts)
     yield from _versions(facts)
@@ -132,6 +133,19 @@ def _broken(node: str, facts: NodeFacts) -> Finding:
     )
 
 
+def _masked(node: str, facts: NodeFacts) -> Iterator[Finding]:
+    if facts.corosync.service.load == "masked":
+        unmask = ("systemctl unmask corosync.service", "systemctl --runtime unmask corosync.service")
+        yield Finding(
+            Severity.ERROR,
+            "corosync-masked",
+            f"The corosync service is masked on {node} and cannot be started.",
+            node=node,
+            why="An interrupted installation may have left it masked.",
+            remedies=(Remedy(f"unmask corosync on {node}", node, unmask),),
+        )
+
+
 def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
     corosync = facts.corosync
     if corosync.release is not None and corosync.release < OLDEST_RELEASE:
@@ -148,16 +162,6 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
             f"corosync is installed on {node} but has no service, so it will not start at boot.",
             node=node,
             why=f"{facts.service_manager} has no corosync service. corosync may have been built without one.",
-        )
-    if corosync.service.load == "masked":
-        unmask = ("systemctl unmask corosync.service", "systemctl --runtime unmask corosync.service")
-        yield Finding(
-            Severity.ERROR,
-            "corosync-masked",
-            f"The corosync service is masked on {node} and cannot be started.",
-            node=node,
-            why="An interrupted installation may have left it masked.",
-            remedies=(Remedy(f"unmask corosync on {node}", node, unmask),),
         )
     if corosync.crypto == ():  # `corosync -v` prints an empty list of crypto models
         commands = install_packages(facts, ("libknet1-crypto-nss-plugin",)) if facts.os.family != "debian" else ()

@@ -343,8 +343,10 @@ def chain_remedy(
     matches = [f"{'ip' if network.version == 4 else 'ip6'} {side} {network} " for network in matching] or [""]
     rules = [f'{match}udp dport {_span(ports)} accept comment "{_MARK}"' for match in matches]
     listed = command("nft", "list", "chain", *path)
+    # A rule counts as present only above the first rule that could drop the packets.
+    effective = f"{listed} | sed -E {quote('/ hook /d; /[[:space:]](drop|reject|jump|goto)([[:space:]]|$)/q')}"
     live = tuple(
-        f"{listed} | grep -qF {quote(rule)} || {command('nft', f'insert rule {family} {table} {chain} {rule}')}"
+        f"{effective} | grep -qF {quote(rule)} || {command('nft', f'insert rule {family} {table} {chain} {rule}')}"
         for rule in rules
     )
     numbers = f"{command('nft', '-a', 'list', 'chain', *path)} | sed -n 's/.*{_MARK}.* handle //p'"
@@ -352,7 +354,7 @@ def chain_remedy(
         f"allow {'incoming' if incoming else 'outgoing'} UDP {_span(ports)} in nftables chain {chain} on {node}",
         node,
         (*live, _persist_command(path, rules)),
-        consequence="The rule persists across reboots if the table is defined in nftables.conf.",
+        consequence="The rule persists across reboots only if the chain is defined in nftables.conf.",
         undo=f"To undo, run `{numbers} | xargs -rn1 {command('nft', 'delete', 'rule', *path, 'handle')}`, "
         f"and delete the lines with `{_MARK}` at the end of nftables.conf.",
         verify=f"{listed} | grep -qF {quote(rules[0])}",
@@ -362,10 +364,13 @@ def chain_remedy(
 def _persist_command(path: tuple[str, ...], rules: Sequence[str]) -> str:
     """Return an idempotent command that backs up the rules file of nftables.service and appends rules to that file."""
     lines = [f"insert rule {' '.join(path)} {rule}" for rule in rules]
+    # One rule for a chain that the file does not define would keep the whole file from loading at boot.
+    has_table = command("grep", "-qE", f"^table +([a-z6]+ +)?{path[1]} *([{{]|$)")
     return (
         "for file in /etc/nftables.conf /etc/sysconfig/nftables.conf; do "
-        f"if [ -f $file ] && grep -q {quote(f'^table .*{path[1]}')} $file && ! grep -qF {quote(lines[0])} $file; "
-        f"then cp -p $file $file.corotui && {command('printf', _LINE, *lines)} >>$file; fi; done"
+        f"if [ -f $file ] && {has_table} $file && ! grep -qF {quote(lines[0])} $file; "
+        f"then cp -p $file $file.corotui && {command('printf', _LINE, '', *lines)} >>$file && "
+        "{ nft -c -f $file >/dev/null 2>&1 || cp -p $file.corotui $file; }; fi; done"
     )
 
 
@@ -376,7 +381,8 @@ def _iptables_remedy(
     side = "-s" if incoming else "-d"
     limits: list[tuple[str, ...]] = [(side, str(network)) for network in networks if network.version == version] or [()]
     rules = [(chain, *limit, "-p", "udp", "--dport", _span(ports, ":"), "-j", "ACCEPT") for limit in limits]
-    lines = [f"{command(tool, '-C', *rule)} 2>/dev/null || {command(tool, '-I', *rule)}" for rule in rules]
+    # An existing rule is moved to the top, because a newer rule above it may drop the packets.
+    lines = [f"{command(tool, '-D', *rule)} 2>/dev/null; {command(tool, '-I', *rule)}" for rule in rules]
     save = (
         "if command -v netfilter-persistent >/dev/null; then netfilter-persistent save; "
         f"elif [ -x /etc/init.d/{tool} ]; then service {tool} save; fi"

@@ -12,7 +12,7 @@ from corotui.classes import dataclass
 from corotui.cluster.events import ProgressState
 from corotui.cluster.model import InstallMethod
 from corotui.directory.directory import Directory
-from corotui.errors import CorotuiError, RefusedError, WorkError
+from corotui.errors import NOTHING_CHANGED, CorotuiError, RefusedError, WorkError
 from corotui.facts.model import NodeFacts
 from corotui.source.archives import UnverifiedArchive, fetch_unverified
 from corotui.source.build_plan import BuildPlan, BuildResult
@@ -140,6 +140,9 @@ class Builds(Operations):
             progress = self.state.progress
             downloads = progress.cells.get(ARCHIVES, {}) if progress else {}
             is_download = any(cell.state is ProgressState.FAILED for cell in downloads.values())
+            tools = progress.cells.get(TOOLS, {}) if progress else {}
+            if error.changed == NOTHING_CHANGED and any(cell.state is ProgressState.DONE for cell in tools.values()):
+                error.changed = f"The build tools stay installed. {_BUILT_IS_KEPT}"
             failure = InstallFailure(error, self.state.cluster.install, time.time(), progress, is_download)
             self.store.update(install_failure=failure)
             raise

@@ -276,6 +276,7 @@ class Fixes(Operations):
 
     async def _plan_again(self, plan: FixPlan) -> FixPlan:
         if plan.kind is FixKind.SETUP:
+            self.store.update(probe=None)
             return await self.plan_setup()
         if plan.kind is FixKind.INSTALL:
             await self.nodes.refresh_facts()

@@ -12,7 +12,7 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Connection, Note
 from corotui.conf.document import names_to_resolve, parse
 from corotui.conf.summary import summarize
-from corotui.errors import UsageError
+from corotui.errors import RefusedError, UsageError
 from corotui.facts.gather import gather_all
 from corotui.facts.model import NodeFacts
 from corotui.network.probe_report import report_probe
@@ -36,7 +36,7 @@ _SHORT_TIMEOUT = 2.0
 """The shorter network probe timeout, in seconds, used if a command already hung while facts were gathered."""
 
 
-_MAX_FACTS_AGE = 30.0
+_MAX_FACTS_AGE = 5.0
 """The maximum age of node facts, in seconds. Older facts are refreshed before a network probe."""
 
 
@@ -105,6 +105,19 @@ class Nodes(Operations):
         await self.store.evaluated()
         if needs_probe(self.state):
             await self.probe()
+
+    async def check_setup_again(self) -> None:
+        """Query the nodes and test the links again. Raises RefusedError if a setup step has a new blocking error."""
+        known = {(finding.code, finding.node) for status in self.state.steps for finding in status.blockers}
+        self.store.update(probe=None)
+        await self.refresh_facts()
+        self.store.require_reachable()
+        await self.probe_if_needed()
+        for status in self.state.steps:
+            for finding in status.blockers:
+                if (finding.code, finding.node) not in known:
+                    next_step = f"See the {status.step.title()} step in the console, or run `corotui check`."
+                    raise RefusedError(finding.what, next_step=next_step, codes=(finding.code,))
 
     async def probe(self) -> None:
         """Send UDP packets between all pairs of nodes on all links, and report connectivity problems as findings."""

@@ -223,6 +223,8 @@ class Rollout(Operations):
             shells = await self.shells.open([*self.state.node_names, *plan.members.leaving_names])
             if not isinstance(plan.request, ConfRequest):
                 return await self.track(plan.title, self._change_services(approved, shells, stop), plan)
+            if approved.prompted and self.state.is_setting_up and self.state.probe is not None:
+                await self.nodes.check_setup_again()  # hours may have passed since the steps got their ticks
             edit = self.state.member_edit
             title = plan.request.title or f"Rollout to {format_count(len(plan.nodes), 'node')}"
             outcome = await self.track(edit.title if edit else title, self._roll_out(approved, shells, stop), plan)

@@ -16,6 +16,7 @@ from corotui.network.probing.observe import observe
 from corotui.network.probing.transport import KNET, LinkTransport
 from corotui.network.proposals import propose_links
 from corotui.practice import PracticeCluster
+from corotui.prerequisites.firewalls import chain_remedy
 from corotui.ssh.fanout import Shells
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.ring_setup import conf_text, form_ring, inside
@@ -87,3 +88,21 @@ async def test_probe_uses_free_ports_while_corosync_is_running(idle: PracticeClu
     assert {path.probed_port - path.port for path in seen.paths} == {len(seen.paths)}
     assert seen.pairs
     assert all(pair.arrived and pair.ring_connected for pair in seen.pairs), seen.pairs
+
+
+@pytest.mark.parametrize(
+    ("saved", "is_kept"),
+    [("tried_too {\n}", False), ("tried {\n}", False), ("tried {\nchain c {\n}\n}", True)],
+)
+def test_firewall_fix_gets_above_a_newer_rule_and_leaves_a_file_that_loads(idle, saved, is_kept) -> None:
+    block(idle, "node3", "input", "udp dport 5405 drop")
+    fix = "\n".join(chain_remedy("node3", "nftables", ("inet", "tried", "c"), (), incoming=True).commands)
+    inside(idle, "node3", "mv /etc/nftables.conf /etc/nftables.kept")
+    try:
+        inside(idle, "node3", "cat >/etc/nftables.conf", stdin=f"flush ruleset\ntable inet {saved}".encode())
+        inside(idle, "node3", f"{fix}\nnft insert rule inet tried c udp dport 5405 drop\n{fix}\n{fix}")
+        rules = inside(idle, "node3", "nft list chain inet tried c | grep dport").splitlines()
+        assert ["accept" in rule for rule in rules] == [True, False, True, False]
+        assert ("insert" in inside(idle, "node3", "nft -c -f /etc/nftables.conf && cat /etc/nftables.conf")) is is_kept
+    finally:
+        inside(idle, "node3", "mv /etc/nftables.kept /etc/nftables.conf; rm -f /etc/nftables.conf.corotui")

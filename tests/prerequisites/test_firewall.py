@@ -273,7 +273,7 @@ def test_iptables_drop_and_reject_rules_are_reported_as_blocking() -> None:
     (found,) = blocks_for(saved("-A INPUT -m state --state RELATED,ESTABLISHED -j ACCEPT", policy="DROP"))
     assert (found.certain, found.replies_pass, found.location) == (True, True, "iptables chain INPUT")
     assert found.remedy is not None
-    assert found.remedy.commands[0].startswith("iptables -C INPUT -s 10.77.0.0/24 -p udp --dport 5405:5412 -j ACCEPT")
+    assert found.remedy.commands[0].startswith("iptables -D INPUT -s 10.77.0.0/24 -p udp --dport 5405:5412 -j ACCEPT")
     (found,) = blocks_for(saved("-A INPUT -j REJECT --reject-with icmp-host-prohibited"))
     assert (found.certain, found.replies_pass) == (True, False)
     (found,) = blocks_for(saved("-A INPUT -m recent --name x --rcheck -j DROP"))
@@ -304,7 +304,7 @@ def test_ip6tables_remedy_uses_ip6tables() -> None:
     nodes["node1"] = replace(nodes["node1"], firewalls=(firewall,))
     (found,) = find_blocks("node1", nodes)
     assert found.remedy is not None
-    assert found.remedy.commands[0].startswith("ip6tables -C INPUT -s fd00::/64 -p udp")
+    assert found.remedy.commands[0].startswith("ip6tables -D INPUT -s fd00::/64 -p udp")
 
 
 def test_rules_for_other_ip_version_are_ignored() -> None:

@@ -14,20 +14,25 @@ from corotui.conf.document import parse
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.console.render.layout import RenderContext, plain_text
 from corotui.console.render.prerequisites import check_result, render_checks
-from corotui.facts.model import Disk, Firewall, PortUse
+from corotui.directory.directory import Directory
+from corotui.errors import RefusedError
+from corotui.facts.model import Corosync, Disk, Firewall, PortUse, Service
 from corotui.network.probe_report import report_probe
 from corotui.network.probing.observations import EndState
 from corotui.prerequisites.table import PREREQUISITES
+from corotui.rollout.approval import approve
 from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes
 from corotui.rollout.refusal import Override
+from corotui.rollout.requests import ConfRequest
 from corotui.workflow.findings import evaluate_state
 from corotui.workflow.next_action import NextActionKind, main_action
 from corotui.workflow.probe_paths import paths_to_probe
 from corotui.workflow.setup_errors import fixable_errors, network_notes, setup_refusals
 from corotui.workflow.state import Step, StepState
 from corotui.workflow.step_status import needs_probe, open_step_before, step_status
+from tests.support.open_workflow import opened
 from tests.support.simulated_probe import into, simulate
-from tests.support.states import NAMES, NOW, checked, facts, plan, workflow_state
+from tests.support.states import NAMES, NODES, NOW, checked, facts, plan, workflow_state
 
 
 def conf_of(name, *numbers):
@@ -211,3 +216,24 @@ def test_name_that_points_to_another_machine_blocks(conf, node3, is_confused):
 
 def test_node_that_was_added_after_saving_the_file_reopens_the_first_step():
     assert open_step_before(machines(conf_of("db", 1, 2)), Step.ROLLOUT).step is Step.NODES
+
+
+def test_masked_service_is_an_error_before_corosync_is_installed():
+    state = machines(corosync=Corosync(service=Service(load="masked")))
+    assert [finding.code for finding in fixable_errors(state)] == ["corosync-masked"]
+
+
+async def test_first_rollout_is_refused_if_a_link_has_failed_since_its_test(tmp_path):
+    faults = []
+
+    async def probe(shells, paths, *_, **__):
+        return replace(simulate(3, faults), paths=paths)
+
+    workflow = opened(Directory.create(tmp_path / "db", "db", NODES), probe=probe)
+    await workflow.nodes.discover()
+    await workflow.nodes.probe_if_needed()
+    faults += into(2)
+    with pytest.raises(RefusedError) as refusal:
+        await workflow.rollout.execute(approve(replace(plan(), request=ConfRequest())))
+    assert refusal.value.codes == ("udp-blocked",)
+    await workflow.close()

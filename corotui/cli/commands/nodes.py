@@ -107,8 +107,10 @@ async def check(args: argparse.Namespace, out: Output) -> int:
         out.data(f"{out.mark('ok')} No problems found that would prevent {nodes} from forming a cluster.")
     if state.is_setting_up and state.probe is None:
         out.data(f"{out.mark('warning')} The links were not tested.")
-    is_blocked = state.is_setting_up and any(status.blockers for status in state.steps)
-    return _conclude(state.findings, failed, out) or (exit_codes.FAILED if is_blocked else exit_codes.DONE)
+    blocked = [status.step.title() for status in state.steps if status.blockers and state.is_setting_up]
+    if blocked:
+        out.data(f"{out.mark('error')} The setup stops at the {blocked[0]} step.")
+    return _conclude(state.findings, failed, out) or (exit_codes.FAILED if blocked else exit_codes.DONE)
 
 
 def _without_commands(finding: Finding, *, is_applied: bool) -> Finding:

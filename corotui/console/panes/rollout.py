@@ -20,7 +20,7 @@ from corotui.console.render.impact import render_plan_text
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.progress import render_progress
 from corotui.console.render.reboot import render_interruption, render_reboot
-from corotui.rollout.history.journal import COMMIT, LEAVE, UNDO, RunState
+from corotui.rollout.history.journal import COMMIT, LEAVE, TEST, UNDO, RunState
 from corotui.rollout.model import ABSENT, KeyAction, NodePlan, Plan
 from corotui.rollout.new_nodes import ManualStep
 from corotui.rollout.plan.report import diffs_by_content
@@ -197,6 +197,10 @@ def _render_result(progress: Progress, state: WorkflowState, context: RenderCont
 
 def _render_progress(progress: Progress, context: RenderContext) -> list[Row]:
     so_far = describe_changes(progress)
+    tests = [cell for node, cell in progress.cells.get(TEST, {}).items() if node]
+    if tests and all(cell.state is ProgressState.DONE and cell.detail for cell in tests):
+        # A passed test has no remark. corosync 1.x cannot run one, so it must not get a tick.
+        progress = replace(progress, steps=tuple(step for step in progress.steps if step != TEST))
     other = _describe_other_process(progress)
     return sections(
         context.text(other, style="needs") if other else [],

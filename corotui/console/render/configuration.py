@@ -63,11 +63,11 @@ def render_diagnostic(diagnostic: Diagnostic, fix_key: str, context: RenderConte
     indent = " " * first.width
     rows = context.text(diagnostic.message, first=first)
     fix = diagnostic.fix
-    if fix and fix_key:
-        rows += context.text(fix.title, first=StyledLine(indent, (f"{fix_key} ", "key")))
     stage = "accepted" if diagnostic.severity is Severity.INFO else _STAGE_TEXT[diagnostic.stage]
     if rows[-1].line.width + len(stage) + 2 <= context.width:
         rows[-1] = Row(spread(rows[-1].line, StyledLine((stage, "context")), context.width))
+    if fix and fix_key:
+        rows += context.text(fix.title, first=StyledLine(indent, (f"{fix_key} ", "key")))
     if fix and fix.losses:
         rows += context.text(" ".join(fix.losses), style="needs", first=indent)
     if diagnostic.why:

@@ -11,6 +11,7 @@ from corotui.console.render.findings import render_findings, system_summary
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, item, mark, sections
 from corotui.console.render.progress import render_progress, render_steps
 from corotui.errors import RefusedError, UsageError
+from corotui.source.oldest_release import release_for
 from corotui.source.releases import Release, known_vulnerabilities, read_manifest, releases_to_build, version_to_build
 from corotui.workflow.software import build_node, install_obstacle, why_not_built
 from corotui.workflow.state import InstallFailure, Progress, ProgressKind, Step, WorkflowState
@@ -139,7 +140,7 @@ def _render_method(method: InstallMethod, state: WorkflowState, context: RenderC
 def _render_pacemaker(state: WorkflowState, context: RenderContext) -> list[Row]:
     if state.cluster.install.pacemaker:
         return context.text("with Pacemaker, which runs services and fences nodes", first=mark("done"))
-    if state.has_pacemaker:
+    if state.has_pacemaker or release_for(state.facts, state.cluster.install).grammar == 1:
         return []
     return context.text("Press P to add Pacemaker, for services and fencing.", style="accent", first="  ")
 

@@ -47,7 +47,7 @@ class ProbePath:
     @property
     def identity(self) -> object:
         """A value that is equal for two paths if a probe of one also holds for the other."""
-        return self.link, self.port, self.transport, {end.node: end.address for end in self.ends}
+        return self.link, self.port, self.transport, {end.node: (end.address, end.mtu, end.fault) for end in self.ends}
 
 
 class ProbeTool(StrEnum):

@@ -174,7 +174,7 @@ async def end_with_ring(run: RolloutRun, lost: NodeResults[str]) -> Outcome:
             generation=run.generation,
             next_step=RUN_STATUS,
         )
-    has_formed = ring.quorate and len(ring.members) == len(names)
+    has_formed = ring.quorate and len(ring.members) == len(names) and all(view.running for view in ring.nodes)
     logs = await _failure_logs(run, problems)
     if has_formed:
         what = "The cluster is quorate with all nodes, but is not healthy."

@@ -269,6 +269,9 @@ async def change_corosync(node: NodePlan, shell: Shell) -> str:
             return "stopped corosync"
         return "corosync is already running" if node.adds_pacemaker else ""
     await _reset_failed(node, shell)
+    if manager is ServiceManager.SYSTEMD and node.release is not None and node.release.grammar == 1:
+        # The unit of an init script stays active after its daemon has died, and a start would then do nothing.
+        action = ServiceAction.RESTART
     line = manager.command("start" if action is ServiceAction.START else "restart")
     result = await shell.run(line, privileged=True, timeout=LIMIT + node.start_delay)
     if not result.ok:

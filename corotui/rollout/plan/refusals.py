@@ -140,7 +140,8 @@ def _refuse_foreign_cluster(inputs: PlanInputs) -> Iterator[Refusal]:
                 RUNNING_CLUSTER,
                 f"corosync is running with a configuration{cluster} that did not come from this directory.",
                 node=name,
-                next_step="Import it with `corotui adopt DIR HOST`, or use --take-over to replace it.",
+                next_step="If the node is listed by mistake, remove it from cluster.toml. Otherwise import its cluster "
+                "with `corotui adopt DIR HOST`, or use --take-over to replace the configuration.",
                 override=Override.RUNNING,
             )
 
