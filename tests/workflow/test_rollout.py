@@ -93,8 +93,9 @@ async def test_main_actions_lead_from_first_step_to_healthy_cluster(
         NextActionKind.APPLY,
     ]
     state = workflow.state
-    # The fake machines report no disks and no clock, so these checks are not tested.
-    assert [status.step for status in state.steps if status.state is not StepState.DONE] == [Step.PREREQUISITES]
+    # The fake machines report no disks and no clock, and cannot run the probe.
+    untested = [status.step for status in state.steps if status.state is not StepState.DONE]
+    assert untested == [Step.PREREQUISITES, Step.NETWORK]
     assert state.plan.is_empty
     assert not state.progress.running
     assert state.progress.cells["commit"]["node2"].state is ProgressState.DONE

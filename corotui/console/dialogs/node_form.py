@@ -117,8 +117,9 @@ class NodeListForm(Form):
         port = values["port"]
         if port and not (port.isascii() and port.isdigit() and 0 < int(port[:6]) < 65536):
             raise self.refuse("port", f"{port!r} is not a valid port. Use a number from 1 to 65535.")
-        key = resolve_key(values["key"], str(Path("cluster.toml").absolute()))
-        if key and "%" not in key and not os.access(os.path.expanduser(key), os.R_OK):  # noqa: PTH111 - never raises
+        key = resolve_key(values["key"], "") or ""
+        # A relative path starts at the cluster directory, and ssh expands % for each host.
+        if key.startswith("/") and "%" not in key and not os.access(key, os.R_OK):
             raise self.refuse("key", f"The file {key} does not exist or is not readable.")
         return Ssh(
             user=values["user"] or None,
