@@ -8,7 +8,6 @@ from typing import NamedTuple
 from corotui.cluster.events import Connection
 from corotui.cluster.finding import COROSYNC_MISSING, Finding, Severity
 from corotui.cluster.phrasing import format_count, format_list
-from corotui.prerequisites.table import PREREQUISITES
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import ProgressKind, Step, StepState, StepStatus, WorkflowState
 
@@ -109,12 +108,16 @@ def _prerequisites(state: WorkflowState) -> _Result:
         return _blocked(errors)
     if _lacks_facts(state) or step_status(state, Step.NODES).blockers:
         return _Result(StepState.TODO)
+    if not all(node.live for node in state.nodes):
+        return _Result(StepState.STALE, "not checked now")
+    from corotui.prerequisites.table import PREREQUISITES  # `status` and the console's first screen do not need it
+
     findings = state.findings_of(Step.PREREQUISITES)
     if warnings := sum(finding.severity is Severity.WARNING for finding in findings):
         return _Result(StepState.NEEDS_ATTENTION, format_count(warnings, "warning"), is_tolerated=True)
     if untested := [check.title for check in PREREQUISITES if None in map(check.observe, state.facts.values())]:
         return _Result(StepState.NEEDS_ATTENTION, f"not tested: {format_list(untested, most=2)}", is_tolerated=True)
-    return _Result(_done_or_stale(state), "all checks passed")
+    return _Result(StepState.DONE, "all checks passed")
 
 
 def _software(state: WorkflowState) -> _Result:
