@@ -11,6 +11,7 @@ import pytest
 
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster
+from tests.support.nodes.cli_runner import wipe
 
 pytestmark = pytest.mark.nodes
 
@@ -41,10 +42,11 @@ def test_facts_command_lists_all_or_selected_nodes(practice: PracticeCluster) ->
 
 
 def test_exit_code_of_check_command_shows_whether_errors_were_found(practice: PracticeCluster) -> None:
+    wipe(practice)  # an earlier test may have left another cluster running
     code, found = document("check", str(practice.directory))
     assert code == 0, found
     assert [link["recommended"] for link in found["links"]] == [True]
-    assert found["probe"] is None
+    assert found["probe"]["ok"]
     practice_clusters.inject("host-firewall", "node2", name=practice.name)
     try:
         code, found = document("check", str(practice.directory))
