@@ -42,7 +42,9 @@ def test_worst_severity_matches_the_first_sorted_finding(items: list[Finding]) -
 
 
 def test_finding_json_contains_all_fields() -> None:
-    remedy = Remedy(title="open UDP 5405 on c", node="c", commands=("true",), risk=Risk.NODE, consequence="none")
+    remedy = Remedy(
+        title="open UDP 5405 on c", node="c", commands=("true",), risk=Risk.NODE, consequence="none", undo="Run false."
+    )
     finding = Finding(
         severity=Severity.ERROR,
         code="host-firewall",
@@ -60,4 +62,5 @@ def test_finding_json_contains_all_fields() -> None:
     assert document["ruled_out"] == ["key differs: same hash"]
     assert set(document) == set(Finding.__dataclass_fields__)
     in_commands = {"service_commands", "starts_device"}
-    assert set(document["remedies"][0]) == set(Remedy.__dataclass_fields__) - in_commands
+    assert set(document["remedies"][0]) == set(Remedy.__dataclass_fields__) - in_commands - {"undo"}
+    assert document["remedies"][0]["consequence"] == "none Run false."

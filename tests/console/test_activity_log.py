@@ -73,8 +73,9 @@ async def test_pane_keys_are_inactive_while_log_has_focus() -> None:
         ui.session.activity_log.add_event(Note(text="a line", node="node1", at=NOW))
         await ui.press("tab", "x")
         assert ui.workflow.state.step is Step.NODES
+        assert "Remove node1" not in ui.text
         await ui.press("tab", "x")
-        assert "Proposed: Removal of node1" in ui.text
+        assert "Remove node1" in ui.text
 
 
 async def test_enter_on_log_entry_shows_its_script() -> None:

@@ -15,7 +15,7 @@ from corotui.console.activity_log import ActivityLog, render_entry_text, render_
 from corotui.console.app import print_event
 from corotui.console.background import BackgroundTasks
 from corotui.console.main_screen import render_step_list
-from corotui.console.panes import configuration, doctor, nodes, rollout
+from corotui.console.panes import configuration, doctor, nodes, prerequisites, rollout
 from corotui.console.render import network, software
 from corotui.console.render.grid import render_grid
 from corotui.console.render.header import render_header
@@ -42,6 +42,7 @@ def rows_of(state: WorkflowState) -> list[Row]:
     context = STYLE.render_context(120)
     rows = [
         *nodes.render_nodes(state, context),
+        *prerequisites.render_prerequisites(state, context, shows_notes=True),
         *software.render_software(state, context),
         *network.render_network(state, context),
         *rollout.render_rollout(state, context),
@@ -58,7 +59,7 @@ def rows_of(state: WorkflowState) -> list[Row]:
         rows += render_grid(overview, context, lambda _: True)
     if state.conf is not None:
         conf = state.conf + b"\ntotem {\n    " + HOSTILE.encode("utf-8", "replace") + b": x\n}\n"
-        rows += configuration.render_diagnostics(check(parse(conf)), context)
+        rows += configuration.render_diagnostics(check(parse(conf)), "f", context)
         rows += configuration.render_differences(rollout.nodes_by_conf(state), conf, DEFAULT_RELEASE, context)
     return rows
 

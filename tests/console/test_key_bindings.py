@@ -198,7 +198,6 @@ async def test_enter_shows_progress_while_modules_are_still_loading(
 
 async def test_network_is_probed_again_after_a_probe_finding_is_fixed() -> None:
     async with console(console_states.probed()) as ui:
-        await ui.press("down")
         assert "f fix on node2" in ui.text
         await ui.press("f", "y")
         assert [call[0] for call in ui.workflow.calls][-2:] == ["fix", "probe"]
@@ -207,7 +206,7 @@ async def test_network_is_probed_again_after_a_probe_finding_is_fixed() -> None:
 async def test_failed_fix_keeps_its_error_on_screen() -> None:
     doctor = replace(console_states.ring(healthy=False), doctor=(console_states.FIREWALL,))
     for state, keys in (
-        (console_states.probed(), ("down", "f", "y")),
+        (console_states.probed(), ("f", "y")),
         (doctor, ("d", "enter", "y")),
     ):
         async with console(state) as ui:

@@ -10,7 +10,7 @@ import pytest
 from textual.keys import Keys
 
 from corotui.console.dialogs.help import HelpDialog
-from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS
+from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, key_table
 from corotui.console.keymap.entries import TABLES
 from corotui.console.keymap.reader import MAX_ENTRIES, read_keymap
 from corotui.console.keys import Keymap, NoticeKind, default_key, display_key, parse_key
@@ -253,7 +253,8 @@ async def test_every_key_of_every_pane_has_an_action_name() -> None:
         for scene in PANES:
             if scene.is_passive:
                 await ui.show(scene)
-                named = {action.key for action in ACTIONS.values() if ui.step in action.screens} | {"escape"}
+                table = key_table(ui.pane.step)
+                named = {action.key for action in ACTIONS.values() if table in action.screens} | {"escape"}
                 assert {key.key for key in ui.pane.key_bindings(ui.workflow.state)} <= named, scene.name
         assert ui.session.screen.global_actions.keys() == {
             action.key for action in ACTIONS.values() if action.is_global

@@ -55,7 +55,7 @@ def test_table_row_right_aligns_selected_columns() -> None:
 def test_every_glyph_is_one_cell_wide() -> None:
     for sign in (*(sign for sign, _ in GLYPHS.values()), *SPARKS):
         assert cell_len(sign) == 1, sign
-        assert StyleContext(ascii=True).transliterate(sign) not in ("?", "")
+        assert sign == "?" or StyleContext(ascii=True).transliterate(sign) not in ("?", "")
 
 
 @given(st.text(max_size=50))

@@ -131,10 +131,10 @@ async def test_actions_are_refused_in_readonly_mode_and_without_their_words() ->
 async def test_right_key_visits_every_screen() -> None:
     async with console(console_states.ring()) as ui:
         visited = []
-        for _ in range(10):
+        for _ in range(11):
             await ui.press("right")
             visited.append(ui.pane.heading or ui.step)
-    steps = ["nodes", "software", "network", "configuration", "rollout"]
+    steps = ["nodes", "prerequisites", "software", "network", "configuration", "rollout"]
     assert visited == ["Ring", "Doctor", "Incidents", "Review", *steps, "Overview"]
 
 
