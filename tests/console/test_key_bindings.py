@@ -578,7 +578,7 @@ async def test_filter_hides_other_items_until_escape() -> None:
         assert "node1's firewall" not in ui.text
         await ui.press("escape")
         assert "node1's firewall" in ui.text
-        assert ui.step == "software"
+        assert ui.step == "prerequisites"
 
 
 async def test_log_can_be_enlarged_and_focused() -> None:

@@ -12,7 +12,7 @@ import pytest
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
 from corotui.cluster.model import Node
 from corotui.console.dialogs.forms import Form
-from corotui.console.dialogs.node_form import NodeForm
+from corotui.console.dialogs.node_form import EditNodeForm
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.main_screen import MainScreen
 from corotui.console.render.findings import identity
@@ -70,7 +70,7 @@ async def test_first_change_offers_to_save_and_then_continues(tmp_path: Path) ->
         await ui.press("escape")
         assert files(tmp_path) == []
         await ui.press("e", "enter")
-        await ui.until(lambda: isinstance(ui.app.screen, NodeForm))
+        await ui.until(lambda: isinstance(ui.app.screen, EditNodeForm))
         await ui.press("tab", "tab", "tab", "space", "enter")
         assert [node.ssh.sudo for node in Directory.open("db").read_cluster().nodes] == [True, False, False]
         await ui.press("colon", *"use sudo", "enter")
