@@ -129,7 +129,7 @@ def test_one_console_opens_and_closes_several_clusters(cluster: str, monkeypatch
         ui.wait_for("2 clusters")
         ui.press("Enter")
         ui.wait_for("add node")
-        assert "web" in ui.screen.lines[0]
+        assert ui.read(lambda: "web" in ui.screen.lines[0]), ui.screen.text  # the header may come a frame later
         assert ui.output.count(b"\x1b[?1049h") == 1
         assert ui.hang_up() == 128 + signal.SIGHUP
 
