@@ -175,7 +175,8 @@ def _file_fault(data: bytes, expected: int, release: Release) -> str:
     if len(data) < expected:
         return f"the file is incomplete ({len(data):,} of {expected:,} bytes)"
     if release.sha256:
-        return f"SHA-256 checksum mismatch ({len(data):,} bytes received)"
+        found = hashlib.sha256(data).hexdigest()
+        return f"SHA-256 checksum mismatch ({len(data):,} bytes with {found}, expected {release.sha256})"
     if release.size and len(data) > release.size:
         return f"the file is larger than the release's {release.size:,} bytes"
     if not data.startswith(_COMPRESSED):  # such as the login page of a proxy

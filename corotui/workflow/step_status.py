@@ -89,6 +89,8 @@ def _nodes(state: WorkflowState) -> _Result:
         return _Result(StepState.DONE, f"{count} of {format_count(count, 'node')} connected")
     if not _lacks_facts(state):
         return _Result(StepState.STALE, f"{format_count(count, 'node')}, not connected now")
+    if live := sum(node.live for node in state.nodes):
+        return _Result(StepState.TODO, f"{live} of {format_count(count, 'node')} connected")
     return _Result(StepState.TODO, f"{format_count(count, 'node')}, not connected")
 
 

@@ -78,6 +78,12 @@ async def test_fetch_refuses_checksum_mismatch(tmp_path: Path, served: bytes) ->
     assert cached_files(tmp_path) == []
 
 
+async def test_wrong_checksum_is_shown_beside_that_of_the_file(tmp_path: Path) -> None:
+    with http_server(Site({NAME: DATA[::-1]})) as url, pytest.raises(RefusedError) as refused:
+        await fetch(release(DATA, f"{url}/{NAME}"), cache=tmp_path)
+    assert all(hashlib.sha256(data).hexdigest() in refused.value.what for data in (DATA, DATA[::-1]))
+
+
 async def test_truncated_download_reports_both_sizes(tmp_path: Path) -> None:
     with http_server(Site({NAME: DATA[:20_000]})) as url, pytest.raises(RefusedError) as refused:
         await fetch(release(DATA, f"{url}/{NAME}"), cache=tmp_path)

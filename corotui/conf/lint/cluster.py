@@ -213,7 +213,10 @@ def lint_links(context: LintContext) -> Iterator[Diagnostic]:
             why = "Use knet_transport: udp, which is the default."
             yield context.at(line, "value").warning("sctp", "sctp is deprecated since corosync 3.1.10.", why)
     if context.transport in ("udp", "udpu") and context.release.grammar >= 3:
-        why = "Run `corotui ready --apply` to switch to knet. This restarts corosync on all nodes simultaneously."
+        why = (
+            "Use transport: knet. In a running cluster, `corotui ready --apply` makes that change, which restarts "
+            "corosync on all nodes simultaneously."
+        )
         message = f"corosync 3.2 no longer supports the {context.transport} transport."
         yield context.at(transport, "value").warning("transport-ends", message, why)
 

@@ -64,7 +64,7 @@ def _render_failure(failure: InstallFailure, state: WorkflowState, context: Rend
     rows = context.text(where + error.what, first=mark("failed"))
     advice = error.next_step
     if failure.is_download:  # the error's own advice is about flags
-        keys = "Press Enter to give a mirror, a URL or a local archive."
+        keys = "Press Enter to give a mirror, a URL or a local archive, or to correct the checksum."
         advice = ""
     elif failure.install.method is InstallMethod.PACKAGE and state.nodes_without_corosync:
         keys = "Press Enter to try again. If the distribution has no package, press c to build a release."
