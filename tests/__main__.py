@@ -41,6 +41,8 @@ OWN_OPTIONS = ("--fast", "--builds", "--vms", "--acceptance", "--yes")
 WORKERS = 6  # upper limit, because each worker runs three or more nodes
 BUILD_CODE_PATTERNS = (
     "corotui/source",
+    "corotui/prerequisites",
+    "corotui/ssh",
     "tests/nodes/test_source*.py",
     "tests/support/source",
     "tests/support/nodes/*build*",
