@@ -17,7 +17,7 @@ from corotui.cli.output import Output, has_terminal
 from corotui.cli.plan_output import warning_lines
 from corotui.cli.prompts import confirm
 from corotui.cli.session import open_workflow, report_steps, stop_on_signals
-from corotui.cli.terminal_input import prompt_text
+from corotui.cli.terminal_input import discard_typed_input, prompt_text
 from corotui.errors import CorotuiError, PlanChangedError, RefusedError, is_known_error, known_errors
 from corotui.rollout.approval import (
     Approved,
@@ -135,6 +135,7 @@ class Gate:
     async def _prompt(self, plan: ChangePlan, question: str) -> None:
         """Prompt once, with all risks in view. Raises RefusedError if the operator does not agree."""
         out = self._out
+        discard_typed_input()
         out.flush()
         unseen = out.unseen_warnings
         out.unseen_warnings = None

@@ -27,6 +27,12 @@ async def prompt_secret(out: Output, question: str) -> Secret | None:
     return await _prompt(out, question, is_hidden=True)
 
 
+def discard_typed_input() -> None:
+    """Discard what was typed before now, so that it cannot answer a prompt that the operator has not seen."""
+    with suppress(termios.error):  # the terminal is gone
+        termios.tcflush(STDIN, termios.TCIFLUSH)
+
+
 async def _prompt(out: Output, question: str, *, is_hidden: bool) -> Secret | None:
     if out.prompts_cancelled:
         return None

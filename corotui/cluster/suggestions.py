@@ -13,13 +13,21 @@ from corotui.cluster.commands import command
 from corotui.patterns import regex
 
 _SUGGESTION = regex(
+    r"``.*?``+|"  # see `verbatim`
     r"(`corotui (?:apply|build|check|cleanup|doctor|facts|failover-test|history|move|network|plan|pull|ready|reboot"
     r"|recover|report|restart|restore|review|serve-metrics|set-login|standby|start|status|stop|unstandby|upgrade|watch"
     r"|why|(?:fencing|key|link|maintenance|member|qdevice) [a-z]+))((?: [^`]*)?`)"
 )
 _ACCEPTS_HOST = regex(r"`corotui (?:doctor|fencing status|report|review|status|watch|why)\b(?!.* --record)")
 _OWN_CONF = "`corotui conf check corosync.conf"  # the cluster directory's file
-_NAMES_ITS_INPUT = regex(r"`corotui (?:doctor|review|why) --from|`corotui doctor HOST| --(?:all|help)[ `]| DIR\b")
+_NAMES_ITS_INPUT = regex(
+    r"`corotui (?:doctor|review|why) --from|`corotui doctor HOST|`corotui recover '?/| --(?:all|help)[ `]| DIR\b"
+)
+
+
+def verbatim(line: str) -> str:
+    """Return an operator's own command for a message. Double backticks keep `Target.complete` from changing it."""
+    return f"``{line}``" if "corotui " in line else f"`{line}`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +48,7 @@ class Target:
         return _SUGGESTION.sub(self._complete_command, text)
 
     def _complete_command(self, suggestion: re.Match[str]) -> str:
-        if _NAMES_ITS_INPUT.search(suggestion[0]):
+        if suggestion[1] is None or _NAMES_ITS_INPUT.search(suggestion[0]):
             return suggestion[0]
         if self.new_directory and not _ACCEPTS_HOST.match(suggestion[0]):
             host = "localhost" if self.place == "." else self.place

@@ -428,6 +428,8 @@ def vote_findings(views: Sequence[NodeView], main: Partition | None, expected_ri
         ):
             if counted is None or configured is None or counted == configured:
                 continue
+            if not expected_ring.device_votes and view.device and counted - configured == view.device.votes:
+                continue  # another directory has added the device; the doctor reports the outdated file
             if label != "total votes" or counted != configured - expected_ring.device_votes:
                 wrong.setdefault(f"{counted} {label}, but the configuration specifies {configured}", []).append(
                     view.name

@@ -14,7 +14,9 @@ from corotui.errors import FileError
 from corotui.facts.model import Cloud
 from corotui.pacemaker.cib import FenceDevice, FencingLevel
 from corotui.pacemaker.cib_xml import CibCopy, parse_cib
+from corotui.pacemaker.moves import MoveConstraint
 from corotui.pacemaker.resource import Resource
+from corotui.pacemaker.resource_config import Location
 from corotui.pacemaker.status import Failure
 from corotui.review.evaluate import make_review
 from corotui.review.evidence import NodeFencing
@@ -275,6 +277,11 @@ def test_leftovers_are_the_constraints_of_commands_and_nonzero_fail_counts():
     assert live.fail_counts == {"db": {"node3": 1_000_000}}
     found = review(replace(cluster(), live_cib=live)).findings
     assert [finding.code for finding in found] == ["constraint-left-over", "fail-count-left-over"]
+
+
+def test_constraint_of_an_earlier_move_by_corotui_is_a_leftover():
+    live = replace(POWER, locations=(Location(MoveConstraint("db", "node2").name, "db"),))
+    assert [finding.code for finding in review(replace(cluster(), live_cib=live)).findings] == ["constraint-left-over"]
 
 
 def test_acknowledged_findings_do_not_fail_the_review():

@@ -189,6 +189,12 @@ def test_qdevice_with_wrong_vote_count_is_reported_as_vote_mismatch() -> None:
     assert finding.code == "votes-differ"
 
 
+def test_votes_of_a_device_that_the_directory_does_not_know_are_no_fault() -> None:
+    views = [device_view(name, 2) for name in EXPECTED]
+    assert merged(*views, total_votes=3, expected_votes=3).healthy
+    assert not merged(*views, total_votes=4, expected_votes=4).healthy
+
+
 def test_votes_are_not_compared_for_corosync_1_4() -> None:
     views = [replace(node_view(name), corosync_version="1.4.10", expected_votes=1024) for name in EXPECTED]
     assert merged(*views, total_votes=3, expected_votes=3).healthy

@@ -10,6 +10,7 @@ from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.fencing import failing_devices
+from corotui.pacemaker.moves import move_constraints
 from corotui.review.evidence import ReviewEvidence
 from corotui.review.fencing import agent_delay, is_all_unmanaged
 from corotui.review.model import Component, FailureOutcome, FencingMethod
@@ -136,6 +137,21 @@ def set_property(name: str, seconds: int) -> Remedy:
     return Remedy(f"set {name} to {seconds} s", manual=f"Run `crm_attribute -n {name} -v {seconds}s` on one node.")
 
 
+def _leftovers_of_move(resource: str, names: Sequence[str]) -> Iterator[Finding]:
+    """`crm_resource --clear` does not know these constraints. A node with an older CIB can bring them back."""
+    if not names:
+        return
+    lines = [command("cibadmin", "--delete", "--xml-text", f'<rsc_location id="{name}"/>') for name in names]
+    manual = f"Unless that move is still running or needs `corotui recover`, run `{'; '.join(lines)}` on one node."
+    yield Finding(
+        Severity.WARNING,
+        "constraint-left-over",
+        f"A move by corotui still restricts {resource}: {format_list(names)}.",
+        why="These constraints override the preferences of the resource until an hour after the move.",
+        remedies=(Remedy("remove the constraints", manual=f"{manual} The resource may then move."),),
+    )
+
+
 def _leftovers(cib: Cib) -> Iterator[Finding]:
     constraints: dict[str, list[str]] = {}
     for location in cib.locations:
@@ -150,6 +166,8 @@ def _leftovers(cib: Cib) -> Iterator[Finding]:
             why="These constraints stay until they are cleared, and a ban also applies in a failover.",
             remedies=(Remedy("clear the constraints", manual=f"Run `{clear}`. The resource may then move."),),
         )
+    for resource in dict.fromkeys(location.resource for location in cib.locations):
+        yield from _leftovers_of_move(resource, move_constraints(cib, resource))
     for resource, nodes in cib.fail_counts.items():
         cleanup = command("crm_resource", "--cleanup", "--resource", resource)
         yield Finding(
