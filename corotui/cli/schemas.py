@@ -17,6 +17,8 @@ from corotui.review.model import PredictedFencing
 from corotui.ring.health import HealthProblem, HealthState
 from corotui.ring.json_form import json_schema
 from corotui.ring.model import DeviceView, NodeView, event_schema
+from corotui.rollout.hanging_writes import BlindPeriod
+from corotui.rollout.outages import MeasuredOutage
 
 _DERIVED = (
     Replica,
@@ -31,6 +33,8 @@ _DERIVED = (
     CaseTimes,
     NodeBoots,
     LoggedEvidence,
+    MeasuredOutage,
+    BlindPeriod,
 )
 
 

@@ -191,7 +191,7 @@ async def recover(console: Session, *, undo: bool = False) -> None:
             title = "End the interrupted reboot" if undo else "Continue the interrupted reboot"
         elif workflow.state.is_test_interrupted:
             title = "End the interrupted failover test"
-        return PlanDialog(title, plan, execute, plan.summary) if plan.summary else None
+        return PlanDialog(title, plan, execute, plan.summary, plan.warnings) if plan.summary else None
 
     await plan_and_confirm(console, prepare)
 

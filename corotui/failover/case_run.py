@@ -40,7 +40,7 @@ from corotui.rollout.cycle import gates
 from corotui.rollout.cycle.returning import ReturningNode
 from corotui.rollout.cycle.run import CycleRun
 from corotui.rollout.cycle.system import read_boot_state
-from corotui.rollout.execute.readiness import find_unready_for, not_ready_error
+from corotui.rollout.execute.guard import GuardedStep
 from corotui.rollout.execute.supervision import Supervised
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.probe import BASELINE_LIMIT, CLIENT_LIMIT, Prober, outage_seconds
@@ -62,7 +62,6 @@ class CaseRun:
         self._case = plan.cases[0]
         self._configuration = plan.configuration
         self._prober = prober
-        self._checks_data = bool(plan.impact.data)
         self._operator = record.operator
         watched = Supervised(plan.assumed, record.expected_ring, (), reaction="", on_sample=self._see)
         self._run = CycleRun(
@@ -85,14 +84,14 @@ class CaseRun:
         if self._prober is not None:
             self._prober.attempts.clear()
             await run.until("the probe to succeed", BASELINE_LIMIT, partial(self._find_client_obstacle, time.time()))
-        if self._checks_data and (unready := await find_unready_for(self._scenario, run.supervisor)):
-            raise not_ready_error(unready)
+        run.guard.admit(await run.guard.check(self._step, run.live()))
         if run.seen is not None:
             self._test.update(devices=reported_devices(run.seen.cib))
         states = await on_each(run.expected_ring.nodes, lambda node: read_boot_state(run.shell(node)))
         states.raise_first()
         sample = run.supervisor.last
         boots = {node: state.boot_id for node, state in states.ok.items()}
+        run.supervisor.writes.begin(time.time())
         self._watch = CaseWatch(
             self._case, boots, sample.state if sample else None, time.time(), run.supervisor.downtime
         )
@@ -101,9 +100,15 @@ class CaseRun:
         run.raise_if_stopped()
 
     @property
-    def _scenario(self) -> Scenario:
-        target = (self._case.pacemaker_name,)
-        return Scenario(failing=target) if self._case.case.resets_node else Scenario(sets_standby=target)
+    def _step(self) -> GuardedStep:
+        case = self._case
+        if not case.pacemaker_name:
+            return GuardedStep(Scenario())
+        target = (case.pacemaker_name,)
+        scenario = Scenario(failing=target) if case.case.resets_node else Scenario(sets_standby=target)
+        # A timer or the next boot ends the fault, with or without corotui.
+        later = [(move.service, node) for move in case.returning if not move.is_switchover for node in move.targets]
+        return GuardedStep(scenario, later_hosts=tuple(later))
 
     async def _find_client_obstacle(self, since: float) -> str:
         return "" if self._prober is None else self._prober.find_obstacle(since)
@@ -123,6 +128,7 @@ class CaseRun:
             self._see,
             resets=self._run.supervisor.assumed.resets,
             observer=self._run.supervisor.downtime,
+            writes=self._run.supervisor.writes,
         )
         late: list[CaseProblem] = []
         is_complete = False
@@ -161,6 +167,7 @@ class CaseRun:
             self._surprise = CaseProblem(CaseProblemKind.FAULT_FAILED, what, error.node or "")
             return
         works += [follow_boot(run, watch, node) for node in run.expected_ring.nodes]
+        works.append(run.supervisor.follow_writes())
         async with in_background(
             *works, follow_ring(run, watch), follow_services(run), follow_power(run, watch, power)
         ):
@@ -293,5 +300,6 @@ class CaseRun:
             times=watch.times,
             moves=watch.moves,
             outages=watch.outages,
+            writes=self._run.supervisor.writes.log,
             client_outage=outage,
         )

@@ -6,12 +6,18 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from corotui.failover.model import CasePlan, CaseProblemKind, CaseResult, CaseVerdict, FailoverCase
-from corotui.review.model import Component, LastTest, Review, SingleFailure, TrialStatus
+from corotui.review.model import Component, Fate, LastTest, Review, SingleFailure, TrialStatus
 
 
 def with_last_tests(review: Review, results: Sequence[CaseResult], configuration: str) -> Review:
     """Return the review with the last test of each row. `results` are newest first."""
-    outcomes = [replace(item, last_test=last_test(item.failure, results, configuration)) for item in review.outcomes]
+    outcomes = []
+    for outcome in review.outcomes:
+        relevant = results
+        if any(service.fate is Fate.PROMOTED for service in outcome.services):
+            # A test that the node has passed as a standby says nothing about its loss as the primary.
+            relevant = [result for result in results if result.has_promoted or not result.verdict.has_passed]
+        outcomes.append(replace(outcome, last_test=last_test(outcome.failure, relevant, configuration)))
     return replace(review, outcomes=tuple(outcomes))
 
 

@@ -53,6 +53,7 @@ async def execute_failover(
 
     async def work(change: LockedChange) -> Ending:
         assert plan.expected_ring is not None
+        resources = plan.assumed.pacemaker.resources if plan.assumed.pacemaker else ()
         record = FailoverRecord(
             site.directory.read_cluster().name,
             change.operator,
@@ -68,6 +69,7 @@ async def execute_failover(
             ticket=request.ticket,
             recovery_target=request.recovery_target,
             versions=(await on_nodes(site.shells, _read_versions)).ok,
+            has_primary=any(resource.promoted for resource in resources),
         )
         steps = await change.begin(plan.title, record.to_json())
         test = FailoverRun(record, CycleContext.of(change, steps, access), on_record)

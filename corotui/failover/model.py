@@ -13,6 +13,7 @@ from corotui.ring.expected import ExpectedRing
 from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
+from corotui.rollout.hanging_writes import WriteLog
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.outages import MeasuredOutage
 from corotui.rollout.refusal import Refusal
@@ -313,6 +314,12 @@ class CaseResult:
     logged: LoggedEvidence = LoggedEvidence()
     outages: tuple[MeasuredOutage, ...] = ()
     """The times and causes of `moves`. Records of earlier releases have none."""
+    writes: WriteLog = field(default_factory=WriteLog)
+
+    @property
+    def has_promoted(self) -> bool:
+        """True if a standby has become the primary."""
+        return any(move.is_switchover and move.targets not in ((), move.sources) for move in self.moves)
 
     def to_json(self) -> dict[str, object]:
         """Return the prediction and the observations as a JSON object."""
@@ -324,6 +331,8 @@ class CaseResult:
             "seconds": encode(self.times),
             "moves": encode(self.moves),
             "client_outage": self.client_outage,
+            "outages": encode((*self.outages, *self.writes.waits)),
+            "writes_not_verified": encode(self.writes.blind),
             "boots": encode(self.boots),
             "logged": encode(self.logged),
             "configuration": self.configuration,

@@ -25,6 +25,8 @@ from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
 from corotui.rollout.plan.assumed import known_failures
 from corotui.rollout.plan.data import data_impacts, with_replicas_of
 from corotui.rollout.plan.prediction import failed_simulation, fault_impact, release_risks
+from corotui.rollout.plan.service_impacts import simulated_impacts
+from corotui.rollout.plan.stages import Stage
 from corotui.rollout.plan.takeovers import former_primary_risks
 from corotui.rollout.refusal import Refusal
 from corotui.ssh.fanout import Shells
@@ -79,9 +81,7 @@ async def plan_failover(
         impact,
         tuple(cycles.values()),
         inputs.evidence.configuration,
-        replace(
-            _assumptions(cases[0], inputs), accepted_losses=impact.data_losses, ready_commands=inputs.ready_commands
-        ),
+        _assumptions(cases[0], inputs),
         inputs.expected,
     )
 
@@ -110,6 +110,7 @@ async def _simulate_standby(cycle: NodeCycle, inputs: FailoverInputs, shells: Sh
 def _impact(cases: Sequence[CasePlan], inputs: FailoverInputs, standbys: dict[str, SimulatedCycles]) -> Impact:
     simulated: list[Simulation] = []
     data: list[DataImpact] = []
+    waiting = {name for case in cases for name in case.waiting_writes}
     risks: list[StackRisk] = []
     for case in cases:
         key = failure_key(case, inputs)
@@ -118,11 +119,13 @@ def _impact(cases: Sequence[CasePlan], inputs: FailoverInputs, standbys: dict[st
             simulations[:1] = [failed]
         simulated += simulations
         if simulations and inputs.sample is not None:
-            data += data_impacts(with_replicas_of(inputs.sample.state, simulations), inputs.ready_commands)
+            known = with_replicas_of(inputs.sample.state, simulations)
+            data += data_impacts(known, inputs.ready_commands)
+            waiting |= {item.service for item in simulated_impacts([Stage()] * len(known), known) if item.writes_wait}
             risks += former_primary_risks(inputs.sample.cib.config, simulations[:1])
     return replace(
         fault_impact(inputs.evidence.stack.layers, simulated, _resets(cases, inputs)),
-        services=tuple(_service_impacts(cases, inputs)),
+        services=tuple(_service_impacts(cases, inputs, waiting)),
         has_exact_nodes=sum(bool(case.moves) for case in cases) < 2,
         data=worst_data_impacts([*_reset_primaries(cases, inputs), *data]),
         risks=tuple(dict.fromkeys(risks)),
@@ -160,15 +163,17 @@ def _resets(cases: Sequence[CasePlan], inputs: FailoverInputs) -> Iterator[Reset
             yield Reset(node, ResetReason.FAILOVER_TEST, devices=devices.get(node, ()))
 
 
-def _service_impacts(cases: Sequence[CasePlan], inputs: FailoverInputs) -> Iterator[ServiceImpact]:
+def _service_impacts(cases: Sequence[CasePlan], inputs: FailoverInputs, waiting: set[str]) -> Iterator[ServiceImpact]:
     moving = {move.service for case in cases for move in (*case.moves, *case.returning)}
+    returning = [move.service for case in cases for move in case.returning]
     for service in inputs.sample.state.services if inputs.sample else ():
         if service.is_working:
             # The services of a remote node keep running while another member takes its connection over.
             is_interrupted = service.name in moving and not is_connection(service.main)
             effect = ServiceEffect.SWITCHES_OVER if is_interrupted else ServiceEffect.KEEPS_RUNNING
-            writes_wait = service.name not in moving and any(service.name in case.waiting_writes for case in cases)
-            yield ServiceImpact(service.name, effect, writes_wait=writes_wait)
+            impact = ServiceImpact(service.name, effect, writes_wait=service.name in waiting)
+            # One case can move a service to the target of the next.
+            yield impact.repeated(sum(bool(case.target) for case in cases) + returning.count(service.name))
 
 
 def _assumptions(case: CasePlan, inputs: FailoverInputs) -> Assumptions:

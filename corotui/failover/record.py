@@ -48,6 +48,14 @@ class FailoverRecord:
     devices: tuple[ReportedDevice, ...] = ()
     recovered_by: str = ""
     """The operator who has ended the test with `recover`."""
+    has_primary: bool = False
+    """True if the cluster has a promotable service."""
+
+    @property
+    def lacks_promotion(self) -> bool:
+        """True if the test has emptied or reset a node, but has never made a standby take over."""
+        has_lost_node = any(result.verdict.has_passed and result.plan.target for result in self.results)
+        return self.has_primary and has_lost_node and not any(result.has_promoted for result in self.results)
 
     @property
     def current(self) -> CaseResult | None:

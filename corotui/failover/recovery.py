@@ -9,7 +9,8 @@ from pathlib import Path
 
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.failover.logged import add_log_evidence
-from corotui.failover.model import CasePlan, CaseStep
+from corotui.failover.model import CaseStep
+from corotui.failover.observer import in_background
 from corotui.failover.record import FailoverRecord
 from corotui.failover.restoration import Restoration
 from corotui.failover.run import FailoverRun
@@ -17,16 +18,13 @@ from corotui.failover.text import describe_places
 from corotui.rollout.assumptions import NO_ASSUMPTIONS
 from corotui.rollout.change.kind import CheckedRecord, Interrupted
 from corotui.rollout.change.takeover import report_after_takeover
+from corotui.rollout.hanging_writes import WriteObserver
 from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact, worst_impacts
 from corotui.rollout.outages import Availability, ServiceObserver
-from corotui.rollout.overrides import NO_OVERRIDES, Overrides
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.rejoin import predict_rejoin, unknown_rejoin
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.refusal import Override
 from corotui.ssh.fanout import Shells
-
-_INTERRUPTING = (ServiceEffect.INTERRUPTED, ServiceEffect.SWITCHES_OVER, ServiceEffect.RESTARTS)
 
 
 async def plan_test_recovery(
@@ -39,18 +37,21 @@ async def plan_test_recovery(
         return RecoveryPlan(RecoveryAction.CLEAN_UP, test.run_id, test.title, undo, sentences=steps)
     case = current.plan
     impact = await _predict(test.record, situation, shells)
-    returning = [ServiceImpact(move.service, ServiceEffect.SWITCHES_OVER) for move in case.returning]
+    returning = [
+        ServiceImpact(move.service, ServiceEffect.SWITCHES_OVER, sources=move.sources) for move in case.returning
+    ]
     impact = replace(impact, services=worst_impacts([*impact.services, *returning]))
     sentences = [f"Remove the fault of the case {case.title}, if it has not ended yet."]
     if impact.started:
         sentences.append(f"Wait for {format_list(impact.started, most=MAX_NAMES)}, and start the stack there.")
     sentences += [f"After that, {clause}." for clause in describe_places(case.returning, "will be")]
     sentences.append("No further case is run.")
-    inherited = _inherited(case, impact)
+    interrupted = {item.service for item in impact.services if item.interruption_count}
+    interrupted -= {move.service for move in case.moves}
     # A node that is rebooting can join while the recovery is approved. `verify` still reports any new refusal.
-    observed = {"the impact": (impact.resets, inherited)}
+    observed = {"the impact": (impact.resets, interrupted)}
     return RecoveryPlan(
-        RecoveryAction.ROLL_BACK, test.run_id, test.title, undo, impact, inherited, observed, sentences=tuple(sentences)
+        RecoveryAction.ROLL_BACK, test.run_id, test.title, undo, impact, observed=observed, sentences=tuple(sentences)
     )
 
 
@@ -66,15 +67,6 @@ async def _predict(record: FailoverRecord, situation: Situation | None, shells: 
     return replace(impact, started=tuple(node for node in nodes if node not in situation.current.members))
 
 
-def _inherited(case: CasePlan, impact: Impact) -> Overrides:
-    """The approval of the test covers only the services that its case interrupts."""
-    announced = {move.service for move in (*case.moves, *case.returning)}
-    for item in impact.services:
-        if item.effect in _INTERRUPTING and item.service not in announced:
-            return NO_OVERRIDES
-    return NO_OVERRIDES if impact.lasting_outages else Overrides(frozenset({Override.PACEMAKER}))
-
-
 async def restore_nodes(test: FailoverRun, impact: Impact) -> None:
     """Remove the fault of the interrupted case, and bring the nodes back with the approved impact."""
     current = test.record.current
@@ -83,10 +75,15 @@ async def restore_nodes(test: FailoverRun, impact: Impact) -> None:
         return
     observer = ServiceObserver(NO_ASSUMPTIONS, (), time.time(), Availability.of(current.outages))
     resets = [reset.node for reset in impact.resets]
+    writes = WriteObserver(current.began, current.writes)
+    restoration = Restoration(test.record, current.plan, test.context, resets=resets, observer=observer, writes=writes)
     try:
-        await _restore(test, Restoration(test.record, current.plan, test.context, resets=resets, observer=observer))
+        async with in_background(restoration.run.supervisor.follow_writes()):
+            await _restore(test, restoration)
+        await restoration.run.supervisor.see_last_writes()
     finally:
-        test.update(results=(*test.record.results[:-1], replace(current, outages=observer.availability.outages)))
+        result = replace(current, outages=observer.availability.outages, writes=writes.log)
+        test.update(results=(*test.record.results[:-1], result))
     await add_log_evidence(test)
 
 

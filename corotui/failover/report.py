@@ -8,7 +8,7 @@ from corotui.cluster.dataclass_json import encode
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.failover.model import TITLE, CasePlan, CaseResult, CaseVerdict, FailoverCase, NodeBoots, prediction_json
 from corotui.failover.record import FailoverRecord
-from corotui.failover.text import VERDICTS, describe_fault, describe_places
+from corotui.failover.text import VERDICTS, describe_fault, describe_hanging, describe_places
 from corotui.review.model import FencingMethod
 from corotui.rollout.cycle.model import ServiceMove
 from corotui.rollout.model import Outcome
@@ -69,7 +69,7 @@ def _recoveries(record: FailoverRecord) -> Iterator[RecoveryTime]:
     for result in record.results:
         seconds = max(result.times.recovery or 0.0, result.client_outage or 0.0)
         yield RecoveryTime(seconds, seconds) if result.verdict.has_passed else RecoveryTime(seconds)
-        yield from recovery_times(result.outages)
+        yield from recovery_times(result.outages, result.writes)
     if record.remaining:
         yield RecoveryTime()
 
@@ -84,6 +84,8 @@ def _sections(record: FailoverRecord) -> Iterator[ReportBlock]:
     omitted = [(plan.title, "not run", "the test ended before this case") for plan in record.remaining]
     omitted += [(item.case.value, "skipped", item.reason) for item in record.skipped]
     omitted += [(case.value, "not run", "it was not selected") for case in _unselected(record)]
+    if record.lacks_promotion:
+        omitted.append(("promotion", "not tested", "no case has promoted a standby"))
     if omitted:
         yield ReportHeading("Not tested")
         yield ReportTable(("Case", "Result", "Reason"), omitted)
@@ -124,8 +126,8 @@ def _case_blocks(number: int, result: CaseResult) -> Iterator[ReportBlock]:
     if result.verdict is CaseVerdict.INTERRUPTED:
         yield ReportParagraph("The case was not observed to its end, so it verifies nothing.", is_bad=True)
     yield ReportTable(("Item", "Predicted", "Observed"), [*_outcome_rows(result), *_time_rows(result)])
-    if result.outages:
-        yield outage_table(result.outages)
+    if result.outages or result.writes.waits or result.writes.blind:
+        yield outage_table(result.outages, result.writes)
     head = ("Node", "Boot ID before", "Boot ID after")
     yield ReportTable(head, [(boots.node, boots.before, _boot_after(boots, result)) for boots in result.boots])
     if result.logged.cause:
@@ -152,7 +154,8 @@ def _outcome_rows(result: CaseResult) -> Iterator[tuple[str, str, str]]:
     if plan.returning:
         predicted += f"; after the node's return, {_places(plan.returning, 'will be')}"
     without_moves = "no interruption" if result.verdict.has_passed else _NOT_SEEN
-    yield "Services", predicted, _places(result.moves, "was") or without_moves
+    observed = filter(None, (_places(result.moves, "was"), *describe_hanging(result)))
+    yield "Services", predicted, "; ".join(observed) or without_moves
 
 
 def _places(moves: Sequence[ServiceMove], verb: str) -> str:

@@ -24,6 +24,7 @@ from corotui.rollout.cycle.system import BootState
 from corotui.rollout.cycle.takeover import stuck_services
 from corotui.rollout.execute.supervision import Supervised
 from corotui.rollout.execute.waits import HaltedError
+from corotui.rollout.hanging_writes import WriteObserver
 from corotui.rollout.outages import ServiceObserver
 from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import on_each
@@ -51,6 +52,7 @@ class Restoration:
         *,
         resets: Collection[str] = (),
         observer: ServiceObserver | None = None,
+        writes: WriteObserver | None = None,
     ) -> None:
         """`resets` are the nodes whose fencing the operator has approved."""
         self._plan = plan
@@ -58,7 +60,7 @@ class Restoration:
         self._reset_nodes = plan.nodes if plan.case.resets_node else ()
         names = {cycle.node: cycle.pacemaker_name for cycle in record.cycles if cycle.pacemaker_name}
         assumed = Assumptions(pacemaker_names=names, resets=frozenset(resets))
-        watched = Supervised(assumed, record.expected_ring, (), on_sample=on_sample, observer=observer)
+        watched = Supervised(assumed, record.expected_ring, (), on_sample=on_sample, observer=observer, writes=writes)
         self.run = CycleRun(context, watched, boot_timeout=record.boot_timeout, check_timeout=record.check_timeout)
         self.run.supervisor.take_down(filter(None, [plan.target]))
         self.states: dict[str, BootState] = {}

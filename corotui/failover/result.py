@@ -39,7 +39,7 @@ def describe_end(record: FailoverRecord, *, is_interrupted: bool = False) -> Out
         status = RolloutStatus.FAILED
     elif record.remaining or not last.verdict.has_passed:
         status = RolloutStatus.INTERRUPTED if is_interrupted else RolloutStatus.UNDONE
-    outages = tuple(outage for result in results for outage in result.outages)
+    outages = tuple(outage for result in results for outage in (*result.outages, *result.writes.waits))
     return Outcome(status, " ".join(_sentences(record)), next_step=_next_step(record, status), outages=outages)
 
 
@@ -54,6 +54,8 @@ def _sentences(record: FailoverRecord) -> Iterator[str]:
         yield record.stop
     if passed := [result for result in record.results if result.verdict.has_passed]:
         yield _describe_passed(passed, is_all=len(passed) == len(record.results) and not record.remaining)
+    if record.lacks_promotion:
+        yield "No standby was promoted, so the promotion is not tested."
     if record.remaining:
         verb = "was" if len(record.remaining) == 1 else "were"
         yield f"{format_count(len(record.remaining), 'case')} {verb} not run."

@@ -169,12 +169,20 @@ def describe_observation(result: CaseResult) -> list[str]:
         clauses.append(f"recovered after {times.recovery:.1f} s")
     if result.verdict.has_passed and not result.moves:
         clauses.append("Pacemaker stopped no service")
+    clauses += describe_hanging(result)
     if result.client_outage is not None:
         outage = f"an outage of {result.client_outage:.1f} s" if result.client_outage else "no outage"
         clauses.append(f"the probe saw {outage}")
     if times.rejoin is not None:
         clauses.append(f"{result.plan.target} rejoined after {times.rejoin:.1f} s")
     return clauses
+
+
+def describe_hanging(result: CaseResult) -> Iterator[str]:
+    """Yield a clause for each time in which writes waited for a synchronous standby."""
+    for wait in result.writes.waits[:MAX_NAMES]:
+        length = "" if wait.until is None else f" for {wait.until - wait.since:.0f} s"
+        yield f"writes to {wait.service} hung{length}"
 
 
 def describe_result(result: CaseResult) -> str:

@@ -67,6 +67,18 @@ def loses_synchronous_standby(resource: Resource, gone: Collection[str], *, is_c
     return False
 
 
+def may_lose_synchronous_standby(resource: Resource, gone: Collection[str]) -> bool:
+    """True if a failed query leaves open whether commits wait after the instances on these nodes have stopped."""
+    is_needed = any(node in gone for node in resource.serving)  # a standby then becomes the primary
+    is_unknown = False
+    for node, replica in resource.replicas.items():
+        if node in gone and replica.commits_wait is not False:
+            is_needed = True
+        if replica.is_unanswered and (node not in gone or replica.commits_wait is None):
+            is_unknown = True
+    return is_needed and is_unknown
+
+
 def instance_node(resource: Resource, host: str, state: Pacemaker) -> str:
     """Return the node of a resource's instance on a host, which in a bundle is a container; "" if there is none."""
     hosts = state.container_hosts

@@ -46,3 +46,5 @@ class Client:
     """
     blocks_writes: Callable[[Reply], bool] | None = None
     """Returns True if a primary's commits hang for lack of a standby. It may raise the same errors."""
+    holds_commits: Callable[[Reply], bool] | None = None
+    """Like `blocks_writes`, but for a commit that would begin now, so it needs no client that is writing."""

@@ -55,6 +55,9 @@ SQL
 _FORK = regex(r"^(\d+)\t([0-9A-F]+)/([0-9A-F]+)\t", re.MULTILINE)
 _REQUIRED = regex(r"\s*(?:ANY|FIRST)?\s*(\d+)\s*\(", re.IGNORECASE)
 _NAME_LENGTH = 63  # PostgreSQL cuts application_name there
+_MAX_UNTIMED_LAG = 16 << 20  # bytes; one WAL segment
+_MAX_LAG = 1 << 30
+"""The bytes above which a standby is behind, whatever replay_lag says. That column describes WAL that is replayed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +134,7 @@ def _evaluate(node: str, primary_node: str, replies: Mapping[str, Reply]) -> Rep
     position = max(standby.position, (sender and sender.position) or 0)
     lag = max(0, primary.position - position)
     delay = sender.delay if sender and lag else None
-    state, detail = _state(standby, sender, delay or 0.0)
+    state, detail = _state(standby, sender, delay or 0.0, lag)
     if state.is_fault and lag:
         delay = standby.age  # replay_lag changes only while the standby answers
     return _with_commits(Replica(state, detail, lag, delay), primary, sender)
@@ -158,7 +161,7 @@ def _find_divergence(standby: _Server, primary: _Server) -> str:
     return ""
 
 
-def _state(standby: _Server, sender: _Sender | None, delay: float) -> tuple[ReplicaState, str]:
+def _state(standby: _Server, sender: _Sender | None, delay: float, lag: int) -> tuple[ReplicaState, str]:
     if standby.is_paused:
         return ReplicaState.BEHIND, "WAL replay is paused"
     if standby.is_restoring:
@@ -172,7 +175,10 @@ def _state(standby: _Server, sender: _Sender | None, delay: float) -> tuple[Repl
         return ReplicaState.NOT_A_CANDIDATE, "recovery_min_apply_delay is set"
     if sender.state != "streaming" or (delay > MAX_DELAY and standby.has_backlog):
         return ReplicaState.CATCHING_UP, ""
-    if delay > MAX_DELAY:
+    # replay_lag is null until a standby that has reconnected replays new WAL (walsender.c, LagTrackerRead).
+    if not delay and lag > _MAX_UNTIMED_LAG:
+        return ReplicaState.CATCHING_UP, ""
+    if delay > MAX_DELAY or lag > _MAX_LAG:
         return ReplicaState.BEHIND, ""
     return ReplicaState.IN_SYNC, ""
 
@@ -193,9 +199,21 @@ def _required_standbys(primary: _Server) -> int:
 def _blocks_writes(reply: Reply) -> bool:
     """A long statement also waits for a moment when it commits, but then enough standbys are confirming."""
     primary = _parse(reply)
+    return primary.waiting > 0 and _lacks_confirmations(primary)
+
+
+def _holds_commits(reply: Reply) -> bool:
+    primary = _parse(reply)
+    if primary.is_standby:
+        raise ValueError("the instance is not a primary")
+    is_synchronous = bool(primary.synchronous_names) and not primary.skips_waiting
+    return (is_synchronous or primary.waiting > 0) and _lacks_confirmations(primary)
+
+
+def _lacks_confirmations(primary: _Server) -> bool:
     confirming = [item for item in primary.senders if item.sync_state in ("sync", "quorum") and not item.is_unconfirmed]
-    return primary.waiting > 0 and len(confirming) < _required_standbys(primary)
+    return len(confirming) < _required_standbys(primary)
 
 
-PAF = Client(ReplicaSource.POSTGRESQL, _SCRIPT, _paf_variables, _evaluate, _blocks_writes)
-PGSQL = Client(ReplicaSource.POSTGRESQL, _SCRIPT, _pgsql_variables, _evaluate, _blocks_writes)
+PAF = Client(ReplicaSource.POSTGRESQL, _SCRIPT, _paf_variables, _evaluate, _blocks_writes, _holds_commits)
+PGSQL = Client(ReplicaSource.POSTGRESQL, _SCRIPT, _pgsql_variables, _evaluate, _blocks_writes, _holds_commits)

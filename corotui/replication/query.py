@@ -83,6 +83,23 @@ async def query_replication(
     return answers
 
 
+def can_hold_commits(resource: Resource) -> bool:
+    """True if `query_held_commits` knows the software of a resource."""
+    client = _CLIENTS.get(traits_of(resource.agent).software)
+    return client is not None and client.holds_commits is not None
+
+
+async def query_held_commits(resource: Resource, cib: CibCopy, primary: Shell) -> bool | None:
+    """Return whether a commit would now wait for a missing standby, or None if that is unknown. Never raises."""
+    holds_commits = _client(resource).holds_commits
+    with suppress(CorotuiError, TimeoutError, ValueError, LookupError, TypeError):
+        async with asyncio.timeout(QUICK_LIMIT + _TRANSFER_LIMIT):
+            reply = (await _run(primary, [resource], cib, QUICK_LIMIT))[resource.name]
+        if reply.exit_code == 0 and holds_commits is not None:
+            return holds_commits(reply)
+    return None
+
+
 def _is_queried(resource: Resource, nodes: Mapping[str, str]) -> bool:
     client = _CLIENTS.get(traits_of(resource.agent).software)
     if client is None or not any(node in nodes for node in resource.serving):

@@ -200,12 +200,13 @@ def forecast_stop(current: Ring, nodes: Sequence[str], joining: Sequence[str] = 
     return StopForecast(keeps_quorum, quorum.votes, min(totals) + len(joining), rules.needed, reason)
 
 
-def loses_majority(ring: Ring, expected_votes: int) -> bool:
+def loses_majority(ring: Ring, expected_votes: int, leaving: Collection[str] = ()) -> bool:
     """True if the quorate partition has no majority once the expected votes have risen to this number.
 
     An unreachable member does not count, because corosync needs some seconds to notice that it has died.
     """
-    votes_left = forecast_stop(ring, [view.name for view in ring.nodes if not view.reachable]).votes_left
+    gone = [view.name for view in ring.nodes if not view.reachable or view.name in leaving]
+    votes_left = forecast_stop(ring, gone).votes_left
     for view in ring.nodes:
         if view.quorate and view.total_votes and view.expected_votes:
             return expected_votes > view.expected_votes and 2 * (votes_left or view.total_votes) <= expected_votes

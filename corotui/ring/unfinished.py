@@ -7,6 +7,7 @@ from dataclasses import field, replace
 from typing import Final
 
 from corotui.classes import dataclass
+from corotui.cluster.commands import command
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_datetime
@@ -99,6 +100,22 @@ class UnfinishedChange:
         return " ".join(sentences)
 
     @property
+    def advice_for_other_directory(self) -> str:
+        """What to do about a change that this directory cannot recover."""
+        operator, separator, path = self.directory.partition(":/")
+        own = f"`{command('corotui', 'recover', f'/{path}')}` as {operator}" if separator else "`corotui recover` there"
+        return (
+            f"Run {own}, or recover a copy of that directory. If it is lost, run `corotui recover --forget` here, "
+            "which lists what may be left and how to remove it."
+        )
+
+    @property
+    def recovery(self) -> Remedy:
+        if self.needs_directory and self.directory:
+            return replace(_RECOVER, manual=self.advice_for_other_directory)
+        return _RECOVER
+
+    @property
     def summary(self) -> str:
         """The state of the change in a few words."""
         return "a change is running" if self.is_running else "a change is unfinished"
@@ -110,14 +127,14 @@ class UnfinishedChange:
         if self.is_running:
             why = "Nodes and daemons may be down as a part of the change."
             return Finding(Severity.INFO, CHANGE_RUNNING, f"{subject} is still running. {self.details}", why=why)
-        where = " in its own directory" if self.needs_directory else ""
-        what = f"{subject} is unfinished and needs `corotui recover`{where}. {self.details}"
+        needed = "a recovery from its own directory" if self.needs_directory else "`corotui recover`"
+        what = f"{subject} is unfinished and needs {needed}. {self.details}"
         why = "No other change can be applied until then."
         if self.allows_repairs:
             why = "One node may be out of service. Until then, only starts and everyday actions are possible."
         elif self.allows_cleanup:
             why = "Until then, only `corotui cleanup` is possible."
-        return Finding(Severity.WARNING, CHANGE_INTERRUPTED, what, why=why, remedies=(_RECOVER,))
+        return Finding(Severity.WARNING, CHANGE_INTERRUPTED, what, why=why, remedies=(self.recovery,))
 
     def to_json(self) -> dict[str, object]:
         """Return the change as a JSON object."""
@@ -146,7 +163,7 @@ def with_unfinished_findings(findings: Sequence[Finding], changes: Sequence[Unfi
 
 
 def _deferring_to(change: UnfinishedChange, finding: Finding) -> Finding:
-    instead = _WAIT if change.is_running else _RECOVER
+    instead = _WAIT if change.is_running else change.recovery
     if finding.code == MAINTENANCE and (change.is_running or change.holds_maintenance):
         return replace(finding, remedies=(instead,))
     if not any(_disturbs(change, remedy) for remedy in finding.remedies):

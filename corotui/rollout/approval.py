@@ -17,10 +17,14 @@ from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.phrasing import format_list
 from corotui.errors import NOTHING_CHANGED, PlanChangedError, RefusedError
+from corotui.rollout.harms import Harm, HarmKind, harms_of
 from corotui.rollout.impact import Impact, ResourceEffect
 from corotui.rollout.overrides import DATA_LOSS, NO_OVERRIDES, Overrides, impact_refusals
 from corotui.rollout.refusal import Override, Refusal
 from corotui.stack.consequences import IMPACT_UNKNOWN
+
+_STATE_FINDINGS = ("degraded", "proxmox-ceph", IMPACT_UNKNOWN)
+"""The codes of a fault or an unknown state. To accept one does not accept a later one with the same code."""
 
 Fingerprint = Mapping[str, object]
 """A summary of a plan's inputs and actions. Comparing two summaries shows whether the plan is out of date.
@@ -63,10 +67,10 @@ class Approved(Generic[P]):
         raise_refusals(self.plan, self.overrides)
 
     @property
-    def granted(self) -> Overrides:
-        """The overrides that were both needed and given. A recovery must not inherit more."""
-        needed = all_overrides(self.plan)
-        return Overrides(needed.checks & self.overrides.checks, needed.findings)
+    def harms(self) -> tuple[Harm, ...]:
+        """The harms of the plan. A flag accepts no more than these, however much it would allow in another plan."""
+        codes = sorted(all_overrides(self.plan).findings.difference(_STATE_FINDINGS))
+        return (*harms_of(self.plan.impact), *(Harm(HarmKind.FINDING, code) for code in codes))
 
     def part(self, plan: Q) -> Approved[Q]:
         """Return an approval, with the same overrides, for a subplan that was shown as part of the approved plan."""

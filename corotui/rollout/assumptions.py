@@ -33,13 +33,16 @@ class Assumptions:
     """False if resources may also move in ways that the plan could not predict."""
     resets: frozenset[str] = frozenset()
     """The nodes that the plan expects to be reset or fenced, by corotui's name."""
-    accepted_losses: frozenset[str] = frozenset()
-    """The services for which the operator has accepted a loss of data."""
-    ready_commands: Mapping[str, str] = field(default_factory=dict)
+    stopped_names: Mapping[str, str] = field(default_factory=dict)
+    """Like `pacemaker_names`, for the other nodes of the CIB."""
+
+    @property
+    def all_names(self) -> dict[str, str]:
+        return {**self.stopped_names, **self.pacemaker_names}
 
     def own_name(self, pacemaker_name: str) -> str:
         """Return corotui's name for a Pacemaker node, or Pacemaker's name if corotui has none."""
-        for own, name in self.pacemaker_names.items():
+        for own, name in self.all_names.items():
             if name == pacemaker_name:
                 return own
         return pacemaker_name

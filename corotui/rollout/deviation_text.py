@@ -52,7 +52,27 @@ def describe_deviations(deviations: Iterable[Deviation]) -> list[str]:
 
 
 def describe_downtime(outages: Collection[MeasuredOutage], state: Pacemaker | None = None) -> list[str]:
-    """Return sentences about every service that is down, and then about those that have recovered."""
+    """Return sentences about every service that is down, about those that have recovered, and about hanging writes."""
+    stops = [outage for outage in outages if not outage.writes_hung]
+    waits = [outage for outage in outages if outage.writes_hung]
+    return [*_describe_stops(stops, state), *describe_waits(waits)]
+
+
+def describe_waits(waits: Sequence[MeasuredOutage]) -> list[str]:
+    """Return sentences about the writes that have waited for a synchronous standby."""
+    sentences = []
+    for name in list(dict.fromkeys(wait.service for wait in waits))[:_MAX_SENTENCES]:
+        own = [wait for wait in waits if wait.service == name]
+        if periods := _describe_periods(own):
+            sentences.append(f"Writes to {name} hung {periods}.")
+        for wait in own:
+            if wait.until is None:
+                since = format_clock(wait.since)
+                sentences.append(f"Writes to {name} have hung since {since}, because it lacks a synchronous standby.")
+    return sentences
+
+
+def _describe_stops(outages: Collection[MeasuredOutage], state: Pacemaker | None) -> list[str]:
     by_time: dict[str, list[str]] = {}
     for outage in outages:
         if outage.until is None:

@@ -72,18 +72,6 @@ def unannounced_actions(simulation: Simulation, impact: Impact, expectation: Exp
     return tuple(action for action in simulation.actions if not is_announced(action))
 
 
-def unannounced_interruptions(simulation: Simulation, impact: Impact, expectation: Expectation) -> tuple[Action, ...]:
-    """Return the simulated actions that cause more downtime than the approved impact, on whichever node."""
-    interrupted = {action.resource for action in impact.actions if action.interrupts and action.resource}
-    outages = set(simulation.outages) - set(expectation.outages)
-    return tuple(
-        action
-        for action in simulation.actions
-        if action.interrupts
-        and (action.resource in outages or (action.resource not in interrupted and action not in impact.actions))
-    )
-
-
 class DifferenceKind(StrEnum):
     """How the result of a change differs from its plan. The values appear in JSON."""
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import field
+from dataclasses import field, replace
 from enum import StrEnum
 
 from corotui.classes import dataclass
+from corotui.cluster.dataclass_json import NOT_STORED
 from corotui.pacemaker.data_loss import DataImpact
 from corotui.pacemaker.graph import Action
 from corotui.stack.consequences import IMPACT_UNKNOWN, Layer, Reset, StackRisk
@@ -133,6 +134,9 @@ class ServiceEffect(StrEnum):
     """Clients can use the service throughout. It may migrate live, or lose instances that it does not need."""
 
 
+_SPARED = (ServiceEffect.KEEPS_RUNNING, ServiceEffect.STARTS, ServiceEffect.ALREADY_DOWN)
+
+
 @dataclass(frozen=True, slots=True)
 class ServiceImpact:
     """The outcome of a change for one service."""
@@ -146,7 +150,31 @@ class ServiceImpact:
     lacks_primary: bool = False
     """True if the service stays down although instances keep running, because none can be promoted."""
     writes_wait: bool = False
-    """True if the service keeps running, but loses a synchronous standby."""
+    """True if the service may have too few synchronous standbys during the change or after it."""
+    is_wait_unknown: bool = field(default=False, metadata=NOT_STORED)
+    """True if `writes_wait` is set only because the query of the replication has failed."""
+    interruptions: int | None = field(default=None, compare=False, metadata=NOT_STORED)
+    """How often clients lose the service. None means once, if the effect is an interruption."""
+    stops: int = field(default=1, compare=False, metadata=NOT_STORED)
+    """The number of steps that stop an instance."""
+    sources: tuple[str, ...] = field(default=(), compare=False, metadata=NOT_STORED)
+    """Where the service runs or is promoted beforehand."""
+
+    @property
+    def interruption_count(self) -> int:
+        if self.interruptions is not None:
+            return self.interruptions
+        return int(self.effect not in (*_SPARED, ServiceEffect.UNKNOWN))
+
+    @property
+    def waits(self) -> int:
+        """How often writes may wait. Each stop counts, because the synchronous standby can change in between."""
+        return self.stops if self.writes_wait else 0
+
+    def repeated(self, times: int) -> ServiceImpact:
+        """Return the outcome if it can recur in each of several steps."""
+        interruptions = max(self.interruption_count, times) if self.interruption_count else 0
+        return replace(self, interruptions=interruptions, stops=max(self.stops, times))
 
 
 def worst_impacts(impacts: Iterable[ServiceImpact]) -> tuple[ServiceImpact, ...]:
@@ -240,13 +268,7 @@ class Impact:
         """True if no working service is interrupted, and no write has to wait."""
         if self.is_unknown or self.resets:
             return False
-        spared = (ServiceEffect.KEEPS_RUNNING, ServiceEffect.STARTS, ServiceEffect.ALREADY_DOWN)
-        return all(service.effect in spared and not service.writes_wait for service in self.services)
-
-    @property
-    def data_losses(self) -> frozenset[str]:
-        """The services that may lose committed writes."""
-        return frozenset(item.service for item in self.data if item.may_lose_data)
+        return all(service.effect in _SPARED and not service.writes_wait for service in self.services)
 
     @property
     def lasting_outages(self) -> tuple[ServiceImpact, ...]:

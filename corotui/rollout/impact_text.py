@@ -152,20 +152,31 @@ def _describe_outcome(service: ServiceImpact, impact: Impact, nodes: Sequence[st
             return f"{{}} will be down during the change, {until}." if awaited else "{} will be down during the change."
         case ServiceEffect.SWITCHES_OVER:
             target = f" to {place}" if place and not impact.restarted else ""  # a rolling restart can move it twice
-            waiting = " Writes will then hang until a synchronous standby returns." if service.writes_wait else ""
-            return f"{{}} will switch over{target}, which interrupts clients.{waiting}"
+            return f"{{}} will switch over{target}, which interrupts clients.{_describe_waiting(service, impact)}"
         case ServiceEffect.RESTARTS:
-            return f"{{}} will restart{on_place}, which interrupts clients."
+            return f"{{}} will restart{on_place}, which interrupts clients.{_describe_waiting(service, impact)}"
         case ServiceEffect.STARTS:
             return f"{{}} will start{on_place}."
         case ServiceEffect.ALREADY_DOWN if any(action.kind is ActionKind.START for action in impact.actions):
             return "{} will still be down, unless an agent that starts sets a missing attribute or promotion score."
         case ServiceEffect.ALREADY_DOWN:
             return "{} will still be down."
+        case ServiceEffect.KEEPS_RUNNING if service.is_wait_unknown:
+            return f"{{}} will keep running.{_describe_waiting(service, impact)}"
         case ServiceEffect.KEEPS_RUNNING if service.writes_wait:
             return "{} will keep running, but writes will wait until its synchronous standby returns or is dropped."
         case ServiceEffect.KEEPS_RUNNING:
             return "{} will stay available."
+
+
+def _describe_waiting(service: ServiceImpact, impact: Impact) -> str:
+    if service.is_wait_unknown:
+        return " Writes may hang without a synchronous standby, because the query of the replication has failed."
+    if service.writes_wait and impact.restarted:
+        return " Writes will also hang whenever no synchronous standby is running."
+    if service.writes_wait:
+        return " Writes will then hang until a synchronous standby returns."
+    return ""
 
 
 def describe_rollback(rollback: Rollback) -> str:

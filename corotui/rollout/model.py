@@ -409,11 +409,6 @@ class Plan:
         }
 
     @property
-    def guards_quorum(self) -> bool:
-        """True if corotui must refuse to stop a node when quorum would be lost, because the plan gave no warning."""
-        return self.keeps_quorum or not self.may_lose_quorum
-
-    @property
     def rolling_nodes(self) -> tuple[NodePlan, ...]:
         """The nodes of a rolling restart, in order. Empty unless `order` is ROLLING."""
         return tuple(node for node in self.nodes if node.rejoins and self.order is StartOrder.ROLLING)
@@ -577,6 +572,7 @@ class Outcome:
         return self.ring is not None and self.ring.healthy
 
     def to_json(self) -> dict[str, object]:
+        down = [outage for outage in self.outages if outage.until is None and not outage.writes_hung]
         return {
             "result": self.status.value,
             "what": self.what,
@@ -591,9 +587,7 @@ class Outcome:
             "differences": encode(self.differences),
             "prevented_actions": encode(self.prevented_actions),
             "deviations": encode(self.deviations),
-            "down_services": [
-                {"name": outage.service, "since": outage.known_since} for outage in self.outages if outage.until is None
-            ],
+            "down_services": [{"name": outage.service, "since": outage.known_since} for outage in down],
             "outages": encode(self.outages),
             "ring": ring_document(self.ring) if self.ring else None,
         }

@@ -49,7 +49,7 @@ class OutageCause(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class MeasuredOutage:
-    """One interval in which a service was down, in Unix seconds by this machine's clock."""
+    """One interval in which a service was down or its writes hung, in Unix seconds by this machine's clock."""
 
     service: str
     since: float
@@ -60,6 +60,8 @@ class MeasuredOutage:
     cause: OutageCause = OutageCause.UNKNOWN
     is_upper_bound: bool = True
     """True if the time of a query stands in for that of an operation, so the outage may have been shorter."""
+    writes_hung: bool = False
+    """True if the service was running, but its commits had to wait for a synchronous standby."""
 
     @property
     def known_since(self) -> float | None:

@@ -24,6 +24,7 @@ from corotui.stack.reset_text import describe_resets, group_resets, safe_procedu
 QUORUM_LOSS = "quorum"
 """The refusal code that is used when a plan would make the cluster lose quorum."""
 DATA_LOSS = "data-loss"
+NO_SUCCESSOR = "no-successor"
 SHUTDOWN_BLOCKED = "shutdown-blocked"
 """The code of the refusal, and of the risk, that Pacemaker cannot stop a resource on a node that shuts down."""
 
@@ -132,6 +133,11 @@ def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
             is_harmless=is_harmless,
         )
         return
+    # The rest of an interrupted change is known by its effect on the services, without a simulation.
+    harmed = [item.service for item in impact.services if item.interruption_count or item.waits]
+    if harmed and not impact.resources:
+        what = f"Clients of {format_list(harmed, most=6)} would be interrupted or would have to wait."
+        yield Refusal("pacemaker", what, next_step=proceed, override=Override.PACEMAKER)
     for resources in affected:
         what = describe_resources(resources)
         yield Refusal(

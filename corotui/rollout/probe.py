@@ -18,6 +18,7 @@ from itertools import pairwise
 from corotui.classes import dataclass
 from corotui.cluster.model import HOST_AND_PORT_FORM, ServiceChecks, split_host_and_port
 from corotui.cluster.phrasing import excerpt, format_clock, format_list
+from corotui.cluster.suggestions import verbatim
 from corotui.cluster.text import bounded_text, one_line
 from corotui.errors import RefusedError, UsageError
 from corotui.patterns import regex
@@ -99,7 +100,7 @@ def describe_probe(probe: ClientProbe | None) -> str:
     if probe.others:
         return format_list([describe_probe(item) for item in (replace(probe, others=()), *probe.others)])
     if probe.command:
-        return f"`{excerpt(_public_part(probe.command), _MAX_COMMAND)}`"
+        return verbatim(excerpt(_public_part(probe.command), _MAX_COMMAND))
     return f"TCP port {probe.port} of {probe.host}"
 
 

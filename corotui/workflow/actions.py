@@ -26,7 +26,6 @@ from corotui.rollout.change.engine import run_change
 from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
 from corotui.rollout.change.unfinished import find_unfinished, read_node_changes
 from corotui.rollout.model import Outcome
-from corotui.rollout.overrides import NO_OVERRIDES
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation, take_situation
 from corotui.ssh.batch import QueryBatch
@@ -93,7 +92,7 @@ class Actions(Operations):
         return read_record(saved)
 
     def check_takeover(self, record: ActionRecord) -> CheckedRecord:
-        return CheckedRecord(replace(record, inherited=NO_OVERRIDES).to_json())
+        return CheckedRecord(record.to_json(), request=record)
 
     async def leftovers(self, change: Interrupted[ActionRecord]) -> Leftovers:
         return Leftovers((("Pacemaker", describe_abandoned(change.record)),))

@@ -8,6 +8,7 @@ from functools import partial
 from corotui.classes import dataclass
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
+from corotui.pacemaker.fence_edit import FenceEdit
 from corotui.rollout.approval import Approved
 from corotui.rollout.change.admission import refuse_unfinished
 from corotui.rollout.change.engine import run_change
@@ -94,7 +95,10 @@ class FenceDevices(Operations):
     def check_takeover(self, record: FencingRecord) -> CheckedRecord:
         if not record.edits or (record.inverse is None and len(record.edits) > 1):
             raise ValueError("the edits are neither an addition nor a removal")
-        return CheckedRecord(record.to_json())
+        if record.edits[1:] not in ((), (FenceEdit(enables=True),)):  # the plan calls that step "Enable fencing"
+            raise ValueError("the second edit does more than enable fencing")
+        restores_parameters = record.inverse is not None and bool(record.inverse.writes)
+        return CheckedRecord(record.to_json(), request=record, has_hidden_values=restores_parameters)
 
     async def leftovers(self, change: Interrupted[FencingRecord]) -> Leftovers:
         states = await read_fencing_leftovers(change.record, await self.shells.open())

@@ -17,12 +17,9 @@ from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario, with_scenario
 from corotui.pacemaker.simulation import simulate
 from corotui.rollout.impact import Impact
-from corotui.rollout.plan.data import data_impacts
 from corotui.rollout.plan.prediction import Predictor, failed_simulation
-from corotui.rollout.plan.service_impacts import simulated_impacts
 from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.plan.stages import Stage
 from corotui.rollout.plan.takeovers import former_primary_risks
 from corotui.ssh.fanout import Shells
 
@@ -54,11 +51,9 @@ async def predict_remedies(
         risks = tuple(dict.fromkeys((*prediction.risks, failed_simulation(predictor.source, error))))
         return predictor.impact_with(replace(prediction, risks=risks, expectation=None)), prediction.warnings
     actions = tuple(dict.fromkeys((*prediction.actions, *simulation.actions)))
-    services = (*(prediction.services or ()), *simulated_impacts([Stage()], [simulation]))
-    simulations = await predictor.with_replicas([simulation], cib, shells)
-    data = (*prediction.data, *data_impacts(simulations, {}))  # a fix runs no readiness command
-    risks = (*prediction.risks, *former_primary_risks(cib.config, simulations))
-    impact = predictor.impact_with(replace(prediction, actions=actions, services=services, data=data, risks=risks))
+    risks = (*prediction.risks, *former_primary_risks(cib.config, [simulation]))
+    prediction = await predictor.with_services(prediction, [simulation], cib, shells)
+    impact = predictor.impact_with(replace(prediction, actions=actions, risks=risks))
     return replace(impact, is_simulated=not impact.is_unknown), prediction.warnings
 
 

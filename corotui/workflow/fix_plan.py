@@ -13,6 +13,7 @@ from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerCha
 from corotui.cluster.model import InstallMethod
 from corotui.errors import RefusedError
 from corotui.rollout.approval import Fingerprint
+from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.impact import NO_IMPACT, Duration, Impact, QuorumEffect, QuorumImpact, Rollback, worst_impacts
 from corotui.rollout.model import Plan
 from corotui.rollout.refusal import Refusal
@@ -59,6 +60,8 @@ class FixPlan:
     setup_refusals: tuple[Refusal, ...] = ()
     """The errors of the setup steps that this plan does not fix."""
     warnings: tuple[str, ...] = ()
+    assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
+    """The state for which `remedy_impact` was predicted."""
 
     @property
     def remedies(self) -> tuple[Remedy, ...]:

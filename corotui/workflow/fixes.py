@@ -28,9 +28,13 @@ from corotui.errors import (
 )
 from corotui.remedies import run_remedies
 from corotui.rollout.approval import Approved, raise_refusals, verify
+from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.change.conflicts import intent_of
+from corotui.rollout.change.engine import guard_without_journal
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
+from corotui.rollout.execute.guard import GuardedStep
 from corotui.rollout.execute.rollback import UNCHANGED
+from corotui.rollout.execute.step_effect import LiveCluster
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.model import Outcome, Plan
 from corotui.rollout.node.snapshot import take_snapshot
@@ -42,7 +46,13 @@ from corotui.ssh.lock import ClusterLock
 from corotui.workflow.builds import Builds
 from corotui.workflow.edit import Edit
 from corotui.workflow.failed_fixes import record_failed_fix, record_failed_rollout
-from corotui.workflow.fix_impact import changes_settings, leftover_warnings, predict_remedies
+from corotui.workflow.fix_impact import (
+    changes_settings,
+    leftover_warnings,
+    predict_remedies,
+    remedy_predictor,
+    scenario_of,
+)
 from corotui.workflow.fix_plan import (
     FixKind,
     FixPlan,
@@ -158,9 +168,10 @@ class Fixes(Operations):
                 observed[f"the files and services of {name}"] = (snapshot.sums, snapshot.running)
 
             impact = NO_IMPACT
+            assumed = NO_ASSUMPTIONS
             warnings: tuple[str, ...] = ()
             if any(map(changes_settings, remedies)):
-                impact, warnings = await self._predict(remedies)
+                impact, warnings, assumed = await self._predict(remedies)
 
             summary = [f"Fix on {remedy.node}: {remedy.title}." for remedy in remedies]
             summary += warnings
@@ -183,15 +194,17 @@ class Fixes(Operations):
                 summary=tuple(summary),
                 commands=remedy_commands(findings),
                 observed=observed,
+                assumed=assumed,
             )
 
-    async def _predict(self, remedies: Sequence[Remedy]) -> tuple[Impact, tuple[str, ...]]:
-        """Return the impact of the remedies that change settings, and warnings."""
+    async def _predict(self, remedies: Sequence[Remedy]) -> tuple[Impact, tuple[str, ...], Assumptions]:
+        """Return the impact of the remedies that change settings, the warnings, and the assumptions."""
         shells = await self.rollout.open_with_facts()
         state = self.state
         needed = [self._node_of(remedy) for remedy in remedies]
         situation = await take_situation(shells, state.cluster, state.conf, state.facts, needed)
-        return await predict_remedies(remedies, situation, shells, state.evidence)
+        impact, warnings = await predict_remedies(remedies, situation, shells, state.evidence)
+        return impact, warnings, remedy_predictor(remedies, situation).assumptions(impact)
 
     async def execute(self, approved: Approved[FixPlan], *, refresh: bool = True) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date.
@@ -261,6 +274,7 @@ class Fixes(Operations):
                 if plan.start is not None:  # otherwise it is refused after the nodes were changed
                     recorder.raise_conflicts(intent_of(plan.start))
                 await verify(approved, partial(self._plan_again, plan))
+                await self._ask_guard(approved)
                 await self._run_remedies(plan.remedies, recorder.lock, ProgressKind.FIX, "Fixing")
                 if plan.kind is FixKind.SETUP and not self.store.stop_requested():
                     await self._raise_remaining_errors(approved)
@@ -273,6 +287,13 @@ class Fixes(Operations):
             raise_all(errors)
         elif not self.store.stop_requested():
             self.store.require_reachable(errors)
+
+    async def _ask_guard(self, approved: Approved[FixPlan]) -> None:
+        """Raise RefusedError unless the guard lets the remedies change Pacemaker's settings."""
+        plan = approved.plan
+        guard = guard_without_journal(approved, self.state.cluster.ready_commands)
+        cluster = LiveCluster(await self.shells.open(), plan.assumed, list(plan.assumed.pacemaker_names))
+        guard.admit(await guard.check(GuardedStep(scenario_of(plan.remedies)), cluster))
 
     async def _plan_again(self, plan: FixPlan) -> FixPlan:
         if plan.kind is FixKind.SETUP:

@@ -21,9 +21,10 @@ from corotui.ring.overview.text import describe_votes
 from corotui.ring.qdevice import QdeviceReport
 from corotui.ring.query import query_ring
 from corotui.rollout.approval import Approved, all_overrides, approve, verify
+from corotui.rollout.change.engine import guard_without_journal
 from corotui.rollout.change.recorder import Recorder
 from corotui.rollout.directory_files import raise_if_directory_changed
-from corotui.rollout.execute.device_vote import query_device, raise_if_vote_is_needed
+from corotui.rollout.execute.device_vote import query_device
 from corotui.rollout.execute.files import delete_abandoned_files
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import UNDO, Journal, RunState, RunSubject
@@ -170,6 +171,7 @@ class Qdevice(Operations):
                 try:
                     async with locks:  # released before the rollout, which takes the locks itself
                         if plan.stops_first:
+                            await self._ask_to_stop(run, approved)
                             with self.store.progress(ProgressKind.ROLLOUT, _REMOVING, (SERVICE,)):
                                 await execute.stop_device(run)
                     await self._roll_out_approved(approved)
@@ -225,6 +227,12 @@ class Qdevice(Operations):
             async with self.shells.locked("qdevice"):
                 yield
 
+    async def _ask_to_stop(self, run: JournaledRun, approved: Approved[QdevicePlan]) -> None:
+        """Raise WorkError unless the guard lets corosync-qdevice stop while corosync.conf has the device."""
+        guard = guard_without_journal(approved, self.state.cluster.ready_commands)
+        if obstacle := guard.check_device_stop(await query_ring(run.shells, self.expected_ring)):
+            raise WorkError(f"corosync-qdevice was not stopped, because {obstacle}", changed="")
+
     async def _stop(self, run: JournaledRun) -> None:
         async with self._locked_progress(_REMOVING, (SERVICE,)):
             await execute.stop_device(run)
@@ -259,7 +267,7 @@ class Qdevice(Operations):
         try:
             await self._start_if_awaited(run)
             if run.journal.step_began(run.run_id, SERVICE) and not approved.plan.replaces:
-                raise_if_vote_is_needed(await query_ring(run.shells, self.expected_ring))
+                await self._ask_to_stop(run, approved)
                 await self._stop(run)
             # A file that is neither the previous nor the planned one is an edit by someone else, and is not rolled out.
             current = self.directory.read_conf()

@@ -12,16 +12,17 @@ from corotui.directory.directory import Directory
 from corotui.errors import RefusedError
 from corotui.ring.change_record import RecordedChange, damage_findings, newest_record
 from corotui.rollout.approval import Approved
+from corotui.rollout.change.inheritance import with_inheritance
 from corotui.rollout.change.interrupted import Kinds, Recoverable, next_to_recover, read_foreign, read_own
 from corotui.rollout.change.kind import KindOfChange
 from corotui.rollout.change.recorder import close_ended_elsewhere
+from corotui.rollout.change.takeover import refuse_missing_readiness
 from corotui.rollout.change.unfinished import foreign_changes, read_node_changes
 from corotui.rollout.execute import forget, recovery
 from corotui.rollout.execute.forget import ForgetPlan
 from corotui.rollout.execute.run import rollout_nodes
 from corotui.rollout.history.journal import Journal, RunRecord
 from corotui.rollout.model import Outcome
-from corotui.rollout.overrides import NO_OVERRIDES
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.qdevice.execute import interrupted_change
 from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
@@ -84,9 +85,14 @@ class Recovery(Operations):
                 return await recovery.plan_recovery(await self._open_shells(), self.directory, undo=undo)
             plan = await found.kind.plan_recovery(found.change, undo=undo)
             if found.takeover is None:
-                return plan
-            sentences = (*found.notes, *plan.sentences)
-            return replace(plan, takeover=found.takeover, inherited=NO_OVERRIDES, sentences=sentences)
+                with Journal(self.directory) as journal:
+                    return with_inheritance(plan, journal.run(plan.run_id).plan)
+            takeover = found.takeover
+            checks = plan.failed_checks
+            if any(service.interruption_count for service in plan.impact.services) or plan.impact.restarted:
+                checks += tuple(refuse_missing_readiness(takeover, self.state.cluster.ready_commands))
+            notes = (takeover.change.summary.details, "This directory will take it over.", *takeover.warnings)
+            return replace(plan, takeover=takeover, failed_checks=checks, sentences=(*notes, *plan.sentences))
 
     def _kind_of(self, plan: RecoveryPlan) -> KindOfChange[Any] | None:
         if plan.action is RecoveryAction.NONE:

@@ -15,23 +15,23 @@ MODULES = {
     "cli": "gate",
     "failover": "case_run execute recovery refusals restoration",
     "pacemaker": "cib_update",
-    "rollout": "approval deviations overrides refusal",
+    "rollout": "approval deviations harms overrides refusal",
     "rollout/actions": "execute move recovery run",
-    "rollout/execute": "forget halting maintenance phases recovery* rollback* settling supervis* verification waits",
+    "rollout/execute": "forget guard halting maintenance phases reco* rollback* settling supervis* verif* waits",
     "rollout/fencing": "recovery removal run",
     "rollout/plan": "*refusals recovery unknowns",
     "rollout/proxmox": "refusals supervision",
     "rollout/reboot": "checks cycle departure drain patching recovery refusals",
     "rollout/cycle": "gates returning",
-    "rollout/change": "admission conflicts engine interrupted recorder unfinished",
+    "rollout/change": "admission conflicts engine inheritance interrupted recorder unfinished",
     "ring": "health",
     "workflow": "recovery",
 }
 
 # Each check has a package, a function, and a part of the expression of one `if`, `for` or `return` in that function.
 CHECKS = {
-    "quorum-before-stop": ("rollout/reboot", "require_quorum_without", "keeps_quorum"),
-    "unannounced-move": ("rollout/reboot", "_find_unannounced", "unannounced_moves("),
+    "quorum-before-stop": ("rollout/reboot", "require_quorum_without", "check_corosync_stop("),
+    "unannounced-move": ("rollout/execute", "_judge", "self._allows("),
     "service-down-after-drain": ("rollout/reboot", "_find_down", "describe_problems("),
     "changed-authkey": ("rollout/reboot", "finish", "_matches_peers("),
     "another-machine": ("rollout/cycle", "read_state", "state.machine !="),

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+import os
+import select
 from contextlib import closing
 from dataclasses import replace
 from types import SimpleNamespace
@@ -10,13 +12,14 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from corotui.cli import gate, prompts
+from corotui.cli import gate, prompts, terminal_input
 from corotui.cli.output import Output
 from corotui.cluster.finding import Severity
 from corotui.errors import RefusedError
 from corotui.pacemaker.data_loss import DataEffect, DataImpact
 from corotui.pacemaker.graph import Action, ActionKind
 from corotui.rollout.approval import approve, required_flags
+from corotui.rollout.harms import Harm, HarmKind
 from corotui.rollout.impact import (
     Impact,
     QuorumEffect,
@@ -77,9 +80,9 @@ async def test_dangerous_plan_lists_each_risk_once_and_takes_the_clusters_name(m
             await count_prompts(monkeypatch, plan, answer)
 
 
-def test_allow_harmless_runs_a_harmless_plan_and_leaves_nothing_to_inherit():
+def test_allow_harmless_runs_a_harmless_plan_and_accepts_no_harm_to_a_service():
     assert required_flags(plan_with()) == ("--allow-pacemaker",)
-    assert approve(plan_with(), ALLOW_HARMLESS).granted == NO_OVERRIDES
+    assert approve(plan_with(), ALLOW_HARMLESS).harms == (Harm(HarmKind.INSTANCE_STOP),)
 
 
 @pytest.mark.parametrize(
@@ -104,3 +107,16 @@ def test_refusal_ends_with_all_flags_that_the_plan_needs():
     with pytest.raises(RefusedError) as refused:
         approve(plan, NO_OVERRIDES)
     assert refused.value.next_step.endswith(f"`{' '.join(required_flags(plan))}`.")
+
+
+async def test_answer_that_was_typed_before_the_plan_is_discarded(monkeypatch):
+    master, terminal = os.openpty()
+    monkeypatch.setattr(terminal_input, "STDIN", terminal)
+    try:
+        os.write(master, b"y\n")
+        assert select.select([terminal], [], [], 5)[0]
+        await count_prompts(monkeypatch, plan_with(), "y")
+        assert not select.select([terminal], [], [], 0)[0]
+    finally:
+        os.close(master)
+        os.close(terminal)

@@ -12,6 +12,7 @@ from corotui.cli.definitions import COMMANDS
 from corotui.cluster.suggestions import Target
 from corotui.directory.directory import Directory
 from corotui.errors import UsageError
+from corotui.rollout.reboot.plan_text import quoted_command
 from tests.support.code_structure import CHECKOUT
 
 PLACE = "my clusters/db"
@@ -60,7 +61,7 @@ def test_each_suggested_command_parses_and_names_the_cluster():
         except UsageError as error:
             faults.append(f"{file}: {line}: {error.what}")
         has_own_input = name in ("adopt", "conf", "explain", "man", "new")
-        if PLACE not in words and not has_own_input and {"--from", "--all", "DIR", "HOST"}.isdisjoint(words):
+        if PLACE not in words and not has_own_input and {"--from", "--all", "DIR", "HOST", "/X"}.isdisjoint(words):
             faults.append(f"{file}: {line}")
     assert not faults, "\n".join(faults)
 
@@ -94,3 +95,10 @@ def test_command_that_queries_no_node_names_the_cluster(words, code, run, tmp_pa
     directory = Directory.create(tmp_path / "db", "db").path
     messages = run(*words, str(directory), code=code).err
     assert re.search(rf"[Rr]un `corotui [a-z ]+ {directory}[ `]", messages), messages
+
+
+@pytest.mark.parametrize("line", ["corotui status --check", "test `corotui status --json | wc -l` = 1"])
+def test_operators_own_command_is_shown_as_it_runs(line: str) -> None:
+    text = Target("db").complete(f"{quoted_command(line)} failed. Run `corotui doctor`.")
+    assert line in text
+    assert "`corotui doctor db`" in text

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.review import render_outcomes
 from corotui.failover.coverage import last_test, with_last_tests
 from corotui.failover.model import CaseProblem, CaseProblemKind, CaseVerdict
-from corotui.review.model import Component, LastTest, SingleFailure, TrialStatus
+from corotui.review.model import Component, FailureOutcome, Fate, LastTest, ServiceOutcome, SingleFailure, TrialStatus
+from corotui.rollout.cycle.model import ServiceMove
 from tests.support.case_results import NOON, case_result
 from tests.support.reviews import cluster, review
 
@@ -17,6 +20,7 @@ LINK = SingleFailure(Component.LINK, "1")
 ONLY_LINK = SingleFailure(Component.LINK, "0", ("node2",), ("node1",), is_race=True)
 DEVICE = SingleFailure(Component.DEVICE, "10.0.0.9")
 FAILED = CaseVerdict.FAILED
+SWITCHOVER = ServiceMove("db", ("node1",), ("node2",), is_switchover=True)
 FENCED = case_result("fence", "node1")
 NO_FAULT = (CaseProblem(CaseProblemKind.FAULT_FAILED, "nft failed."),)
 
@@ -75,3 +79,12 @@ def test_review_shows_each_row_with_its_last_test_in_80_columns():
 def test_review_without_directory_does_not_claim_never_tested():
     rows = render_outcomes(review(cluster()).outcomes, RenderContext(80, 0))
     assert not any("tested" in row.line.plain for row in rows)
+
+
+@pytest.mark.parametrize(("moves", "expected"), [((), "never-tested"), ((SWITCHOVER,), "passed")])
+def test_loss_of_a_primary_is_tested_only_by_a_case_that_has_promoted(moves, expected):
+    reviewed = review(cluster())
+    promoted = (ServiceOutcome("db", Fate.PROMOTED, "node2"),)
+    reviewed = replace(reviewed, outcomes=(FailureOutcome(NODE, services=promoted),))
+    (outcome,) = with_last_tests(reviewed, [replace(FENCED, moves=moves)], "same").outcomes
+    assert outcome.last_test.status == expected

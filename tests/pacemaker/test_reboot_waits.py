@@ -18,7 +18,7 @@ from corotui.rollout.cycle.model import NodeCycle, ServiceMove
 from corotui.rollout.cycle.run import SurpriseError
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute import deadline
-from corotui.rollout.execute.settling import Outlook
+from corotui.rollout.execute.step_effect import Outlook
 from corotui.rollout.reboot import drain
 from corotui.rollout.reboot.run import RebootRun
 from corotui.rollout.sample import Sample

@@ -59,7 +59,7 @@ async def test_health_and_move_agree_on_a_standby(tools: Tools, text, replica, h
 
 async def test_stale_standby_that_pacemaker_would_promote_is_a_loss_of_data(tools: Tools) -> None:
     text = cluster(DRBD, 10000, 1000)
-    assert (await plan_of(tools, text, StandbyRequest(("node1",)), 2)).impact.data_losses == {"db"}
+    assert data_losses(await plan_of(tools, text, StandbyRequest(("node1",)), 2)) == {"db"}
     assert (await plan_of(tools, text, StandbyRequest(("node2",)), 2)).impact.data == ()
     assert [item.effect for item in (await tools.review(tools.started(text, 2))).outcomes[0].data] == ["at-risk"]
 
@@ -79,7 +79,7 @@ async def test_loss_of_a_scale_out_worker_is_neither_planned_nor_called_harmless
 @pytest.mark.parametrize("action", [MOVE, StandbyRequest(("node1",))])
 async def test_each_takeover_of_pgsql_announces_the_repair(tools: Tools, action) -> None:
     plan = await plan_of(tools, cluster(PGSQL, 1000, 100, second={"db-data-status": "STREAMING|SYNC"}), action, 2)
-    assert ([risk.code for risk in plan.impact.risks], plan.impact.data_losses) == (["needs-repair"], set())
+    assert ([risk.code for risk in plan.impact.risks], data_losses(plan)) == (["needs-repair"], set())
     assert plan.assumed.expected_failures == {("db", "node1")}
     assert plan.steps[-1].expectation.placements[0].nodes == ("node2",)
 
@@ -114,3 +114,7 @@ async def test_record_from_before_a_start_is_no_fault_until_the_next_query(tools
     loaded = await tools.load(tools.started(CASES["pgsql"][0], 2))
     state = replace(loaded.state, taken_at=loaded.state.services[0].main.changes["node2"] + age)
     assert with_redundancy(state, loaded.cib.config, {}).services[0].main.replicas["node2"].state == expected
+
+
+def data_losses(plan) -> set[str]:
+    return {item.service for item in plan.impact.data if item.may_lose_data}

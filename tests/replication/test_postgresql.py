@@ -86,3 +86,27 @@ def test_writes_are_blocked_if_sessions_wait_and_no_standby_confirms(waiting, se
     server = RECORDED["healthy"]["node1"] | {"waiting": waiting}
     server["senders"] = [item | sender for item in server["senders"]]
     assert PAF.blocks_writes(Reply((json.dumps(server),), 0)) == is_blocked
+
+
+@pytest.mark.parametrize(
+    ("lag", "delay", "state"),
+    [(1 << 20, None, "in-sync"), (10 << 30, None, "catching-up"), (100 << 20, 1, "in-sync"), (10 << 30, 1, "behind")],
+)
+def test_standby_that_lacks_much_wal_is_not_in_sync_whatever_its_replay_lag(lag, delay, state) -> None:
+    position = RECORDED["healthy"]["node1"]["position"] + lag
+    assert answer(source={"position": position}, sender={"delay": delay}).state == state
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ({}, False),
+        ({"senders": []}, True),
+        ({"senders": [], "synchronous_names": ""}, False),
+        ({"senders": [], "skips_waiting": True}, False),
+        ({"senders": [], "skips_waiting": True, "waiting": 1}, True),
+        ({"synchronous_names": "ANY 3 (*)"}, True),
+    ],
+)
+def test_commit_would_hang_without_enough_standbys(changes, expected) -> None:
+    assert PAF.holds_commits(Reply((json.dumps(RECORDED["healthy"]["node1"] | changes),), 0)) is expected

@@ -16,7 +16,8 @@ from corotui.rollout.assumptions import NO_ASSUMPTIONS
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute import deadline
 from corotui.rollout.execute.actions import ActionWatch
-from corotui.rollout.execute.settling import IDLE_LIMIT, Outlook, observations_until_idle
+from corotui.rollout.execute.settling import IDLE_LIMIT, observations_until_idle
+from corotui.rollout.execute.step_effect import Outlook
 from corotui.rollout.execute.waits import Waits
 from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import Shells, StopRequest

@@ -18,7 +18,7 @@ from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.simulation import Simulation
 from corotui.rollout.approval import required_flags
 from corotui.rollout.execute.verification import History, newly_fenced
-from corotui.rollout.expectation import Expectation, Placement, placement_differences, unannounced_interruptions
+from corotui.rollout.expectation import Expectation, Placement, placement_differences
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact
 from corotui.rollout.node.service import PacemakerState
@@ -109,15 +109,6 @@ def test_placement_is_compared_as_exactly_as_it_was_predicted(
     expectation = Expectation((Placement("db", NAMES[:2], ("node1",)),), is_exact)
     differences = placement_differences(expectation, running_on(*nodes, promoted=promoted))
     assert [difference.kind for difference in differences] == kinds
-
-
-def test_announced_move_covers_another_target_but_not_an_outage() -> None:
-    impact = Impact(actions=(MOVE,))
-    moves = Simulation((replace(MOVE, target="node3"),), running_on("node1"), running_on("node3"), CibCopy(b""))
-    stops = Simulation((Action(ActionKind.STOP, "db", "node1"),), running_on("node1"), running_on(), CibCopy(b""))
-    assert not unannounced_interruptions(moves, impact, Expectation())
-    assert unannounced_interruptions(stops, impact, Expectation()) == stops.actions
-    assert not unannounced_interruptions(stops, impact, Expectation(outages=("db",)))
 
 
 def test_only_a_fencing_during_the_change_is_a_difference() -> None:

@@ -19,7 +19,6 @@ from corotui.ring.unfinished import with_unfinished_findings
 from corotui.rollout.change.conflicts import Intent, raise_conflicts
 from corotui.rollout.change.unfinished import find_unfinished
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
-from corotui.rollout.cycle.moves import unannounced_moves
 from corotui.rollout.cycle.run import DeviatedError
 from corotui.rollout.cycle.system import BootState, PackageChange
 from corotui.rollout.deviations import Deviation, DeviationKind
@@ -98,15 +97,6 @@ def test_no_flag_allows_a_loss_of_quorum() -> None:
 @pytest.mark.parametrize(("line", "codes"), [("PGPASSWORD=abc psql", ["command-password"]), ("psql -w", [])])
 def test_command_with_a_password_is_refused(line: str, codes: list[str]) -> None:
     assert [refusal.code for refusal in refusals.refuse_request(RebootRequest(check=line))] == codes
-
-
-def test_move_is_announced_on_any_node_but_only_as_often_as_planned() -> None:
-    elsewhere = replace(SWITCHOVER, targets=("node3",))
-    stop = replace(SWITCHOVER, targets=())
-    assert unannounced_moves([elsewhere], [SWITCHOVER], []) == []
-    assert unannounced_moves([elsewhere], [SWITCHOVER], [SWITCHOVER]) == [elsewhere]
-    assert unannounced_moves([stop], [SWITCHOVER], []) == [stop]
-    assert unannounced_moves([elsewhere], [], []) == [elsewhere]
 
 
 def test_units_of_resources_are_held_unless_their_name_is_not_a_file_name() -> None:

@@ -12,6 +12,7 @@ import pytest
 
 from corotui.errors import WorkError
 from corotui.ring.expected import ExpectedRing
+from corotui.rollout.approval import all_overrides, approve
 from corotui.rollout.change.kind import Interrupted
 from corotui.rollout.cycle import gates
 from corotui.rollout.cycle import run as cycle_run
@@ -25,7 +26,6 @@ from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot import departure, proxmox_drain
 from corotui.rollout.reboot.cycle import NodeReboot
-from corotui.rollout.reboot.execute import with_plan
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.plan_text import plan_sentences
 from corotui.rollout.reboot.proxmox_plan import CEPH, GUESTS, HA, GuestPlan, plan_guests
@@ -40,6 +40,7 @@ from tests.support import stacks
 from tests.support.fake_shell import Request
 from tests.support.rollout.fake_proxmox_ha import FakeGuest, FakeProxmox
 from tests.support.rollout.plan_builder import CONF, NAMES, inputs_of
+from tests.support.rollout.reboot_runs import guard_with
 
 QM_LIST = """\
 vm 103 - unable to parse value of 'cores'
@@ -149,7 +150,9 @@ class Reboot:
         approved = RebootPlan(self.record.request, expected_ring=Mock(ExpectedRing, nodes=NAMES))
         steps = JournaledRun(shells, Mock(update_plan=self._save))
         access = NodeAccess(shells, AsyncMock(), AsyncMock())
-        run = RebootRun(approved, self.record, CycleContext(steps, access, Mock(ensure=AsyncMock()), StopRequest()))
+        run = RebootRun(
+            approved, self.record, CycleContext(steps, access, Mock(ensure=AsyncMock()), StopRequest(), guard_with())
+        )
         return NodeReboot(run, self.record.cycles[0])
 
 
@@ -436,4 +439,5 @@ async def test_ceph_override_covers_only_the_checks_that_failed_in_the_plan() ->
     await reboot.node().run()
     assert proxmox.changes == COMPLETE
     approved = RebootPlan(reboot.record.request, planned.cycles, failed_checks=planned.refusals)
-    assert CEPH not in with_plan(reboot.record, approved).inherited.findings
+    assert CEPH in all_overrides(approved).findings
+    assert approve(approved, all_overrides(approved)).harms == ()

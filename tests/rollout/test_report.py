@@ -62,7 +62,7 @@ def test_rolling_restart_counts_vote_of_stopped_node_that_is_started_first() -> 
     result = planned(ring_conf(version=2, after=RESTART), nodes)
     assert quorum(result) == ("kept", 2, 3)
     assert result.impact.started == ("node3",)
-    assert result.guards_quorum, "the executor checks the real votes before each stop"
+    assert not result.impact.quorum.is_lost, "the executor checks the real votes before each stop"
 
 
 def test_rolling_restart_does_not_count_absent_node() -> None:

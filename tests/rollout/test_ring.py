@@ -3,53 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
-from dataclasses import replace
-from typing import Any
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.ring.membership import describe_membership_problem
-from corotui.ring.model import DeviceView, LinkView, NodeView, Ring
+from corotui.ring.model import DeviceView, LinkView
 from corotui.ring.quorum import forecast_stop
-from corotui.rollout.execute.daemons import find_rejoin_problem, refuse_stop
-from corotui.rollout.model import Plan
+from corotui.rollout.execute.daemons import find_rejoin_problem
 from tests.support.rollout.plan_builder import NAMES
-
-
-def view(name: str, names: Sequence[str] = NAMES, /, **changes: Any) -> NodeView:  # Any: the fields of NodeView
-    """Return the view of a node in a healthy cluster with one link and one vote per node."""
-    healthy = NodeView(
-        name=name,
-        reachable=True,
-        taken_at=1.0,
-        running=True,
-        ring_id="1.9",
-        quorate=True,
-        members=tuple(names),
-        links=tuple(LinkView(0, peer, connected=True) for peer in names if peer != name),
-        votes=1,
-        expected_votes=len(names),
-        total_votes=len(names),
-        quorum=len(names) // 2 + 1,
-        flags=("Quorate",),
-    )
-    return replace(healthy, **changes)
-
-
-def ring_with(views: Sequence[NodeView], members: Sequence[str] | None = None, *, quorate: bool = True) -> Ring:
-    """Return the cluster state for these node views."""
-    if members is None:
-        members = [node_view.name for node_view in views]
-    names = tuple(members) if quorate else ()
-    return Ring(True, quorate, len(views), names, tuple(views))
-
-
-def healthy(names: Sequence[str] = NAMES, /, **changes: Any) -> Ring:  # Any: the fields of NodeView
-    """Return a cluster in which every node reports the same state."""
-    return ring_with([view(name, names, **changes) for name in names])
+from tests.support.rollout.quorum_views import healthy, ring_with, view
 
 
 def test_quorum_forecast_allows_stopping_one_of_three_nodes_but_not_two() -> None:
@@ -159,20 +123,3 @@ def test_rejoin_check_ignores_node_that_was_already_unreachable() -> None:
     before = ring_with([view("node1"), view("node2"), view("node3", reachable=False)], NAMES)
     assert find_rejoin_problem(before, before, ["node1"]) == ""
     assert find_rejoin_problem(before, before, ["node3"]).startswith("node3 ")
-
-
-def test_stopping_a_node_is_refused_if_it_causes_quorum_loss_that_the_plan_did_not_predict() -> None:
-    ring = healthy(("a", "b"))
-    without = replace(ring, quorate=False)
-
-    def reason(plan: Plan, current: Ring) -> str:
-        refusal = refuse_stop(plan, current, ["a"])
-        return "" if refusal is None else refusal.what
-
-    keeping = Plan("db", b"", "", (), keeps_quorum=True)
-    assert forecast_stop(ring, ["a"]).sentence in reason(keeping, ring)
-    assert forecast_stop(without, ["a"]).sentence in reason(keeping, without)
-    assert reason(replace(keeping, keeps_quorum=False, may_lose_quorum=True), ring) == ""
-    unannounced = replace(keeping, keeps_quorum=False, may_lose_quorum=False)
-    assert reason(unannounced, ring), "the cluster regained quorum after the plan was made"
-    assert reason(unannounced, without) == ""

@@ -152,6 +152,9 @@ def test_constraint_that_cannot_be_removed_is_left_to_recover(
     assert sum(change.startswith("cibadmin --delete") for change in driver.cib_changes) == SINGLE.size
     assert driver.refusal_codes("standby", "node1") == ["change-interrupted"]
     driver.cib_tool = None
+    if options:  # the move has used up its interruption
+        driver.run("recover", *options, code=4)
+        options += ("--allow-pacemaker",)
     assert driver.run("recover", *options)["result"] == result
     assert (constraints(driver), driver.last_state) == ([], result)
     assert driver.cluster.hosts("db") == [node]

@@ -8,7 +8,11 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from corotui.rollout import overrides
 from corotui.rollout.actions import planner, run
+from corotui.rollout.execute.guard import Guard
+from corotui.rollout.execute.step_effect import LiveCluster
+from corotui.rollout.execute.write_watch import WriteWatch
 from corotui.rollout.model import Outcome
 from corotui.rollout.reboot.drain import StandbyDrain
 from corotui.rollout.status import RolloutStatus
@@ -45,6 +49,7 @@ def hide_interruptions(patch: pytest.MonkeyPatch) -> None:
         return replace(plan, impact=replace(plan.impact, services=()))
 
     patch.setattr(planner, "with_impact", with_impact)
+    patch.setattr(Guard, "_judge", lambda *_: "")
 
 
 def keep_standby(patch: pytest.MonkeyPatch) -> None:
@@ -63,6 +68,22 @@ def report_success(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(run, "describe_result", lambda *_: Outcome(RolloutStatus.DONE, "Done."))
 
 
+def require_no_flag(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(overrides, "_resource_refusals", lambda _: ())
+
+
+def skip_guard(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(Guard, "ask", AsyncMock(return_value=""))
+
+
+def skip_readiness_commands(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(LiveCluster, "run_ready_command", AsyncMock(return_value=""))
+
+
+def ignore_hanging_writes(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(WriteWatch, "query", AsyncMock())
+
+
 @pytest.mark.parametrize(
     ("sabotage", "scenario", "invariant"),
     [
@@ -71,6 +92,14 @@ def report_success(patch: pytest.MonkeyPatch) -> None:
         (wait_without_end, "promotable/standby", "endless run"),
         (keep_staged_files, "corosync/reload/killed@after-stage#1", "leftover staged file"),
         (report_success, "promotable/standby/request-fails@crm_attribute#1", "untrue success"),
+        (require_no_flag, "promotable/standby//recover/harmless", "interruption without its flag"),
+        (skip_guard, "promotable/standby", "unguarded step"),
+        (
+            skip_readiness_commands,
+            "preferred/patch-node1/becomes-unready:node1@after-hold#1",
+            "unannounced unready host",
+        ),
+        (ignore_hanging_writes, "pair/patch-node2", "missing wait"),
     ],
 )
 def test_sabotaged_product_violates_an_invariant(

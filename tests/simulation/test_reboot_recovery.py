@@ -30,9 +30,10 @@ def test_recovery_shows_the_switchover_and_inherits_the_flag_only_if_it_was_anno
     driver: Driver, announced: tuple[ServiceMove, ...], code: int
 ) -> None:
     cycle = NodeCycle("node1", True, "node1", leaving=announced)
-    record = replace(record_of(cycle, NodeProgress("node1", is_drained=True)), allows_moves=True)
+    record = record_of(cycle, NodeProgress("node1", is_drained=True)).to_json()
+    record["rolling_reboot"] |= {"allows_moves": True, "allowed_findings": []}  # as 0.3.0 has stored it
     with Journal(driver.directory) as journal:
-        journal.end(journal.begin("Reboot", record.to_json()), RunState.OPEN)
+        journal.end(journal.begin("Reboot", record), RunState.OPEN)
     plan = driver.plan("recover", code=code)
     assert plan["required_flags"] == ["--allow-pacemaker"], plan["refusals"]
     assert [item["effect"] for item in plan["impact"]["services"]] == ["switches-over"]

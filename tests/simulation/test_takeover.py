@@ -9,6 +9,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.rollout.change.progress import SavedProgress
+from tests.support.simulation.changes import changes_of
 from tests.support.simulation.driver import KILLED, Start
 from tests.support.simulation.scenarios import run_safely
 
@@ -164,3 +165,59 @@ def test_damaged_progress_never_ends_in_an_internal_error(start: Start, line: st
         edit_progress(driver, damage)
         with driver.workstation.colleague():
             assert driver.workstation.run("recover", "--dry-run").crash == ""
+
+
+def test_command_that_one_node_has_lost_is_not_skipped(start: Start) -> None:
+    driver = interrupted_patching(start)
+    edit_progress(driver, lambda plan: plan["rolling_reboot"]["request"].update(command=""), ["node1"])
+    with driver.workstation.colleague():
+        driver.accept("recover", code=4)
+    assert driver.boots == [0, 0, 0]
+
+
+@pytest.mark.parametrize("nodes", [["node1"], ["node1", "node2", "node3"]])
+def test_step_that_enables_fencing_writes_no_device(start: Start, nodes: list[str]) -> None:
+    driver = start("unfenced")
+    driver.at("killed", step="enable", state="running")
+    driver.accept(changes_of(driver.layout, driver.cluster)["fencing-add"].line, code=KILLED)
+    device = {"name": "other", "agent": "fence_ipmilan", "parameters": {"password_script": "/srv/other"}}
+    edit_progress(driver, lambda plan: plan["fencing"]["edits"][1].update(writes=[device]), nodes)
+    with driver.workstation.colleague():
+        driver.accept("recover", code=4)
+    assert "/srv/other" not in driver.cluster.cib.sections
+
+
+def test_takeover_does_not_drop_a_readiness_command_silently(start: Start) -> None:
+    driver = start("promotable")
+    with driver.workstation.colleague():
+        pass  # the second directory is copied now
+    with (driver.directory.path / "cluster.toml").open("a") as file:
+        file.write("\n[[service]]\nname = 'db'\nready = 'true'\n")
+    driver.at("killed", step="stop", state="done")
+    driver.accept("reboot", code=KILLED)
+    with driver.workstation.colleague():
+        assert "readiness-missing" in driver.refusal_codes("recover")
+        driver.run("recover", "--yes", "--allow-pacemaker", "--allow-finding", "readiness-missing")
+
+
+def test_takeover_keeps_its_root_command_in_view_and_its_true_start(start: Start, tmp_path) -> None:
+    driver = start("promotable")
+    driver.at(lambda: driver.at("killed", request="command-state"), request="start-command")
+    driver.accept(f"reboot node3 --run update -o {tmp_path}/first.json", code=KILLED)
+    driver.settle()
+    with driver.workstation.colleague():
+        driver.accept("recover")
+        (path,) = driver.workstation.directory.glob("report-*.json")
+    assert ["update" in warning for warning in driver.last.plans[0].warnings] == [True]
+    node = json.loads(path.read_text())["nodes"][0]
+    (step,) = (step for step in node["steps"] if step["step"] == "command")
+    assert step["began"] == node["attempts"][-1]["began"]
+
+
+def test_refusal_gives_the_command_for_the_directory_of_a_rollout(start: Start) -> None:
+    driver = start("promotable")
+    driver.at("killed", request="after-stop-pacemaker")
+    driver.accept("restart", code=KILLED)
+    with driver.workstation.colleague():
+        for line in ("recover", "standby node3"):
+            assert f"`corotui recover {driver.directory.path}`" in driver.accept(line, code=4)["what"]

@@ -50,7 +50,7 @@ async def _prepare_recovery(workflow: Workflow, args: argparse.Namespace, out: O
         if args.dry_run:
             out.data("Nothing to recover.")
         return Change(plan, recovery.execute, "")
-    print_text(out, describe_plan(plan, plan.summary))
+    print_text(out, describe_plan(plan, plan.summary, plan.warnings))
     return Change(plan, recovery.execute, PROCEED, plan.inherited, needs_yes=plan.takeover is not None)
 
 

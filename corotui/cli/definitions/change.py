@@ -508,9 +508,9 @@ An interrupted `reboot` continues. With --undo, its current node is brought back
 A change from another cluster directory is taken over from its record on the nodes, and needs a new approval. Rollouts
 and changes of the quorum device need their own directory; from another one, they can only be closed with --forget.
 
-On a terminal, the command shows its plan and prompts for confirmation. Without a terminal it runs without --yes. The
---allow-* flags of the interrupted change still apply. Any further loss of quorum, or any further move or stop of
-Pacemaker resources, requires confirmation or the matching flag.
+On a terminal, the command shows its plan and prompts for confirmation. Without a terminal it runs without --yes. It
+needs no --allow-* flag for a harm that was accepted with the change and has not happened yet. Any other harm requires
+confirmation or the matching flag.
 
 Use --forget if the change can be neither finished nor rolled back, for example because a node is permanently down. It
 shows the state of each node, prompts for confirmation and closes the change in the journal. No node is changed.""",

@@ -16,7 +16,7 @@ from corotui.rollout.change.conflicts import Intent
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
 from corotui.rollout.change.kind import as_recovered
 from corotui.rollout.change.site import Site
-from corotui.rollout.execute.readiness import not_ready_error
+from corotui.rollout.execute.guard import refused_step
 from corotui.rollout.execute.waits import HaltedError, Waits
 from corotui.rollout.history.journal import RunState
 from corotui.rollout.model import Outcome
@@ -39,11 +39,11 @@ async def execute_action(
         return Outcome(RolloutStatus.NOTHING, f"{plan.result} Nothing was changed.")
 
     async def work(change: LockedChange) -> Ending:
-        steps = await change.begin(plan.title, ActionRecord.of(plan, approved.granted).to_json())
-        run = ActionRun(plan, steps, site.stop)
+        steps = await change.begin(plan.title, ActionRecord.of(plan).to_json())
+        run = ActionRun(plan, steps, change.guard, site.stop)
         outcome = await run.run()
-        if run.unready:
-            return Ending(not_ready_error(run.unready), RunState.UNDONE)
+        if run.obstacle:
+            return Ending(refused_step(run.obstacle), RunState.UNDONE)
         if prober is not None:
             outcome = await _with_client(outcome, prober, site)
         return Ending(outcome, _final_state(run, outcome, RunState.DONE))
@@ -79,10 +79,10 @@ async def resume_action(recovery: RecoveryPlan, change: LockedChange) -> Ending:
     steps = await change.resume()
     if not plan.steps:
         return Ending(as_recovered(Outcome(RolloutStatus.DONE, plan.result), recovery), success)
-    run = ActionRun(plan, steps, change.site.stop)
+    run = ActionRun(plan, steps, change.guard, change.site.stop)
     outcome = await run.run()
-    if run.unready:
-        return Ending(not_ready_error(run.unready), RunState.OPEN)
+    if run.obstacle:
+        return Ending(refused_step(run.obstacle), RunState.OPEN)
     state = _final_state(run, outcome, success) if run.has_changed else RunState.OPEN
     return Ending(as_recovered(outcome, recovery), state)
 

@@ -29,7 +29,6 @@ from corotui.rollout.actions.settings import plan_cleanup, plan_maintenance, pla
 from corotui.rollout.actions.target import interrupted_setback
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import Impact, Rollback, ServiceEffect
-from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.data import data_impacts, with_replicas_of
 from corotui.rollout.plan.pacemaker_state import read_sample
 from corotui.rollout.plan.prediction import Prediction, Predictor, failed_simulation
@@ -201,7 +200,7 @@ def with_impact(forecast: Forecast, sample: Sample, predictor: Predictor) -> Act
     if plan.moved_resource:
         impact = replace(impact, rollback=Rollback.CONSTRAINT)
     commands = [line for step in steps for line in scenario_commands(step.scenario, sample.cib, time.time())]
-    assumed = replace(assumptions_of(impact, predictor.context), expected_failures=failing)
+    assumed = replace(predictor.assumptions(impact), expected_failures=failing)
     repairs = [f"{resource} needs a repair on {node}; see `corotui doctor`." for resource, node in sorted(failing)]
     return replace(
         plan,

@@ -19,8 +19,6 @@ from corotui.rollout.actions.requests import (
     StandbyRequest,
 )
 from corotui.rollout.history.journal import EVERYDAY_ACTION, IS_PORTABLE
-from corotui.rollout.overrides import NO_OVERRIDES, Overrides
-from corotui.rollout.refusal import Override
 
 _KINDS: Mapping[str, type[ActionRequest]] = {
     "standby": StandbyRequest,
@@ -38,12 +36,10 @@ class ActionRecord:
     request: ActionRequest
     inverse: ActionRequest | None = None
     moved_resource: str = ""
-    inherited: Overrides = NO_OVERRIDES
-    """The overrides that also apply to the recovery. A recovery may reset other nodes than the action would have."""
 
     @classmethod
-    def of(cls, plan: ActionPlan, granted: Overrides) -> ActionRecord:
-        return cls(plan.request, plan.inverse, plan.moved_resource, granted)
+    def of(cls, plan: ActionPlan) -> ActionRecord:
+        return cls(plan.request, plan.inverse, plan.moved_resource)
 
     def to_json(self) -> dict[str, object]:
         """Return the record for the journal."""
@@ -52,7 +48,7 @@ class ActionRecord:
             "inverse": self.inverse and _request_to_json(self.inverse),
             "moved_resource": self.moved_resource,
         }
-        return {EVERYDAY_ACTION: action, "overrides": sorted(self.inherited.checks), IS_PORTABLE: True}
+        return {EVERYDAY_ACTION: action, "overrides": [], IS_PORTABLE: True}  # corotui 0.3.0 requires "overrides"
 
 
 def read_record(saved: Mapping[str, Any]) -> ActionRecord | None:  # Any: JSON
@@ -61,8 +57,7 @@ def read_record(saved: Mapping[str, Any]) -> ActionRecord | None:  # Any: JSON
         action = saved[EVERYDAY_ACTION]
         request = _request_from_json(action["request"])
         inverse = _request_from_json(action["inverse"]) if action["inverse"] else None
-        checks = {Override.PACEMAKER} if Override.PACEMAKER in saved["overrides"] else set()
-        return ActionRecord(request, inverse, str(action["moved_resource"]), Overrides(frozenset(checks)))
+        return ActionRecord(request, inverse, str(action["moved_resource"]))
     except (KeyError, TypeError, ValueError):
         return None
 

@@ -47,9 +47,10 @@ async def plan_action_recovery(
         action.title,
         undo,
         plan.impact,
-        action.record.inherited,
-        plan.fingerprint,
-        tuple(replace(check, next_step=f"{check.next_step} {other}".lstrip()) for check in plan.failed_checks),
+        observed=plan.fingerprint,
+        failed_checks=tuple(
+            replace(check, next_step=f"{check.next_step} {other}".lstrip()) for check in plan.failed_checks
+        ),
         rest=plan,
         sentences=(*plan.summary, *plan.warnings),
     )

@@ -184,7 +184,7 @@ def _describe_places(plan: ActionPlan, result: ActionResult) -> Iterator[str]:
     unaffected = (ServiceEffect.KEEPS_RUNNING, ServiceEffect.ALREADY_DOWN)
     names = {impact.service for impact in plan.impact.services if impact.effect not in unaffected}
     names |= {service.name for service in state.services if constraint_subject(service) == plan.moved_resource}
-    names -= {outage.service for outage in result.outages}
+    names -= {outage.service for outage in result.outages if not outage.writes_hung}
     services = [service for service in state.services if service.name in names and service.is_working]
     for service in services[:_MAX_SENTENCES]:
         yield f"{describe_place(service, state)}."

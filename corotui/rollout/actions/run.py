@@ -30,15 +30,10 @@ from corotui.rollout.actions.result import (
 )
 from corotui.rollout.actions.target import MoveTarget
 from corotui.rollout.deviations import Deviation, DeviationKind
-from corotui.rollout.execute.readiness import find_unready_for
+from corotui.rollout.execute.guard import Guard, GuardedStep
 from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.execute.settling import (
-    AGENT_LIMIT,
-    IDLE_LIMIT,
-    Outlook,
-    observations_until_idle,
-    observe_first,
-)
+from corotui.rollout.execute.settling import AGENT_LIMIT, IDLE_LIMIT, observations_until_idle
+from corotui.rollout.execute.step_effect import LiveCluster, Outlook, observe_first
 from corotui.rollout.execute.supervision import Supervised, Supervisor
 from corotui.rollout.execute.verification import History, history_differences, newly_fenced, read_first_history
 from corotui.rollout.execute.waits import HaltedError
@@ -66,10 +61,11 @@ class ActionRun:
     The caller holds the locks and ends the run in the journal, so an action can be one part of a longer change.
     """
 
-    def __init__(self, plan: ActionPlan, steps: JournaledRun, stop: StopRequest) -> None:
+    def __init__(self, plan: ActionPlan, steps: JournaledRun, guard: Guard, stop: StopRequest) -> None:
         assert plan.expected_ring is not None
         self._plan = plan
         self._steps = steps
+        self._guard = guard
         self._stop = stop
         watched = Supervised(
             plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="", on_sample=self._watch_target
@@ -83,8 +79,8 @@ class ActionRun:
         self._release_now = asyncio.Event()
         self._applied_at = math.inf
         self._is_past_abort = False
-        self.unready = ""
-        """Why the last check of the nodes that were to take over has refused the action."""
+        self.obstacle = ""
+        """Why the guard has refused the action."""
 
     @property
     def has_changed(self) -> bool:
@@ -116,7 +112,7 @@ class ActionRun:
             self._result,
             deviations=tuple(supervisor.deviations),
             is_disturbed=supervisor.is_disturbed,
-            outages=supervisor.downtime.outages,
+            outages=supervisor.outages,
             state=None if supervisor.is_blind or supervisor.last is None else supervisor.last.state,
             timed_out=supervisor.waits.timed_out,
             abandoned=supervisor.waits.abandoned,
@@ -180,14 +176,16 @@ class ActionRun:
             return None
         # A failure is one more reason to remove the constraints of an earlier move.
         only_releases = self._plan.moved_resource and not self._plan.steps[0].scenario.adds_constraints
-        if self._stop.requested or self.unready or (supervisor.is_disturbed and not only_releases):
+        if self._stop.requested or self.obstacle or (supervisor.is_disturbed and not only_releases):
             return None
         return supervisor.last.cib
 
     async def _read_start(self) -> None:
         self._before = await read_first_history(self._supervisor.shells, self._nodes)
-        if self._plan.impact.data:
-            self.unready = await find_unready_for(self._plan.steps[0].scenario, self._supervisor)
+        # The constraints of a move expire, so a refusal to remove them would only delay their end.
+        if not self._plan.is_continuation:
+            cluster = LiveCluster(self._supervisor.shells, self._supervisor.assumed, self._nodes)
+            self.obstacle = await self._guard.ask(GuardedStep(self._plan.steps[0].scenario), cluster)
         await self._supervisor.check_services()
 
     async def _run_step(self, step: ActionStep, cib: CibCopy) -> None:

@@ -52,6 +52,8 @@ def refuse_conflict(changes: Sequence[UnfinishedChange], intent: Intent = ANY_CH
         next_step = "Run `corotui recover` to finish it or roll it back. If both fail, run `corotui recover --forget`."
         if change.holds_maintenance:
             next_step = "Run `corotui recover`, which ends the maintenance mode of that change when that is safe."
+        if change.needs_directory and change.directory:
+            next_step = change.advice_for_other_directory
         return Refusal(finding.code, finding.what, next_step=next_step)
     return None
 

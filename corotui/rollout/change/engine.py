@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
+from functools import cached_property
 
 from corotui.classes import dataclass
+from corotui.cluster.dataclass_json import encode
 from corotui.errors import CorotuiError
 from corotui.rollout.approval import Approved, P, raise_if_changed, verify
 from corotui.rollout.change.conflicts import ANY_CHANGE, Intent
 from corotui.rollout.change.recorder import Recorder, locked
 from corotui.rollout.change.site import Site
 from corotui.rollout.change.unfinished import own_runs
+from corotui.rollout.execute.guard import Guard
 from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.history.journal import Journal, RunRecord, RunState
+from corotui.rollout.harms import DOWNTIME, Accepted, Harm
+from corotui.rollout.history.journal import ACCEPTED, CHECKED_SERVICES, Journal, RunRecord, RunState
 from corotui.rollout.model import Outcome
 from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.ssh.fanout import run_to_safe_point
@@ -38,7 +42,18 @@ class LockedChange:
     recorder: Recorder
     interrupted: RunRecord | None
     """The run that a recovery continues, as it was left."""
+    accepted: Accepted
     run_id: int = 0
+
+    @cached_property
+    def guard(self) -> Guard:
+        return Guard(self.accepted, self.site.directory.read_cluster().ready_commands, self._save_accepted)
+
+    def _approval(self) -> dict[str, object]:
+        return {ACCEPTED: encode(self.guard.accepted), CHECKED_SERVICES: sorted(self.guard.ready_commands)}
+
+    def _save_accepted(self) -> None:
+        self.journal.update_plan(self.run_id, self._approval())
 
     @property
     def lock(self) -> ClusterLock:
@@ -51,7 +66,7 @@ class LockedChange:
 
     async def begin(self, title: str, record: Mapping[str, object]) -> JournaledRun:
         """Record a new run."""
-        self.run_id = self.journal.begin(title, {**record, "operator": self.operator})
+        self.run_id = self.journal.begin(title, {**record, **self._approval(), "operator": self.operator})
         return await self._steps()
 
     async def resume(self) -> JournaledRun:
@@ -59,6 +74,7 @@ class LockedChange:
         assert self.interrupted is not None
         self.run_id = self.interrupted.id
         self.journal.resume(self.run_id)
+        self._save_accepted()
         return await self._steps()
 
     async def _steps(self) -> JournaledRun:
@@ -90,8 +106,22 @@ async def run_change(
                 recorder.raise_conflicts(intent)
             await verify(approved, plan_again)
             interrupted = _claim(plan, journal, recorder) if isinstance(plan, RecoveryPlan) else None
-            change = LockedChange(site, journal, recorder, interrupted)
+            change = LockedChange(site, journal, recorder, interrupted, _accepted(approved))
             return await run_to_safe_point(_run_and_close(change, work), site.stop.request)
+
+
+def guard_without_journal(approved: Approved[P], ready_commands: Mapping[str, str]) -> Guard:
+    """Return the guard for steps that have no recovery, because a new plan simply repeats them."""
+    return Guard(_accepted(approved), ready_commands, lambda: None)
+
+
+def _accepted(approved: Approved[P]) -> Accepted:
+    """A recovery's plan has all its interruptions, but may be unable to predict the other harms that it inherits."""
+    planned = Accepted(approved.harms)
+    inherited: list[Harm] = []
+    if isinstance(approved.plan, RecoveryPlan):
+        inherited = [harm for harm in approved.plan.unused if harm.kind not in DOWNTIME and not planned.times(harm)]
+    return Accepted((*planned.unused, *inherited))
 
 
 def _claim(plan: RecoveryPlan, journal: Journal, recorder: Recorder) -> RunRecord:
@@ -105,7 +135,8 @@ def _claim(plan: RecoveryPlan, journal: Journal, recorder: Recorder) -> RunRecor
         {"the record on the nodes": True}, {"the record on the nodes": takeover.change in recorder.foreign}
     )
     summary = takeover.change.summary
-    return journal.run(journal.take_over(summary.title, summary.began, takeover.plan, takeover.entries))
+    saved = {**takeover.plan, ACCEPTED: {}}
+    return journal.run(journal.take_over(summary.title, summary.began, saved, takeover.entries))
 
 
 async def _run_and_close(change: LockedChange, work: Callable[[LockedChange], Awaitable[Ending]]) -> Outcome:

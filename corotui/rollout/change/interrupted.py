@@ -17,7 +17,7 @@ from corotui.rollout.change.kind import CheckedRecord, Interrupted, KindOfChange
 from corotui.rollout.change.progress import SavedProgress, read_progress
 from corotui.rollout.change.takeover import Takeover, refuse_takeover
 from corotui.rollout.change.unfinished import find_unfinished, foreign_changes, own_runs, read_node_changes
-from corotui.rollout.history.journal import Journal, RunRecord, RunSubject
+from corotui.rollout.history.journal import CHECKED_SERVICES, Journal, RunRecord, RunSubject
 from corotui.ssh.fanout import Shells
 
 Kinds = Sequence[KindOfChange[Any]]  # Any: each kind has its own type of record
@@ -30,7 +30,6 @@ class Recoverable:
     kind: KindOfChange[Any]
     change: Interrupted[Any]
     takeover: Takeover | None = None
-    notes: tuple[str, ...] = ()
 
 
 async def next_to_recover(directory: Directory, shells: Shells) -> RunRecord | RecordedChange | None:
@@ -74,18 +73,24 @@ async def read_foreign(change: RecordedChange, shells: Shells, kinds: Kinds) -> 
     if found is None:
         raise refuse_takeover(summary, "its record on the nodes is damaged, or is that of a newer corotui")
     kind, checked = found
-    # One compromised node must not be able to run a command on the others.
-    if checked.commands and len(shells.by_node) > 1:
-        witnesses = filter(None, (_check(other, kinds) for other in others))
-        if not any(record.commands == checked.commands for _, record in witnesses):
-            raise refuse_takeover(summary, "two nodes must confirm its commands, and only one does at present")
+    witnesses = [record for _, record in filter(None, (_check(other, kinds) for other in others))]
+    # One compromised node must not be able to decide what happens on the others.
+    if not any(record.request == checked.request for record in witnesses):
+        if witnesses:
+            raise refuse_takeover(summary, "the nodes have different records of what was requested")
+        if (checked.commands or checked.has_hidden_values) and len(shells.by_node) > 1:
+            raise refuse_takeover(summary, "two nodes must confirm its record, and only one does at present")
     plan = {**checked.saved, "operator": summary.operator}
     interrupted = Interrupted(0, summary.title, kind.read_record(plan), progress.entries)
-    notes = [summary.details, "This directory will take it over."]
-    notes += [
-        f"This command was read from the nodes, and runs as root: {visible_line(line)}" for line in checked.commands
-    ]
-    return Recoverable(kind, interrupted, Takeover(change, plan, progress.entries), tuple(notes))
+    services = [name for copy in (progress, *others) for name in _checked_services(copy)]
+    takeover = Takeover(change, plan, progress.entries, checked.commands, tuple(dict.fromkeys(services)))
+    return Recoverable(kind, interrupted, takeover)
+
+
+def _checked_services(progress: SavedProgress) -> list[str]:
+    with suppress(ValueError, TypeError, KeyError):
+        return [visible_line(name) for name in load_untrusted(progress.plan)[CHECKED_SERVICES] if isinstance(name, str)]
+    return []
 
 
 def _check(progress: SavedProgress, kinds: Kinds) -> tuple[KindOfChange[Any], CheckedRecord] | None:

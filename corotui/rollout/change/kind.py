@@ -46,6 +46,10 @@ class CheckedRecord:
     saved: Mapping[str, object]
     commands: tuple[str, ...] = ()
     """The shell commands in the record, which the recovery will run on the nodes."""
+    request: object = None
+    """What the operator has asked for. It never changes, so it must be equal in all copies."""
+    has_hidden_values: bool = False
+    """True if the recovery can write values from the record that its plan does not show."""
 
 
 class KindOfChange(Protocol[R]):

@@ -50,3 +50,5 @@ class NodeCycle:
     runs_ceph: bool = False
     ignored_ceph: tuple[str, ...] = ()
     """The kinds of Ceph daemon, such as "mds", that the operator lets stop although Ceph did not agree in the plan."""
+    waiting_writes: tuple[str, ...] = ()
+    """The services whose writes may wait while the node is out of service."""

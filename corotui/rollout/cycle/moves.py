@@ -147,23 +147,6 @@ def _working_hosts(service: PacemakerService, state: Pacemaker) -> tuple[str, ..
     return hosts_of(service, state) if service.is_working else ()
 
 
-def unannounced_moves(
-    moves: Sequence[ServiceMove], announced: Sequence[ServiceMove], made: Sequence[ServiceMove]
-) -> list[ServiceMove]:
-    """Return the moves that would interrupt a service more often than the plan announced, or leave it down.
-
-    The nodes may differ from the plan, because agents and timing can make Pacemaker choose another target.
-    """
-    unannounced = []
-    for move in moves:
-        planned = [other for other in announced if other.service == move.service]
-        earlier = [other for other in made if other.service == move.service]
-        stops_unplanned = not move.targets and all(other.targets for other in planned)
-        if len(earlier) >= len(planned) or stops_unplanned:
-            unannounced.append(move)
-    return unannounced
-
-
 def refuse_unmanaged(cycles: Sequence[NodeCycle], state: Pacemaker) -> Iterator[Refusal]:
     """Refuse a node with a resource that Pacemaker would leave running until the reboot kills it."""
     emptied = {cycle.pacemaker_name for cycle in cycles}

@@ -11,10 +11,12 @@ from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import lines_of, one_line
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, WorkError
 from corotui.messages.start_reasons import causal_lines
+from corotui.pacemaker.scenario import Scenario
 from corotui.ring.membership import describe_membership_problem
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.run import CycleRun
 from corotui.rollout.cycle.system import BootState, read_boot_state
+from corotui.rollout.execute.guard import Direction, GuardedStep
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
@@ -132,20 +134,28 @@ class ReturningNode:
         return one_line(" | ".join(causal_lines(lines)), limit=_MAX_ERROR)
 
     async def start_pacemaker(self) -> None:
-        """Start Pacemaker if the node ran it. Raises WorkError instead if that would cause an unannounced fencing."""
+        """Start Pacemaker if the node ran it. Raises WorkError instead if that would cause an unaccepted harm."""
         if not self._cycle.runs_pacemaker:
             return
         try:
-            await self._run.until(f"the peers of {self._node}", _PEER_LIMIT, self._find_fencing)
+            await self._run.until(f"the peers of {self._node}", _PEER_LIMIT, self._find_start_obstacle)
         except HaltedError:
             raise
         except WorkError as error:
             line = command("corotui", "start", self._node)
-            what = f"{error.what}. Pacemaker was not started. Start the missing nodes, or review the plan of `{line}`"
+            what = f"{error.what}. Pacemaker was not started. Fix that, or review the plan of `{line}`"
             raise WorkError(what, node=self._node, changed="") from None
         start = service.start_pacemaker(self.daemons(ServiceAction.START), self._shell)
         limit = service.START_LIMIT + self._cycle.start_delay
         await self._run.wait(f"Pacemaker to start on {self._node}", limit, start)
+
+    async def _find_start_obstacle(self) -> str:
+        if fencing := await self._find_fencing():
+            return fencing
+        if await service.runs_pacemaker(NodePlan(self._node), self._shell):
+            return ""  # the boot has started it
+        step = GuardedStep(Scenario(starting=(self._cycle.pacemaker_name,)), Direction.RETURN)
+        return await self._run.guard.ask(step, self._run.live(without=self._node))
 
     async def _find_fencing(self) -> str:
         """Return the fencing that a start of Pacemaker would cause, and that the approved plan does not have."""

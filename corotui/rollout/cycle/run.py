@@ -18,7 +18,9 @@ from corotui.ring.model import Ring
 from corotui.ring.query import query_ring
 from corotui.rollout.change.engine import LockedChange
 from corotui.rollout.execute.deadline import ProgressDeadline
+from corotui.rollout.execute.guard import Guard
 from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.execute.step_effect import LiveCluster, Outlook, witnesses_of
 from corotui.rollout.execute.supervision import Supervised, Supervisor
 from corotui.rollout.execute.waits import HaltedError, Waits
 from corotui.rollout.sample import Sample
@@ -79,11 +81,12 @@ class CycleContext:
     access: NodeAccess
     lock: ClusterLock
     stop: StopRequest
+    guard: Guard
 
     @classmethod
     def of(cls, change: LockedChange, steps: JournaledRun, access: NodeAccess) -> CycleContext:
         """Return the context of a run that has begun or was resumed."""
-        return cls(steps, replace(access, shells=steps.shells), change.lock, change.site.stop)
+        return cls(steps, replace(access, shells=steps.shells), change.lock, change.site.stop, change.guard)
 
 
 class CycleRun:
@@ -96,6 +99,7 @@ class CycleRun:
         self.access = context.access
         self.lock = context.lock
         self.stop = context.stop
+        self.guard = context.guard
         self.expected_ring = watched.expected_ring
         self.boot_timeout = boot_timeout
         self.check_timeout = check_timeout
@@ -111,6 +115,11 @@ class CycleRun:
     def shell(self, node: str) -> Shell:
         """Return the shell of a node. The supervisor does not notice if its connection is lost."""
         return self.access.shells.shell(node)
+
+    def live(self, outlook: Outlook | None = None, *, without: str = "") -> LiveCluster:
+        """Return the queries for the guard. `without` is a node whose Pacemaker is stopped."""
+        nodes = [name for name in witnesses_of(self.supervisor) if name != without and self.uses_pacemaker]
+        return LiveCluster(self.access.shells, self.supervisor.assumed, nodes, outlook)
 
     async def run_on_any(self, nodes: Sequence[str], lines: Sequence[str], timeout: float) -> None:
         """Run commands for the whole cluster on the first of these nodes on which they succeed."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 
 from corotui.cluster.events import EventSink, ProgressState, Purpose, StepChanged
@@ -22,10 +23,10 @@ from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import describe_membership_problem
 from corotui.ring.model import NodeView, Ring
-from corotui.ring.quorum import forecast_stop, loses_majority
 from corotui.ring.running_conf import has_outdated_pings
-from corotui.rollout.deviations import DeviationKind
+from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute.phases import (
+    ask_to_start,
     change_in_phases,
     finish_start,
     halt_unless,
@@ -33,13 +34,14 @@ from corotui.rollout.execute.phases import (
     start_pacemakers,
 )
 from corotui.rollout.execute.run import NodeOperation, RolloutRun
-from corotui.rollout.execute.settling import refuse_unplanned_stop
+from corotui.rollout.execute.settling import wait_for_previous_node
 from corotui.rollout.execute.supervision import Supervisor
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import LEAVE, RING, SET_UP, START, TEST, UNDO, JournalEntry
 from corotui.rollout.members import REMOVED_SUFFIX, LeavingNode
-from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction
+from corotui.rollout.model import STARTS, STOPS, NodePlan, ServiceAction
 from corotui.rollout.node import service, snapshot
+from corotui.rollout.plan.device import has_device
 from corotui.rollout.plan.inputs import unapplied_settings
 from corotui.rollout.plan.recovery import reloadable_nodes
 from corotui.rollout.proxmox.supervision import halt_if_pmxcfs_fails, raise_if_pmxcfs_is_down, wait_until_reconnected
@@ -109,7 +111,9 @@ async def remove_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
         await _move_files(run, RETIRE_FILES, "0000", node, shell)
         return "stopped and disabled corosync, and renamed its files"
 
-    results = await release_corosync(run, LEAVE, list(map(stop_plan, run.plan.members.leaving)))
+    results = await _ask_to_leave(run)
+    if not results.failed:
+        results = await release_corosync(run, LEAVE, list(map(stop_plan, run.plan.members.leaving)))
     if not results.failed:
         results = await run.run_part_on_nodes(LEAVE, run.plan.members.leaving, remove_node, limit=service.LIMIT)
     if not results.failed and not run.journal.step_began(run.run_id, START):
@@ -120,13 +124,28 @@ async def remove_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
     return results
 
 
+async def _ask_to_leave(run: RolloutRun) -> NodeResults[str]:
+    """Return an error unless the guard lets corosync stop on the members that are removed."""
+    leaving = [name for name in run.plan.members.leaving_names if name in run.supervisor.assumed.members]
+    if not leaving:
+        return NodeResults()
+    expected = replace(run.plan.expected_ring, nodes=(*run.plan.names, *leaving))
+    ring = await ring_query.query_ring(run.shells.for_nodes(expected.nodes), expected, purpose=Purpose.POLL)
+    if obstacle := run.guard.check_corosync_stop(ring, leaving, needs_quorum=False):
+        return NodeResults(dict.fromkeys(leaving, _refused_stop(obstacle, leaving)))
+    return NodeResults()
+
+
 async def restore_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
     """Restore corosync.conf, the authkey and the corosync service on the nodes that this rollout removed."""
 
     async def restore_node(node: LeavingNode, shell: Shell) -> str:
         await _move_files(run, RESTORE_FILES, f"{node.key_mode:04o}", node, shell)
         action = ServiceAction.START if node.was_running else ServiceAction.NONE
-        restored = await service.change(_node_plan(run, node, action, enable=node.was_enabled), shell)
+        start = _node_plan(run, node, action, enable=node.was_enabled)
+        if node.was_running and node.pacemaker:
+            await ask_to_start(run, [start])
+        restored = await service.change(start, shell)
         if node.was_running:
             run.supervisor.expect_back([node.name])
         return restored
@@ -163,18 +182,16 @@ _FORMING_SECONDS = 4.0
 """A small new cluster forms within this time. It runs no service that frequent queries could disturb."""
 
 
-def refuse_stop(plan: Plan, current: Ring, stopping: Sequence[str]) -> RefusedError | None:
-    """Return an error if stopping these nodes now would cause a loss of quorum that the plan did not announce.
+def refuse_stop(run: RolloutRun, current: Ring, stopping: Sequence[str]) -> RefusedError | None:
+    """Return an error unless the guard lets corosync stop on these nodes."""
+    obstacle = run.guard.check_corosync_stop(current, stopping, needs_quorum=run.plan.keeps_quorum)
+    return _refused_stop(obstacle, stopping) if obstacle else None
 
-    A plan that promises to keep quorum also refuses any stop while the cluster has no quorum.
-    """
-    forecast = forecast_stop(current, stopping)
-    is_guarded = plan.guards_quorum and (plan.keeps_quorum or current.quorate)
-    if forecast.keeps_quorum or not is_guarded:
-        return None
+
+def _refused_stop(obstacle: str, stopping: Sequence[str]) -> RefusedError:
     is_one = len(stopping) == 1
     return RefusedError(
-        f"Refused to stop corosync, to protect quorum. {forecast.sentence}",
+        f"Refused to stop corosync, to protect quorum. {obstacle}",
         node=stopping[0] if is_one else None,
         changed="The node is still running." if is_one else "The nodes are still running.",
         next_step="Run `corotui status` to see which votes are missing.",
@@ -424,9 +441,9 @@ async def _restart_one_at_a_time(run: RolloutRun, nodes: Sequence[NodePlan]) -> 
     async for node, before in _one_at_a_time(run, nodes):
         if node.name in before.members and await halt_if_pmxcfs_fails(run, before):
             break
-        refusal: CorotuiError | None = refuse_stop(run.plan, before, [node.name])
+        refusal: CorotuiError | None = refuse_stop(run, before, [node.name])
         if refusal is None and node is not nodes[0]:
-            refusal = await refuse_unplanned_stop(run, node)
+            refusal = await wait_for_previous_node(run, node)
         if run.stop.requested:
             break
         if refusal:
@@ -449,7 +466,7 @@ async def _change_together(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeRe
     (three nodes, corosync 3.1.7, 1 s token). Larger clusters have not been measured.
     """
     stopping = [node.name for node in nodes if node.was_in_ring and node.service_action in STOPS]
-    if stopping and run.plan.guards_quorum and (refusal := refuse_stop(run.plan, await query_cluster(run), stopping)):
+    if stopping and (refusal := refuse_stop(run, await query_cluster(run), stopping)):
         return NodeResults(dict.fromkeys(stopping, refusal))
     return await change_in_phases(run, START, nodes)
 
@@ -565,8 +582,8 @@ async def _reload_on_one(run: RolloutRun, names: Sequence[str]) -> CorotuiError 
     """Reload corosync.conf cluster-wide from the first reachable node. Return the error, or None on success."""
     failure: CorotuiError | None = None
     for name in names:
-        if await _reload_would_cost_quorum(run):
-            return HaltedError("corosync was not reloaded, because the cluster would lose quorum", changed="")
+        if obstacle := await _ask_to_reload(run):
+            return HaltedError(f"corosync was not reloaded, because {obstacle}", changed="")
         try:
             await service.reload(await run.shell(name))
         except NodeUnreachableError as error:
@@ -578,13 +595,25 @@ async def _reload_on_one(run: RolloutRun, names: Sequence[str]) -> CorotuiError 
     return failure
 
 
-async def _reload_would_cost_quorum(run: RolloutRun) -> bool:
-    """True if a member was lost, and the others are too few for the votes that the change adds."""
-    is_depleted = run.supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
-    if run.is_rolling_back or not is_depleted:
-        return False
-    expected = run.plan.expected_ring.total_votes or 0
-    return loses_majority(await query_cluster(run), expected)
+async def _ask_to_reload(run: RolloutRun) -> str:
+    """Return the guard's obstacle, if the reload may add votes."""
+    plan = run.plan
+    supervisor = run.supervisor
+    adds_device = has_device(plan.conf) and not has_device(plan.current_conf)
+    adds_node = not all(node.was_in_ring for node in plan.nodes)
+    is_depleted = supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
+    if run.is_rolling_back or not (adds_device or adds_node or is_depleted):
+        return ""
+    # A node whose Pacemaker shuts down is still a member, but corosync usually stops next.
+    sample = await supervisor.check_services()
+    leaving = supervisor.nodes_with(DeviationKind.PACEMAKER_STOPPED, DeviationKind.NODE_LOST)
+    for node in sample.state.members if sample else ():
+        if node.shutting_down:
+            leaving.add(supervisor.assumed.own_name(node.name))
+    obstacle = run.guard.check_reload(await query_cluster(run), plan.expected_ring.total_votes or 0, leaving)
+    if obstacle and await supervisor.check_members():
+        supervisor.record(Deviation(DeviationKind.PACEMAKER_STOPPED, nodes=(name,)) for name in sorted(leaving))
+    return obstacle
 
 
 async def _confirm_reload(run: RolloutRun, node: NodePlan, shell: Shell) -> str:
@@ -687,7 +716,7 @@ async def _restore_and_rejoin(
     quorum depends on it, or if it does not rejoin.
     """
     may_be_quorate = current.quorate or any(current.may_be_member(name) for name in run.plan.names if name != node.name)
-    if may_be_quorate and run.plan.keeps_quorum and (refusal := refuse_stop(run.plan, current, [node.name])):
+    if may_be_quorate and run.plan.keeps_quorum and (refusal := refuse_stop(run, current, [node.name])):
         raise WorkError(refusal.what, node=node.name, changed="")
     await raise_if_pmxcfs_is_down(run, current, node.name)
     (await release_corosync(run, UNDO if run.is_rolling_back else START, [node])).raise_first()
@@ -704,6 +733,8 @@ async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], members: S
     async def confirm(node: NodePlan, shell: Shell) -> str:
         state = await snapshot.take_snapshot(shell, key_path=run.plan.key_path)
         if not state.running:
+            if node.pacemaker:
+                await ask_to_start(run, [node])
             return await service.change(node, shell)
         await wait_until_applied(run, node, shell, state.conf or b"")
         await service.set_boot(node, shell)

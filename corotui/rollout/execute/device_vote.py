@@ -9,7 +9,7 @@ from dataclasses import replace
 from corotui.cluster.events import Purpose
 from corotui.cluster.limits import joined
 from corotui.conf.document import cluster_name, parse
-from corotui.errors import CorotuiError, WorkError
+from corotui.errors import CorotuiError
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.qdevice import SCRIPT, QdeviceReport, find_qdevice_faults, parse_report
@@ -165,12 +165,3 @@ def failed_device_change(run: RolloutRun, problems: Mapping[str, str]) -> Outcom
         return None
     what = "The quorum device did not vote with the new settings."
     return Outcome(RolloutStatus.FAILED, what, problems=problems, generation=run.generation)
-
-
-def raise_if_vote_is_needed(ring: Ring) -> None:
-    """Raise WorkError if the cluster may have quorum only with the vote of the quorum device."""
-    members = [view for view in ring.nodes if ring.may_be_member(view.name)]
-    needed = [view.quorum for view in members if view.quorum is not None]
-    votes = sum(view.votes or 0 for view in members if view.is_responding)
-    if members and (not needed or votes < max(needed)):
-        raise WorkError("corosync-qdevice was not stopped, because quorum may depend on its vote", changed="")

@@ -15,6 +15,7 @@ from corotui.ring.model import Ring
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute import settling
+from corotui.rollout.execute.phases import ask_to_start
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import START, RunState
@@ -96,6 +97,7 @@ async def _bring_back_node(run: RolloutRun, node: NodePlan) -> None:
         await _record_if_booted(run, node)
         raise
     if node.pacemaker:
+        await ask_to_start(run, [node])
         await service.start_pacemaker(node, shell)
     run.supervisor.expect_back([node.name])
     run.note("The node is back in the cluster.", node.name)

@@ -26,9 +26,12 @@ from corotui.pacemaker.status import MAINTENANCE_OFF, Pacemaker, PacemakerStatus
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import DeviationKind, unrelated_actions
 from corotui.rollout.execute import settling
+from corotui.rollout.execute.guard import Direction, GuardedStep
+from corotui.rollout.execute.halting import bring_back
 from corotui.rollout.execute.phases import halt_unless
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.execute.settling import AttributeWait, Outlook, observations, pacemaker_nodes
+from corotui.rollout.execute.settling import AttributeWait, observations, pacemaker_nodes
+from corotui.rollout.execute.step_effect import LiveCluster, Outlook
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import Expectation, unannounced_actions
 from corotui.rollout.history.journal import RESOURCES
@@ -78,6 +81,7 @@ async def set_maintenance(run: RolloutRun) -> NodeResults[str]:
         what = f"Cannot set maintenance mode, because Pacemaker {problem}"
         return NodeResults({run.plan.names[0]: WorkError(what, changed="")})
     shell = run.shells.shell(state.asked)
+    run.guard.admit(await run.guard.check(GuardedStep(Scenario(sets_maintenance=True)), LiveCluster.of(supervisor)))
     run.report_step(RESOURCES, ProgressState.RUNNING, detail="unmanaged (maintenance mode)")
     await run.recorder.save()
     await supervisor.expect_maintenance(None)
@@ -164,12 +168,17 @@ async def _switch_off(run: RolloutRun) -> Hold | None:
 async def _wait_for_nodes(run: RolloutRun, limit: float) -> Hold | None:
     """Wait until all nodes have rejoined Pacemaker. The end of maintenance mode would get a missing node fenced."""
     supervisor = run.supervisor
+    has_reacted = bool(supervisor.deviations)
     async for _ in attempts(limit, _PAUSE):
         if supervisor.has(DeviationKind.MAINTENANCE_ENDED):
             return None
         missing = await _missing_nodes(run)
         if not missing:
             return None
+        if supervisor.downtime.ongoing and not has_reacted:
+            # Pacemaker recovers nothing during this wait, and nobody else will start the nodes that are away.
+            has_reacted = True
+            await bring_back(run, undoes_stop=False)
         if supervisor.away.issuperset(missing) and supervisor.nodes_with(DeviationKind.NODE_UNREACHABLE).issuperset(
             missing
         ):
@@ -218,7 +227,7 @@ async def _wait_until_safe(run: RolloutRun, accepted: Collection[Action]) -> Hol
         unannounced = unannounced_actions(outlook.simulation, run.plan.impact, expectation)
         unplanned = await _beyond_recovery(run, [action for action in unannounced if action not in accepted])
         if not unplanned or (is_settled and _only_starts_unknown_services(run, unplanned)):
-            return None
+            return await _ask_guard(run, outlook)
         if not outlook.missing and not any(action.interrupts for action in unplanned):
             break  # a resource is down, and waiting would only prolong its downtime
         if is_settled and supervisor.is_disturbed:
@@ -233,6 +242,15 @@ async def _wait_until_safe(run: RolloutRun, accepted: Collection[Action]) -> Hol
             next_step=f"To let Pacemaker recover now, run `{MAINTENANCE_OFF}` on a member. Otherwise: {hold.next_step}",
         )
     return hold
+
+
+async def _ask_guard(run: RolloutRun, outlook: Outlook) -> Hold | None:
+    """Return the guard's reason to keep maintenance mode. After a failure, Pacemaker must be free to recover."""
+    is_recovering = run.supervisor.is_disturbed or run.is_rolling_back
+    step = GuardedStep(Scenario(ends_maintenance=True), Direction.ROLLBACK if is_recovering else Direction.RETURN)
+    if obstacle := await run.guard.ask(step, LiveCluster.of(run.supervisor, outlook)):
+        return Hold(obstacle, "Fix that, then run `corotui recover`, which shows what Pacemaker will do.")
+    return None
 
 
 def _only_starts_unknown_services(run: RolloutRun, actions: Sequence[Action]) -> bool:

@@ -10,14 +10,16 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from corotui.classes import dataclass
+from corotui.cluster.commands import command
 from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import FEW_NAMES, format_list
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError
 from corotui.pacemaker.scenario import Scenario
 from corotui.rollout.deviations import DeviationKind
-from corotui.rollout.execute.readiness import find_unready_for
+from corotui.rollout.execute.guard import Direction, GuardedStep
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.execute.settling import IDLE_LIMIT, PAUSE
+from corotui.rollout.execute.step_effect import LiveCluster, witnesses_of
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import UNDO
 from corotui.rollout.model import STOPS, NodePlan
@@ -46,14 +48,15 @@ async def release_corosync(run: RolloutRun, step: str, nodes: Sequence[NodePlan]
     supervisor = run.supervisor
     stopping = [node for node in nodes if node.service_action in STOPS]
     guarded = await _working_members(run, step, [node.name for node in stopping])
-    if guarded and step != UNDO and (error := await _check_successors(run, stopping)):
-        return NodeResults({guarded[0]: error.for_node(guarded[0])})
+    # Pacemaker cannot move resources while corosync is hung, so stopping it would take half an hour.
+    with_pacemaker = [node for node in stopping if node.pacemaker and not node.kills_corosync]
+    asked = [node for node in with_pacemaker if node.name in guarded or step == UNDO]
+    if error := await _ask_to_stop(run, asked):
+        return NodeResults({node.name: error.for_node(node.name) for node in (asked or stopping)[:1]})
     results = await halt_unless(supervisor.check, guarded)
     if results.failed:
         return results
     supervisor.take_down(node.name for node in stopping)
-    # Pacemaker cannot move resources while corosync is hung, so stopping it would take half an hour.
-    with_pacemaker = [node for node in stopping if node.pacemaker and not node.kills_corosync]
     results = await _run_phase(run, step, _STOP_PACEMAKER, with_pacemaker)
     if not results.failed:
         announced = {reset.node for reset in run.plan.impact.resets}
@@ -67,27 +70,51 @@ async def release_corosync(run: RolloutRun, step: str, nodes: Sequence[NodePlan]
     return results
 
 
-async def _check_successors(run: RolloutRun, stopping: Sequence[NodePlan]) -> CorotuiError | None:
-    """Return an error unless the nodes that will take over are ready. One that has just restarted gets some time."""
-    supervisor = run.supervisor
-    if not run.plan.impact.data or run.is_detached:
-        return None
-    names = supervisor.assumed.pacemaker_names
-    scenario = Scenario(stopping=tuple(names[node.name] for node in stopping if node.name in names))
-    limit = IDLE_LIMIT if len(run.plan.impact.restarted) > 1 else 0.0
-
-    async def wait() -> RefusedError | None:
-        async for _ in attempts(limit, PAUSE):
-            obstacle = await find_unready_for(scenario, supervisor)
-            if not obstacle or supervisor.deviations:
-                return None  # the caller halts after a deviation
-        what = f"Refused to stop Pacemaker, because the last check failed: {obstacle}"
-        return RefusedError(what, changed="The node is still running.", next_step="Run `corotui doctor`.")
-
+async def _ask_to_stop(run: RolloutRun, nodes: Sequence[NodePlan]) -> CorotuiError | None:
+    """Return an error unless the guard lets Pacemaker stop on these members."""
+    scenario = Scenario(stopping=_pacemaker_names(run, nodes))
     try:
-        return await supervisor.waits.wait("the nodes that will take over", IDLE_LIMIT, wait())
+        obstacle = await _ask_guard(run, scenario, Direction.FORWARD, witnesses_of(run.supervisor))
     except HaltedError as error:
         return error
+    if not obstacle or run.supervisor.deviations:
+        return None  # the caller halts after a deviation
+    what = f"Refused to stop Pacemaker, because {obstacle}"
+    return RefusedError(what, changed="The node is still running.", next_step="Run `corotui doctor`.")
+
+
+async def ask_to_start(run: RolloutRun, nodes: Sequence[NodePlan]) -> None:
+    """Raise RefusedError unless the guard lets Pacemaker start on these nodes, and HaltedError after Ctrl+C."""
+    down = run.supervisor.away.union(node.name for node in nodes)
+    others = [name for name in witnesses_of(run.supervisor) if name not in down]
+    if obstacle := await _ask_guard(run, Scenario(starting=_pacemaker_names(run, nodes)), Direction.RETURN, others):
+        line = command("corotui", "start", *(node.name for node in nodes))
+        what = f"Pacemaker was not started, because {obstacle}. Fix that, and run `{line}`"
+        raise RefusedError(what, changed="corosync is running on the node.")
+
+
+def _pacemaker_names(run: RolloutRun, nodes: Sequence[NodePlan]) -> tuple[str, ...]:
+    names = run.supervisor.assumed.all_names
+    return tuple(names.get(node.name, node.name) for node in nodes)
+
+
+async def _ask_guard(run: RolloutRun, scenario: Scenario, direction: Direction, nodes: Sequence[str]) -> str:
+    """Return the guard's obstacle. After an earlier stop, agents and standbys get some time to catch up."""
+    supervisor = run.supervisor
+    if run.is_rolling_back:
+        direction = Direction.ROLLBACK
+    step = GuardedStep(scenario, direction, is_unmanaged=run.is_detached)
+    cluster = LiveCluster(supervisor.shells, supervisor.assumed, nodes)
+    limit = IDLE_LIMIT if supervisor.away or len(run.plan.impact.restarted) > 1 else 0.0
+
+    async def wait() -> str:
+        async for _ in attempts(limit, PAUSE):
+            obstacle = await run.guard.ask(step, cluster)
+            if not obstacle or (scenario.stopping and supervisor.deviations):
+                break
+        return obstacle
+
+    return await supervisor.waits.wait("the nodes that will take over", IDLE_LIMIT, wait())
 
 
 async def _working_members(run: RolloutRun, step: str, names: Sequence[str]) -> list[str]:
@@ -190,11 +217,18 @@ async def start_pacemakers(
         )
         errors |= {node.name: WorkError(what, node=node.name, changed="") for node in wanted}
     else:
-        started = await _run_phase(run, step, _START_PACEMAKER, wanted)
-        errors |= started.errors
+        errors |= (await _start_if_allowed(run, step, wanted)).errors
         if not run.supervisor.waits.abandoned:
             run.supervisor.expect_back(node.name for node in wanted if node.name not in errors)
     return NodeResults[str](errors)
+
+
+async def _start_if_allowed(run: RolloutRun, step: str, nodes: Sequence[NodePlan]) -> NodeResults[str]:
+    try:
+        await ask_to_start(run, nodes)
+    except (HaltedError, RefusedError) as error:
+        return NodeResults({node.name: error.for_node(node.name) for node in nodes})
+    return await _run_phase(run, step, _START_PACEMAKER, nodes)
 
 
 async def _running_pacemaker(run: RolloutRun, nodes: Sequence[NodePlan]) -> list[str]:

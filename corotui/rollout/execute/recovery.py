@@ -11,6 +11,7 @@ from corotui.errors import CorotuiError, RefusedError
 from corotui.ring import query as ring_query
 from corotui.rollout.approval import Approved, raise_if_changed
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
+from corotui.rollout.change.inheritance import with_inheritance
 from corotui.rollout.change.site import Site
 from corotui.rollout.directory_files import directory_digests
 from corotui.rollout.execute.daemons import (
@@ -52,7 +53,8 @@ from corotui.rollout.history.plan_json import plan_from_json
 from corotui.rollout.members import MemberRegistry
 from corotui.rollout.model import ABSENT, NodePlan, Outcome, Plan
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snapshots
-from corotui.rollout.plan.assumed import assumptions_of, failed_since, with_placements
+from corotui.rollout.overrides import NO_OVERRIDES
+from corotui.rollout.plan.assumed import failed_since, with_placements
 from corotui.rollout.plan.members import describe_pending_changes, with_member_changes
 from corotui.rollout.plan.prediction import Predictor
 from corotui.rollout.plan.recovery import (
@@ -60,11 +62,11 @@ from corotui.rollout.plan.recovery import (
     RecoveryPlan,
     RemainingWork,
     finishing_impact,
-    inherited_overrides,
     refuse_key_rollback,
     refuse_package_rollback,
     refuse_stopped_reloads,
     rollback_impact,
+    rollback_overrides,
     stranded_nodes,
 )
 from corotui.rollout.plan.resets import stack_of
@@ -89,15 +91,14 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         plan = plan_from_json(record.plan, read_rolled_out(record, generations))
         previous = _previous_conf(plan, generations)
     observed: dict[str, object] = {**directory_digests(directory)}
-    inherit = partial(inherited_overrides, plan, record.plan.get("overrides"), action)
     ends_maintenance = is_in_maintenance(entries)
     if action is RecoveryAction.CLEAN_UP and not ends_maintenance:
-        return RecoveryPlan(action, record.id, record.title, undo, inherited=inherit(), observed=observed)
+        return RecoveryPlan(action, record.id, record.title, undo, observed=observed)
 
     nodes = shells.for_nodes((*plan.names, *plan.members.leaving_names))
     snapshots = (await on_nodes(nodes, partial(take_snapshot, key_path=plan.key_path))).ok
     ring = await ring_query.query_ring(shells.for_nodes(plan.names), plan.expected_ring)
-    inherited = inherit(lacks_member=any(node.was_in_ring and node.name not in ring.members for node in plan.nodes))
+    inherited = rollback_overrides(plan, ring) if action is RecoveryAction.ROLL_BACK else NO_OVERRIDES
     for name, snapshot in snapshots.items():
         observed[f"the state of {name}"] = (snapshot.sums, snapshot.running)
     status = stack_of(snapshots).status
@@ -123,7 +124,7 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
     predictor = Predictor(work.impact, context, plan.node_names)
     prediction = await (predictor.predict_held_maintenance(nodes) if is_held else predictor.predict(nodes))
     impact = predictor.impact_with(prediction)
-    assumed = assumptions_of(impact, context)
+    assumed = predictor.assumptions(impact)
     expectation = prediction.expectation
     failed: tuple[str, ...] = ()
     if is_held and plan.expectation is not None:
@@ -138,7 +139,7 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
             refusals += refuse_key_rollback(plan, snapshots)
     elif action is RecoveryAction.FINISH:
         refusals = refuse_stopped_reloads(plan, snapshots)
-    return RecoveryPlan(
+    recovery = RecoveryPlan(
         action,
         record.id,
         record.title,
@@ -154,6 +155,7 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         stranded=stranded,
         assumed=assumed,
     )
+    return with_inheritance(recovery, record.plan)
 
 
 def _previous_conf(plan: Plan, generations: GenerationStore) -> bytes | None:
@@ -221,6 +223,7 @@ async def _resume(recovery: RecoveryPlan, callbacks: Callbacks, change: LockedCh
     run = RolloutRun(
         shells=supervisor.shells,
         supervisor=supervisor,
+        guard=change.guard,
         callbacks=callbacks,
         journal=journal,
         run_id=record.id,

@@ -12,6 +12,7 @@ from corotui.cluster.events import EventSink, Note, ProgressState, StepChanged, 
 from corotui.cluster.finding import Finding
 from corotui.errors import CorotuiError, FileError, RefusedError
 from corotui.rollout.change.recorder import Recorder
+from corotui.rollout.execute.guard import Guard
 from corotui.rollout.execute.supervision import Supervisor
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import (
@@ -34,7 +35,6 @@ from corotui.rollout.history.journal import (
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.members import LeavingNode
 from corotui.rollout.model import ABSENT, NodePlan, Plan
-from corotui.rollout.refusal import Override
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each
 from corotui.ssh.lock import ClusterLock
@@ -121,6 +121,7 @@ class RolloutRun(JournaledRun):
     recorder: Recorder
     supervisor: Supervisor
     """Watches the cluster. `shells` must be its shells."""
+    guard: Guard
     callbacks: Callbacks = NO_CALLBACKS
     stop: StopRequest = field(default_factory=StopRequest)
     """The operator's request to stop, which is checked whenever the rollout can safely be interrupted."""
@@ -140,8 +141,6 @@ class RolloutRun(JournaledRun):
     """The final state of the run, or None while it is in progress."""
     keep_failed: bool = False
     """True if a change that fails after its commit is left in place instead of being rolled back."""
-    overrides: frozenset[Override] = frozenset()
-    """The safety checks that were overridden for this change. The journal keeps them for `recover`."""
     tests: dict[str, str | RefusedError] = field(default_factory=dict)
     """The result of `corosync -t` on each node: a remark, or the error if corosync rejected the file."""
     has_outdated_pings: bool = False
@@ -194,7 +193,7 @@ class RolloutRun(JournaledRun):
             "generation": self.generation,
             "new_generation": self.new_generation,
             "file_id": self.file_id,
-            "overrides": sorted(self.overrides),
+            "overrides": [],  # without this key, corotui 0.3.0 would assume some flags
             "operator": self.lock.holder.operator,
         }
 

@@ -175,7 +175,7 @@ def _findings(run: RolloutRun) -> list[str]:
     supervisor = run.supervisor
     outages = supervisor.downtime.outages if supervisor.deviations else supervisor.downtime.ongoing
     state = supervisor.last.state if supervisor.last else None
-    sentences = describe_downtime(outages, state)
+    sentences = describe_downtime((*outages, *supervisor.writes.waits), state)
     expects_takeover = supervisor.assumed.interrupted and supervisor.assumed.pacemaker_names.keys() - supervisor.away
     has_stopped_early = run.ends_as not in (RunState.DONE, RunState.UNDONE) and supervisor.assumed.pacemaker_names
     is_in_doubt = supervisor.deviations or supervisor.downtime.unplanned or expects_takeover or has_stopped_early
@@ -215,7 +215,7 @@ def _reported(run: RolloutRun, outcome: Outcome, hold: Hold | None) -> Outcome:
         next_step=next_step,
         prevented_actions=() if hold is None else hold.actions,
         deviations=tuple(supervisor.deviations),
-        outages=supervisor.downtime.outages,
+        outages=supervisor.outages,
     )
 
 

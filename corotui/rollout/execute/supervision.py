@@ -23,8 +23,10 @@ from corotui.rollout.execute.actions import ActionWatch
 from corotui.rollout.execute.instance_checks import InstanceChecks, watched_instances
 from corotui.rollout.execute.waits import Waits, cancel
 from corotui.rollout.execute.witnesses import Witnesses
+from corotui.rollout.execute.write_watch import WriteWatch
+from corotui.rollout.hanging_writes import WriteObserver
 from corotui.rollout.model import Plan
-from corotui.rollout.outages import Circumstances, MeasuredOutage, ServiceObserver
+from corotui.rollout.outages import Circumstances, MeasuredOutage, OutageCause, ServiceObserver
 from corotui.rollout.sample import Sample
 from corotui.ssh.abandonable import AbandonableShell
 from corotui.ssh.fanout import Shells, StopRequest, attempts, gather_or_raise
@@ -35,6 +37,8 @@ _PAUSE = 1.5
 _CHECK_PAUSE = 0.3
 _FRESH_FOR = 1.0
 """Seconds for which the check before the commit also counts for the first node."""
+_FOLLOW_LIMIT = 15.0
+"""Seconds for which the end of a change waits until a standby has connected. PostgreSQL retries every 5 s."""
 _DEAD_AFTER = 3.0
 """Seconds after which a node that has left the membership and does not respond over SSH is given up."""
 
@@ -55,6 +59,8 @@ class Supervised:
     """Is called with each state of the resources that can be compared."""
     observer: ServiceObserver | None = None
     """Continues the observation of an earlier part of the change."""
+    writes: WriteObserver | None = None
+    """The same for hanging writes."""
 
     @classmethod
     def of(cls, plan: Plan) -> Supervised:
@@ -82,6 +88,7 @@ class Supervisor:
         self.away: set[str] = set()
         """The nodes that the change has taken down, and that have not rejoined."""
         self.downtime = plan.observer or ServiceObserver(assumed, plan.down_services, time.time())
+        self.writes = plan.writes or WriteObserver(time.time())
         self.last: Sample | None = None
         """The last state of the resources that a member reported."""
         self.is_blind = False
@@ -91,6 +98,8 @@ class Supervisor:
         self._reaction = plan.reaction
         self._on_sample = plan.on_sample
         self._pacemaker_nodes = tuple(dict.fromkeys((*assumed.pacemaker_names, *plan.pacemaker_nodes)))
+        self._stop = stop
+        self._write_watch = WriteWatch(assumed, shells, self.downtime, self.writes)
         self._witnesses = Witnesses(self.shells)
         self._checks = InstanceChecks(self.shells, assumed, lambda name: name not in self.away)
         self._maintenance = None if assumed.pacemaker is None else assumed.pacemaker.maintenance
@@ -111,11 +120,43 @@ class Supervisor:
         """Poll Pacemaker in the background within this context."""
         if self._pacemaker_nodes:
             self._tasks.add(asyncio.create_task(self._poll()))
+            self._tasks.add(asyncio.create_task(self.follow_writes()))
         try:
             yield
         finally:
             await self._checks.stop()
             await cancel(*self._tasks)
+        await self.see_last_writes()
+
+    @property
+    def outages(self) -> tuple[MeasuredOutage, ...]:
+        """All times in which clients could not use a service, because it was down or its writes hung."""
+        return (*self.downtime.outages, *self.writes.waits)
+
+    async def follow_writes(self) -> None:
+        """Query the primaries until cancelled."""
+        while True:
+            await self._query_writes()
+            await asyncio.sleep(_PAUSE)
+
+    async def _query_writes(self) -> None:
+        if self.last is None:
+            return
+        cause = OutageCause.UNKNOWN
+        if self.is_disturbed and not self.assumed.resets:
+            cause = OutageCause.FAILURE
+        elif self.away or self.assumed.interrupted:
+            cause = OutageCause.CHANGE
+        await self._write_watch.query(self.last, cause)
+
+    async def see_last_writes(self) -> None:
+        """Pacemaker is idle some seconds before a standby follows its new primary."""
+        async for _ in attempts(_FOLLOW_LIMIT, _CHECK_PAUSE):
+            if self._stop.requested or self.is_blind or self.last is None:
+                return
+            await self._query_writes()
+            if not self._write_watch.may_change_soon(self.last):
+                return
 
     def take_down(self, names: Iterable[str]) -> None:
         """Expect these nodes to leave."""

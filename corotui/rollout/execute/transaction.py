@@ -433,7 +433,7 @@ async def apply(
                 new_generation=is_new,
                 diagnose=diagnose,
                 keep_failed=plan.options.keep_failed,
-                overrides=approved.granted.checks,
+                guard=change.guard,
             )
             await change.begin(part_title, run.to_json())
             run.run_id = change.run_id

@@ -19,13 +19,10 @@ from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.fencing.model import FencingPlan, FencingStep, fencing_basis
 from corotui.rollout.impact import Rollback
 from corotui.rollout.node.fence_secrets import read_secret_scripts, used_secret_paths
-from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.pacemaker_state import read_sample
 from corotui.rollout.plan.prediction import Prediction, Predictor, failed_simulation
-from corotui.rollout.plan.service_impacts import simulated_impacts
 from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.plan.stages import Stage
 from corotui.rollout.plan.takeovers import has_election
 from corotui.rollout.refusal import Refusal
 from corotui.ssh.fanout import Shells, on_nodes
@@ -89,6 +86,7 @@ async def with_simulation(plan: FencingPlan, inputs: FencingInputs) -> FencingPl
     for step in plan.steps:
         steps.append(replace(step, basis=fencing_basis(cib)))
         cib = with_fence_edit(cib, step.edit)
+    predictor = _predictor(inputs.situation, cib.config)
     try:
         simulations = await _simulate(steps, inputs)
     except WorkError as error:
@@ -97,9 +95,8 @@ async def with_simulation(plan: FencingPlan, inputs: FencingInputs) -> FencingPl
         is_exact = not any(item.fenced or has_election([item]) for item in simulations)
         steps = [_with_result(step, item, is_exact) for step, item in zip(steps, simulations, strict=True)]
         actions = tuple(dict.fromkeys(action for simulation in simulations for action in simulation.actions))
-        services = simulated_impacts([Stage()] * len(simulations), simulations) if simulations else None
-        prediction = Prediction(actions, steps[-1].expectation if steps else None, services=services)
-    predictor = _predictor(inputs.situation, cib.config)
+        prediction = Prediction(actions, steps[-1].expectation if steps else None)
+        prediction = await predictor.with_services(prediction, simulations, inputs.cib, inputs.shells)
     impact = predictor.impact_with(prediction)
     if plan.inverse is not None:
         impact = replace(impact, rollback=Rollback.AUTOMATIC)
@@ -110,7 +107,7 @@ async def with_simulation(plan: FencingPlan, inputs: FencingInputs) -> FencingPl
         unused_scripts=inputs.unused_scripts(cib),
         nodes=inputs.targets,
         impact=impact,
-        assumed=assumptions_of(impact, predictor.context),
+        assumed=predictor.assumptions(impact),
         expected_ring=expected_ring(current.cluster.nodes, current.conf, current.target_release),
     )
 

@@ -22,22 +22,17 @@ from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import simulate
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import DeviationKind
+from corotui.rollout.execute.guard import Direction, Guard, GuardedStep
 from corotui.rollout.execute.run import JournaledRun
-from corotui.rollout.execute.settling import (
-    AGENT_LIMIT,
-    IDLE_LIMIT,
-    Outlook,
-    observations_until_idle,
-    observe_first,
-)
+from corotui.rollout.execute.settling import AGENT_LIMIT, IDLE_LIMIT, observations_until_idle
+from corotui.rollout.execute.step_effect import LiveCluster, Outlook, observe_first
 from corotui.rollout.execute.supervision import Supervised, Supervisor
 from corotui.rollout.execute.verification import History, history_differences, read_first_history
 from corotui.rollout.execute.waits import HaltedError
-from corotui.rollout.expectation import Difference, DifferenceKind, placement_differences, unannounced_interruptions
+from corotui.rollout.expectation import Difference, DifferenceKind, placement_differences
 from corotui.rollout.fencing.addition import power_refusals, query_devices
 from corotui.rollout.fencing.model import CLEAN_UP, POWER, SECRETS, FencingPlan, FencingStep, fencing_basis
 from corotui.rollout.history.journal import UNDO, RunState
-from corotui.rollout.impact_text import describe_actions
 from corotui.rollout.model import Outcome
 from corotui.rollout.node.fence_secrets import (
     SECRET_DIRECTORY,
@@ -56,18 +51,20 @@ _TRIES = 3
 _POWER_LIMIT = 600.0
 _QUERY_LIMIT = 45.0
 _MAX_SENTENCES = 6
+_PLAN_AGAIN = "Run the command again to see a new plan."
 _RECOVER = "Run `corotui recover` to finish the change, or `corotui recover --undo` to roll it back."
 
 
 class FencingRun:
     """One change to fencing in progress. The caller holds the locks, and ends the run in the journal as `ends_as`."""
 
-    def __init__(self, plan: FencingPlan, steps: JournaledRun, stop: StopRequest) -> None:
+    def __init__(self, plan: FencingPlan, steps: JournaledRun, guard: Guard, stop: StopRequest) -> None:
         assert plan.expected_ring is not None
         watched = Supervised(plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="")
         self._supervisor = Supervisor(watched, steps.shells, steps.report, stop)
         self._plan = plan
         self._steps = steps
+        self._guard = guard
         self._stop = stop
         self._before = History()
         self._written: list[FenceEdit] = []
@@ -90,13 +87,16 @@ class FencingRun:
             with suppress(HaltedError):
                 await self._wait("the state of the services", _QUERY_LIMIT, supervisor.check_services())
         outages = supervisor.downtime.outages if supervisor.is_disturbed else supervisor.downtime.ongoing
-        sentences = [*describe_downtime(outages), *describe_deviations(supervisor.deviations)]
+        sentences = [
+            *describe_downtime((*outages, *supervisor.writes.waits)),
+            *describe_deviations(supervisor.deviations),
+        ]
         sentences += filter(None, (supervisor.waits.timed_out, outcome.what))
         if supervisor.is_disturbed and outcome.status is RolloutStatus.DONE:
             outcome = replace(outcome, status=RolloutStatus.FAILED, next_step="Run `corotui doctor`.")
             self.ends_as = RunState.FAILED
         deviations = tuple(supervisor.deviations)
-        return replace(outcome, what=" ".join(sentences), deviations=deviations, outages=supervisor.downtime.outages)
+        return replace(outcome, what=" ".join(sentences), deviations=deviations, outages=supervisor.outages)
 
     @property
     def _nodes(self) -> list[str]:
@@ -182,14 +182,16 @@ class FencingRun:
         while True:
             shell = self._shell
             cib = await fetch_cib(shell, live_only=True)
-            if step is not None:
-                await self._check_step(step, shell, cib)
+            if step is not None and fencing_basis(cib) != step.basis:
+                raise RefusedError("Someone else has changed the fencing configuration.", next_step=_PLAN_AGAIN)
+            await self._ask_guard(edit, Direction.ROLLBACK if step is None else Direction.FORWARD, cib)
             after = with_fence_edit(cib, edit)
             try:
                 self._is_write_unknown = True
                 await update_configuration(shell, cib, after)
             except CibChangedError:
                 self._is_write_unknown = False
+                self._guard.revoke()
                 tries += 1  # resource agents change permanent node attributes, which is harmless
                 if tries == _TRIES:
                     raise
@@ -201,17 +203,14 @@ class FencingRun:
                 self._written.append(edit)
                 return cib
 
-    async def _check_step(self, step: FencingStep, shell: Shell, cib: CibCopy) -> None:
-        again = "Run the command again to see a new plan."
-        if fencing_basis(cib) != step.basis:
-            raise RefusedError("Someone else has changed the fencing configuration.", next_step=again)
-        if step.expectation is None:
-            return
-        simulation = await simulate(shell, cib, Scenario(edits_fencing=step.edit))
-        announced = replace(self._plan.impact, actions=(*self._plan.impact.actions, *step.actions))
-        if unplanned := unannounced_interruptions(simulation, announced, step.expectation):
-            what = f"Pacemaker would now {describe_actions(unplanned)}, which the plan did not announce."
-            raise RefusedError(what, next_step=again)
+    async def _ask_guard(self, edit: FenceEdit, direction: Direction, cib: CibCopy) -> None:
+        """Ask the guard about exactly the CIB that the update will replace. Raises RefusedError."""
+        scenario = Scenario(edits_fencing=edit)
+        outlook = None
+        with suppress(WorkError):
+            outlook = Outlook(cib, await simulate(self._shell, cib, scenario), ())
+        clearance = await self._guard.check(GuardedStep(scenario, direction), LiveCluster.of(self._supervisor, outlook))
+        self._guard.admit(clearance)
 
     async def _clear_failures(self, edit: FenceEdit, before: CibCopy) -> None:
         """Clear the earlier failures of the edited devices. They would block a start, or outlive a removed device."""

@@ -27,6 +27,9 @@ DRAINED_NODES: Final = "drained_nodes"
 IS_PORTABLE: Final = "is_portable"
 JOB: Final = "job"
 """Keys of a stored plan. See the properties of `RunRecord` with the same names."""
+ACCEPTED: Final = "accepted"
+CHECKED_SERVICES: Final = "checked_services"
+"""The keys that the engine adds: the accepted harms, and the services that have a readiness command."""
 
 
 class RunSubject(StrEnum):
@@ -201,7 +204,8 @@ class Journal:
         return int(self.database.execute("PRAGMA data_version").fetchone()[0])
 
     def update_plan(self, run_id: int, plan: Mapping[str, object]) -> None:
-        self._update(run_id, plan=_saved(plan))
+        """Replace these keys of a stored plan. The engine and the kind of change each have their own."""
+        self._update(run_id, plan=_saved({**self.run(run_id).plan, **plan}))
 
     def end(self, run_id: int, state: RunState) -> None:
         self._update(run_id, state=state, ended=time.time())

@@ -23,8 +23,6 @@ def assumptions_of(impact: Impact, context: ChangeContext) -> Assumptions:
         members,
         keeps_quorum=bool(members) and impact.quorum.effect in (QuorumEffect.KEPT, QuorumEffect.UNAFFECTED),
         resets=frozenset((*(reset.node for reset in impact.resets), *context.killed)),
-        accepted_losses=impact.data_losses,
-        ready_commands=context.ready_commands,
     )
     stack = stack_of(context.snapshots)
     status = stack.status

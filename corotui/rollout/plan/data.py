@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import MAX_NAMES, format_list
+from corotui.cluster.suggestions import verbatim
 from corotui.cluster.text import visible_line
 from corotui.pacemaker.agents import Software, traits_of
 from corotui.pacemaker.data_loss import DataEffect, DataImpact, crash_impacts, worst_data_impacts
@@ -53,7 +54,7 @@ def data_impacts(
 
 
 def readiness_impact(service: str, line: str) -> DataImpact:
-    return DataImpact(service, DataEffect.CHECKED, f"`{visible_line(line)}`")
+    return DataImpact(service, DataEffect.CHECKED, verbatim(visible_line(line)))
 
 
 def _next_primaries(after: Resource) -> Sequence[str]:

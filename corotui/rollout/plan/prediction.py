@@ -29,6 +29,7 @@ from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.pacemaker.status import Pacemaker
 from corotui.pacemaker.values import PROMOTION_SCORE
 from corotui.replication.query import with_replication
+from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import (
     BlockedShutdown,
@@ -144,7 +145,7 @@ class Predictor:
         try:
             cib = await fetch_cib(shell)
             if self.context.uses_maintenance:
-                return await self._end_of_maintenance(shell, cib)
+                return await self._end_of_maintenance(shell, cib, shells)
             if status is not None and status.maintenance:
                 return Prediction(warnings=await self._warn_of_lost_state(shell, cib, (), _CHECK_FIRST))
             return await self._managed_stages(shell, cib, shells)
@@ -165,8 +166,8 @@ class Predictor:
             cib = await fetch_cib(shell, live_only=True)
             simulation = await simulate(shell, cib, Scenario(ends_maintenance=True))
             if not simulation.probed and not cib.history.has_pending_operations:
-                services = simulated_impacts([Stage()], [simulation])
-                return Prediction(simulation.actions, Expectation(placements_of(simulation.after)), services=services)
+                prediction = Prediction(simulation.actions, Expectation(placements_of(simulation.after)))
+                return await self.with_services(prediction, [simulation], cib, shells)
         return Prediction()
 
     def _erased(self, attributes: Sequence[NodeAttribute]) -> tuple[NodeAttribute, ...]:
@@ -174,7 +175,7 @@ class Predictor:
         restarted = self._named([name for name in self.context.pacemaker_starts if name in self._running])
         return tuple(attribute for attribute in attributes if attribute.node in restarted)
 
-    async def _end_of_maintenance(self, shell: Shell, cib: CibCopy) -> Prediction:
+    async def _end_of_maintenance(self, shell: Shell, cib: CibCopy, shells: Shells) -> Prediction:
         """Predict the end of maintenance mode, assuming that resource agents set their attributes again."""
         scenario = Scenario(
             starting=self._named([name for name in self.context.pacemaker_starts if name not in self._running]),
@@ -192,7 +193,7 @@ class Predictor:
         awaited = tuple(lost for lost in self._erased(cib.decisive_attributes) if lost.is_from_agent)
         expectation = Expectation(placements_of(simulation.after), outages=simulation.outages, attributes=awaited)
         warnings = await self._warn_of_lost_state(shell, cib, simulation.actions, _WILL_WAIT)
-        return Prediction(actions, expectation, warnings, services=simulated_impacts([Stage()], [simulation]))
+        return await self.with_services(Prediction(actions, expectation, warnings), [simulation], cib, shells)
 
     async def _warn_of_lost_state(
         self, shell: Shell, cib: CibCopy, announced: Sequence[Action], advice: str
@@ -241,7 +242,7 @@ class Predictor:
             simulations.append(await simulate(shell, cib, scenario))
             risks += await _late_block_risks(shell, cib, scenario, simulations[-1])
             cib = simulations[-1].cib
-        simulations = await self.with_replicas(simulations, original, shells)
+        simulations = await self._with_replicas(simulations, original, shells)
         awaited = [lost for lost in self._erased(original.decisive_attributes) if lost.is_from_agent]
         joining = self._named([name for name in self.context.pacemaker_starts if name not in self._running])
         awaited += [NodeAttribute(node, name) for node in joining for name in original.config.rule_attributes]
@@ -252,16 +253,30 @@ class Predictor:
             *agent_warnings(simulations),
         )
         risks += former_primary_risks(original.config, simulations)
+        services = simulated_impacts(self.stages, simulations, () if self.impact.removed else self.impact.stopped)
+        if prediction.expectation is not None and not prediction.expectation.is_exact:
+            services = tuple(service.repeated(len(self.impact.restarted)) for service in services)
         return replace(
             prediction,
             warnings=warnings,
             risks=tuple(dict.fromkeys(risks)),
-            services=simulated_impacts(self.stages, simulations, () if self.impact.removed else self.impact.stopped),
+            services=services,
             blocked_shutdowns=self._blocked_shutdowns(simulations),
             data=data_impacts(simulations, self.context.ready_commands),
         )
 
-    async def with_replicas(self, simulations: list[Simulation], cib: CibCopy, shells: Shells) -> list[Simulation]:
+    async def with_services(
+        self, prediction: Prediction, simulations: list[Simulation], cib: CibCopy, shells: Shells
+    ) -> Prediction:
+        """Add what successive edits of the CIB do to the services and their data."""
+        if not simulations:
+            return prediction
+        simulations = await self._with_replicas(simulations, cib, shells)
+        services = (*(prediction.services or ()), *simulated_impacts([Stage()] * len(simulations), simulations))
+        data = (*prediction.data, *data_impacts(simulations, self.context.ready_commands))
+        return replace(prediction, services=services, data=data)
+
+    async def _with_replicas(self, simulations: list[Simulation], cib: CibCopy, shells: Shells) -> list[Simulation]:
         """Return the simulations with the state of the replication, which is queried only if a service may move."""
         if not any(action.interrupts for simulation in simulations for action in simulation.actions):
             return simulations
@@ -310,6 +325,12 @@ class Predictor:
         )
         impact = replace(impact, services=self._services(impact, prediction.services))
         return replace(impact, down_services=tuple(outage.service for outage in impact.lasting_outages))
+
+    def assumptions(self, impact: Impact) -> Assumptions:
+        """Return the assumptions of the change, whose `impact` includes the prediction."""
+        assumed = assumptions_of(impact, self.context)
+        stopped = {own: name for own, name in self.pacemaker_names.items() if own not in assumed.pacemaker_names}
+        return replace(assumed, stopped_names=stopped)
 
     def _services(self, impact: Impact, simulated: Sequence[ServiceImpact] | None) -> tuple[ServiceImpact, ...]:
         """Return the outcome for each service. Only a lasting outage is still certain if the simulation lacks facts."""
@@ -439,7 +460,7 @@ async def with_prediction(plan: Plan, shells: Shells, context: ChangeContext) ->
     prediction = await predictor.predict(shells)
     impact = predictor.impact_with(prediction)
     warnings = (*plan.warnings, *prediction.warnings)
-    assumed = assumptions_of(impact, context)
+    assumed = predictor.assumptions(impact)
     return replace(plan, impact=impact, expectation=prediction.expectation, assumed=assumed, warnings=warnings)
 
 

@@ -16,6 +16,7 @@ from corotui.rollout.approval import ChangePlan, Fingerprint, gate_json
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.change.takeover import Takeover
 from corotui.rollout.expectation import Expectation
+from corotui.rollout.harms import Harm
 from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import ABSENT, STARTS, STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node.snapshot import NodeSnapshot
@@ -63,7 +64,7 @@ class RecoveryPlan:
     """True if the operator requested a rollback."""
     impact: Impact = NO_IMPACT
     inherited: Overrides = NO_OVERRIDES
-    """The overrides that were approved for the interrupted change, which also apply to its recovery."""
+    """The overrides that need not be given again, because all their harms were accepted and are unused."""
     observed: Fingerprint = field(default_factory=dict)
     """The state of the cluster directory and of the nodes when the plan was made."""
     failed_checks: tuple[Refusal, ...] = ()
@@ -85,6 +86,13 @@ class RecoveryPlan:
     """The change as the nodes have it, if another directory has last worked on it."""
     sentences: tuple[str, ...] = ()
     """What the recovery will do. Empty for a rollout, whose summary follows from the other fields."""
+    unused: tuple[Harm, ...] = ()
+    """The harms that the recovery inherits."""
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The sentences of the summary that the prompt must keep in view."""
+        return () if self.takeover is None else self.takeover.warnings
 
     @property
     def fingerprint(self) -> Fingerprint:
@@ -279,28 +287,14 @@ def refuse_stopped_reloads(plan: Plan, snapshots: Mapping[str, NodeSnapshot]) ->
     )
 
 
-def inherited_overrides(
-    plan: Plan, recorded: Sequence[str] | None, action: RecoveryAction, *, lacks_member: bool = False
-) -> Overrides:
-    """Return the overrides that were approved with the interrupted change. They also apply to its recovery.
-
-    `recorded` is the list of overrides in the journal. Earlier corotui releases did not record that list, so it is then
-    derived from the stored plan.
-    """
-    checks = {check for check in Override if check.value in (recorded or ())}
-    if recorded is None and not plan.guards_quorum:
-        checks.add(Override.QUORUM)
-    if recorded is None and not plan.kept_resources:
-        checks.add(Override.PACEMAKER)
-    if plan.kept_resources:
-        checks.discard(Override.PACEMAKER)  # it must not accept the actions for which maintenance mode was left on
-    checks.discard(Override.RESET)  # the recovery may reset other nodes than the change would have
+def rollback_overrides(plan: Plan, ring: Ring) -> Overrides:
+    """A rollback that stops only nodes that the change has started gives up only a quorum that the change created."""
     restarts_member = any(node.rejoins for node in plan.nodes)
     reloads_member = any(node.service_action is ServiceAction.RELOAD for node in plan.nodes)
-    if action is RecoveryAction.ROLL_BACK and not restarts_member and not (reloads_member and lacks_member):
-        # The rollback stops only nodes that the change started, so it gives up only a quorum that the change created.
-        checks.add(Override.QUORUM)
-    return Overrides(frozenset(checks))
+    lacks_member = any(node.was_in_ring and node.name not in ring.members for node in plan.nodes)
+    if restarts_member or (reloads_member and lacks_member):
+        return NO_OVERRIDES
+    return Overrides(frozenset({Override.QUORUM}))
 
 
 def _impact(

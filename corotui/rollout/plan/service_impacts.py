@@ -6,7 +6,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.pacemaker.graph import Action, ActionKind
-from corotui.pacemaker.placement import loses_synchronous_standby, successor_waits
+from corotui.pacemaker.placement import (
+    loses_synchronous_standby,
+    may_lose_synchronous_standby,
+    successor_waits,
+)
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.services import PacemakerService, ServiceState, is_container
 from corotui.pacemaker.simulation import Simulation
@@ -20,6 +24,7 @@ class _StageResult:
 
     def __init__(self, stage: Stage, simulation: Simulation) -> None:
         self.stage = stage
+        self.before = {service.name: service for service in simulation.before.services}
         self.after = {service.name: service for service in simulation.after.services}
         self._interruptions: dict[str, list[Action]] = {}
         for action in simulation.actions:
@@ -38,10 +43,34 @@ class _StageResult:
                 return True
         return False
 
-    def delays_writes(self, service: PacemakerService) -> bool:
-        """True if the stage stops a synchronous standby."""
-        lost = {action.node for action in self._interruptions.get(service.main.name, ())}
-        return loses_synchronous_standby(service.main, lost, is_clean=True)
+    def touched_instances(self, service: PacemakerService) -> set[str]:
+        """Return the nodes on which the stage interrupts the main resource."""
+        return {action.node for action in self._interruptions.get(service.main.name, ())}
+
+    def takes_down(self, name: str) -> bool:
+        """True if a working service is unavailable during the stage or after it."""
+        if name not in self.before or name not in self.after or not self.before[name].is_working:
+            return False
+        return not self.after[name].is_working or self.interrupts(self.before[name])
+
+    def lost_standbys(self, service: PacemakerService) -> set[str]:
+        """Return the nodes whose instance does not replicate during the stage or after it."""
+        lost = self.touched_instances(service)
+        if self.takes_down(service.name):  # the interruption includes the time until a demoted instance follows
+            lost -= set(self.after[service.name].main.working)
+        return lost
+
+    def delays_writes(self, first: PacemakerService) -> bool:
+        """True if the stage leaves too few synchronous standbys. Only the `first` state has the replication."""
+        after = self.after.get(first.name)
+        if after is None or not after.is_working or not self.touched_instances(first):
+            return False
+        if self.takes_down(first.name):
+            return successor_waits(first.main, len(after.main.working))
+        if after.main.serving == first.main.serving:
+            return loses_synchronous_standby(first.main, self.lost_standbys(first), is_clean=True)
+        # Under another primary, any standby may be the synchronous one.
+        return any(loses_synchronous_standby(first.main, [node], is_clean=True) for node in first.main.replicas)
 
     def relocates(self, service: PacemakerService) -> bool:
         """True if a part of the service, or its promoted role, goes to another node."""
@@ -76,7 +105,17 @@ def simulated_impacts(
         elif final.state is ServiceState.DOWN:
             effect = ServiceEffect.UNKNOWN if is_cold else ServiceEffect.ALREADY_DOWN
             impacts.append(ServiceImpact(service.name, effect))
-    return tuple(impacts)
+    return tuple(_with_counts(impact, results) for impact in impacts)
+
+
+def _with_counts(impact: ServiceImpact, results: Sequence[_StageResult]) -> ServiceImpact:
+    service = results[0].before[impact.service]
+    return replace(
+        impact,
+        interruptions=sum(result.takes_down(service.name) for result in results),
+        stops=sum(bool(result.touched_instances(service)) for result in results),
+        sources=_place(service),
+    )
 
 
 def _passing_impact(service: PacemakerService, results: Sequence[_StageResult]) -> ServiceImpact:
@@ -96,10 +135,14 @@ def _passing_impact(service: PacemakerService, results: Sequence[_StageResult]) 
             elif effect is ServiceEffect.KEEPS_RUNNING:
                 effect = ServiceEffect.RESTARTS
         previous = current
-    if effect is ServiceEffect.KEEPS_RUNNING:
-        return ServiceImpact(service.name, effect, writes_wait=any(item.delays_writes(service) for item in results))
-    waits = successor_waits(service.main, len(previous.main.working))
-    return ServiceImpact(service.name, effect, _place(previous), tuple(dict.fromkeys(awaited)), writes_wait=waits)
+    impact = ServiceImpact(service.name, effect)
+    if effect is not ServiceEffect.KEEPS_RUNNING:
+        impact = replace(impact, nodes=_place(previous), until=tuple(dict.fromkeys(awaited)))
+    if any(result.delays_writes(service) for result in results):
+        return replace(impact, writes_wait=True)
+    if any(may_lose_synchronous_standby(service.main, result.lost_standbys(service)) for result in results):
+        return replace(impact, writes_wait=True, is_wait_unknown=True)
+    return impact
 
 
 def _place(service: PacemakerService) -> tuple[str, ...]:

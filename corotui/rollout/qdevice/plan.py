@@ -527,9 +527,12 @@ def describe_quorum(before: QuorumConfig, after: QuorumConfig, present: int, rin
     if not after.device_votes:
         return now, f"Without the device: {without}; {_may_fail(after)}."
     voting = f"{present + after.device_votes} of {after.expected} votes, {after.quorum} required"
+    window = f"After the reload and before the device votes: {without}."
+    if present <= after.quorum:
+        window += " Quorum is lost if a node stops in those seconds."
     return (
         now,
-        f"After the reload and before the device votes: {without}.",
+        window,
         f"With the device: {voting}; {_may_fail(after)}.",
     )
 

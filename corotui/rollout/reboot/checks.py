@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from corotui.cluster.phrasing import FEW_NAMES, format_list
 from corotui.errors import CorotuiError, WorkError
-from corotui.ring.quorum import forecast_stop
 from corotui.rollout.cycle.run import SurpriseError
-from corotui.rollout.execute.readiness import CheckResult, run_check
+from corotui.rollout.execute.step_effect import CheckResult, run_check
 from corotui.rollout.reboot.plan_text import quoted_command
 from corotui.rollout.reboot.run import RebootRun
 from corotui.ssh.fanout import on_each
@@ -65,6 +64,5 @@ async def require_quorum_without(run: RebootRun, node: str) -> None:
     missing = [name for name in run.expected_ring.nodes if name != node and name not in responding]
     if missing:
         raise SurpriseError(f"{node} was not stopped, because {format_list(missing)} left or did not respond")
-    forecast = forecast_stop(ring, [node])
-    if not forecast.keeps_quorum:
-        raise SurpriseError(f"{node} was not stopped, to protect quorum ({forecast.sentence})")
+    if obstacle := run.guard.check_corosync_stop(ring, [node], needs_quorum=True):
+        raise SurpriseError(f"{node} was not stopped, to protect quorum ({obstacle})")

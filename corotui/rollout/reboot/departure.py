@@ -6,10 +6,12 @@ from typing import Protocol
 
 from corotui.errors import WorkError
 from corotui.facts.pmxcfs import PmxcfsState
+from corotui.pacemaker.scenario import Scenario
 from corotui.ring.health import describe_problems
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.returning import ReturningNode
 from corotui.rollout.cycle.run import SurpriseError
+from corotui.rollout.execute.guard import GuardedStep
 from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
 from corotui.rollout.proxmox.faults import describe_fault
@@ -51,6 +53,9 @@ class StackDeparture:
     async def leave(self) -> None:
         run = self._run
         async with run.step(RebootStep.STOP, self._node) as step:
+            stop = GuardedStep(Scenario(stopping=(self._cycle.pacemaker_name,)))
+            if self._cycle.pacemaker_name and (obstacle := await run.guard.ask(stop, run.live())):
+                raise SurpriseError(f"{self._node} was not stopped, because {obstacle}")
             await require_quorum_without(run, self._node)
             await self._system.read_state()
             run.update(self._node, is_stopped=True)

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Sequence
-from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
@@ -19,22 +17,21 @@ from corotui.directory.files import LocalWriteError
 from corotui.errors import NodeUnreachableError, WorkError
 from corotui.pacemaker.cib import Cib
 from corotui.pacemaker.commands import scenario_commands
-from corotui.pacemaker.graph import ActionKind
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.status import Pacemaker
 from corotui.ring.health import BUSY, UNKNOWN_STATE, HealthKind, describe_problems, pacemaker_problems
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
-from corotui.rollout.cycle.moves import moves_of, unannounced_moves
+from corotui.rollout.cycle.moves import moves_of
 from corotui.rollout.cycle.run import SurpriseError
 from corotui.rollout.cycle.scores import lasting_scores, unconfirmed_scores
 from corotui.rollout.cycle.takeover import stuck_services
 from corotui.rollout.deviations import DeviationKind
-from corotui.rollout.execute.readiness import find_unready
-from corotui.rollout.execute.settling import AGENT_LIMIT, ATTRIBUTE_LIMIT, IDLE_LIMIT, Outlook, observe_first
-from corotui.rollout.impact_text import describe_actions
+from corotui.rollout.execute.guard import Clearance, Direction, GuardedStep
+from corotui.rollout.execute.settling import AGENT_LIMIT, ATTRIBUTE_LIMIT, IDLE_LIMIT
+from corotui.rollout.execute.step_effect import Outlook, observe_first
 from corotui.rollout.model import NodePlan
 from corotui.rollout.node.service import runs_pacemaker
-from corotui.rollout.reboot.plan_text import describe_made, describe_moves
+from corotui.rollout.reboot.plan_text import describe_made
 from corotui.rollout.reboot.run import RebootRun
 
 _COMMAND_LIMIT = 120.0
@@ -104,6 +101,7 @@ class StandbyDrain:
         self._standby = Scenario(sets_standby=(self._name,))
         self._end_of_standby = Scenario(ends_standby=(self._name,))
         self._last: Outlook | None = None
+        self._clearance: Clearance | None = None
         self._was_set = False  # True if the standby of an earlier process is in effect
         self._has_timed_out = False  # True if the services did not leave in time
         self._active_at = 0.0  # when Pacemaker was last seen working, or was last given work
@@ -146,21 +144,14 @@ class StandbyDrain:
             return UNKNOWN_STATE.text
         if now.is_busy:
             return BUSY
-        if unannounced := self._find_unannounced(now):
-            return unannounced
-        run = self._run
-        unready = await find_unready(now, run.access.shells, run.supervisor.assumed, checks_standbys=True)
-        if unready and not run.record.has_begun:
-            raise WorkError(f"The last check before the change failed: {unready}", changed="")
-        return unready
+        obstacle = await self._check(GuardedStep(self._standby, checks_standbys=True), now)
+        if obstacle and not self._run.record.has_begun:
+            raise WorkError(f"The last check before the change failed: {obstacle}", changed="")
+        return obstacle
 
-    def _find_unannounced(self, now: Outlook) -> str:
-        record = self._run.record
-        if fencings := [action for action in now.simulation.actions if action.kind is ActionKind.FENCE]:
-            return f"Pacemaker would {describe_actions(fencings)}"
-        if moves := unannounced_moves(moves_of(now.simulation), record.announced, record.made):
-            return f"Pacemaker would {describe_moves(moves)}, which the plan did not announce"
-        return ""
+    async def _check(self, step: GuardedStep, now: Outlook | None) -> str:
+        self._clearance = await self._run.guard.check(step, self._run.live(now))
+        return self._clearance.obstacle
 
     async def empty(self) -> str:
         run = self._run
@@ -169,7 +160,7 @@ class StandbyDrain:
             if self._last is not None:  # None if Pacemaker is stopped on the node
                 moves = moves_of(self._last.simulation)
             try:
-                await self._switch(self._standby, moves)
+                await self._switch(self._standby)
             except LocalWriteError:
                 raise
             except (WorkError, NodeUnreachableError) as error:  # the standby may be in effect, so it must be ended
@@ -179,12 +170,16 @@ class StandbyDrain:
             self._has_timed_out = True
             raise SurpriseError(f"The services did not move in time: {obstacle}")
         sample = run.supervisor.last
-        return describe_made(moves, sample.state) if sample and moves else "no service was interrupted"
+        return describe_made(moves, sample.state) if sample and moves else "no service had to move"
 
-    async def _switch(self, scenario: Scenario, moves: Sequence[ServiceMove]) -> None:
+    async def _switch(self, scenario: Scenario) -> None:
         """Set or end the standby. The journal knows of the standby and its interruptions beforehand."""
         run = self._run
-        run.record = replace(run.record, made=(*run.record.made, *moves))
+        clearance = self._clearance or await run.guard.check(GuardedStep(scenario), run.live())
+        self._clearance = None
+        if clearance.obstacle:
+            raise WorkError(f"The standby was not set, because {clearance.obstacle}", changed="")
+        run.guard.admit(clearance)
         run.update(self._cycle.node, is_drained=True)
         now = self._last or await self._observe(Scenario())
         if now is None:
@@ -251,14 +246,14 @@ class StandbyDrain:
         node = self._cycle.node
         if await run.follow_pacemaker(f"Pacemaker to be ready for {node}", IDLE_LIMIT, self._find_release_obstacle):
             # Operations that do not end are no reason to keep the node out of service.
-            harm = UNKNOWN_STATE.text if self._last is None else self._find_harm(self._last)
+            harm = UNKNOWN_STATE.text if self._last is None else await self._find_harm(self._last)
             if harm:
                 line = command("corotui", "unstandby", node)
-                what = f"The standby was not ended, because {harm}. To end it anyway, run `{line}`"
+                what = f"The standby was not ended, because {harm}. Fix that, or review the plan of `{line}`"
                 raise WorkError(what, node=node, changed="")
         assert self._last is not None
         self._old_scores = lasting_scores(self._last.cib.config, self._name)
-        await self._switch(self._end_of_standby, moves_of(self._last.simulation))
+        await self._switch(self._end_of_standby)
 
     async def _find_release_obstacle(self) -> str:
         """In the middle of a switchover, the end of the standby would make Pacemaker switch back, which can fail."""
@@ -268,7 +263,7 @@ class StandbyDrain:
         if present is None or now is None:
             return UNKNOWN_STATE.text
         if self._has_timed_out or self._stuck_services(present):
-            return self._find_harm(now)
+            return await self._find_harm(now)
         if present.is_busy or present.simulation.actions:
             self._active_at = time.monotonic()
             return BUSY
@@ -277,14 +272,10 @@ class StandbyDrain:
         has_peer = any(node.online and node.name != self._name for node in state.nodes)
         if is_awaited and has_peer and (down := self._find_down(state)):
             return down  # some agents choose the next primary only in a later monitor
-        return self._find_harm(now)
+        return await self._find_harm(now)
 
-    def _find_harm(self, now: Outlook) -> str:
-        """Return what the simulated end of the standby would do beyond the plan."""
-        working = {service.name for service in now.simulation.after.services if service.is_working}
-        if any(service.name in working and not service.is_working for service in now.simulation.before.services):
-            return ""  # a service that is down needs this node
-        return self._find_unannounced(now)
+    async def _find_harm(self, now: Outlook) -> str:
+        return await self._check(GuardedStep(self._end_of_standby, Direction.RETURN), now)
 
     async def find_unsettled(self) -> str:
         obstacle = await self._find_actions()

@@ -14,8 +14,8 @@ from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.directory.files import LocalWriteError
 from corotui.directory.lock import LockHolder
 from corotui.errors import CorotuiError, RefusedError, WorkError
-from corotui.ring.health import DEGRADED, HealthKind, ring_problems
-from corotui.rollout.approval import Approved, all_overrides
+from corotui.ring.health import HealthKind, ring_problems
+from corotui.rollout.approval import Approved
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
 from corotui.rollout.change.site import Site
 from corotui.rollout.cycle import gates
@@ -29,15 +29,12 @@ from corotui.rollout.probe import CLIENT_LIMIT, describe_probe, probing
 from corotui.rollout.reboot.checks import pass_check
 from corotui.rollout.reboot.cycle import NodeReboot
 from corotui.rollout.reboot.model import RebootPlan, RebootStep
-from corotui.rollout.reboot.proxmox_plan import CEPH
 from corotui.rollout.reboot.record import RebootRecord, read_reboot
 from corotui.rollout.reboot.report import reboot_report
 from corotui.rollout.reboot.result import RebootEnd, describe_causes, describe_end
 from corotui.rollout.reboot.run import RebootRun
-from corotui.rollout.refusal import Override
 from corotui.rollout.report.file import deliver_report
 from corotui.rollout.status import RolloutStatus
-from corotui.stack.consequences import IMPACT_UNKNOWN
 
 _LAST_QUERY_LIMIT = 15.0
 
@@ -97,8 +94,7 @@ def _new_record(plan: RebootPlan, cluster: str, operator: str) -> RebootRecord:
 
 
 def with_plan(record: RebootRecord, plan: RebootPlan) -> RebootRecord:
-    """Return the record with a newly approved plan. An accepted fault or unknown state covers no later one."""
-    overrides = all_overrides(plan) | record.inherited
+    """Return the record with a newly approved plan."""
     moving = [move.service for cycle in plan.cycles for move in (*cycle.leaving, *cycle.returning)]
     return replace(
         record,
@@ -106,10 +102,6 @@ def with_plan(record: RebootRecord, plan: RebootPlan) -> RebootRecord:
         moving=tuple(dict.fromkeys((*record.moving, *moving))),
         tolerated=plan.tolerated,
         skipped=(*record.skipped, *plan.skipped),
-        allows_moves=Override.PACEMAKER in overrides.checks,
-        allowed_findings=tuple(sorted(overrides.findings - {CEPH, DEGRADED, IMPACT_UNKNOWN})),
-        accepted_losses=tuple(sorted(plan.impact.data_losses.union(record.accepted_losses))),
-        made=(),
     )
 
 
@@ -120,7 +112,7 @@ async def _run(run: RebootRun, *, is_undo: bool = False) -> Ending:
     if end.errors:
         run.record = replace(run.record, stops=(*run.record.stops, f"{format_datetime(time.time())}: {causes}"))
     run.save()
-    outcome = describe_end(end)
+    outcome = describe_end(replace(end, record=run.record))
     if end.errors and not run.record.has_begun:
         state = RunState.UNDONE
         if outcome.status is RolloutStatus.FAILED and not is_undo:

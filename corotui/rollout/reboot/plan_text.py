@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.phrasing import MAX_NAMES, excerpt, format_list
+from corotui.cluster.suggestions import verbatim
 from corotui.pacemaker.placement import describe_place
 from corotui.pacemaker.status import Pacemaker
 from corotui.rollout.cycle.model import NodeCycle, ServiceMove
@@ -18,7 +19,7 @@ _MAX_COMMAND = 200  # characters
 
 def quoted_command(line: str) -> str:
     """Return an operator's command for a message, without passwords."""
-    return f"`{excerpt(line, _MAX_COMMAND)}`"
+    return verbatim(excerpt(line, _MAX_COMMAND))
 
 
 def describe_moves(moves: Sequence[ServiceMove]) -> str:
@@ -75,6 +76,8 @@ def plan_sentences(request: RebootRequest, cycles: Sequence[NodeCycle], skipped:
     for cycle in cycles:
         if checks := [f"`ceph {kind} ok-to-stop`" for kind in cycle.ignored_ceph]:
             yield f"Do not wait for {format_list(checks)} on {cycle.node}. Ceph may stop serving I/O."
+    if any(cycle.waiting_writes for cycle in cycles):
+        yield "To keep writes going, first suspend the synchronous replication; see `corotui man replication`."
     if request.check:
         yield f"Before each node and at the end, {quoted_command(request.check)} must succeed on all nodes."
     yield from probe_sentences(request.probe)
@@ -92,6 +95,8 @@ def _describe_cycle(cycle: NodeCycle) -> str:
         parts.append(f"after the reboot, {describe_moves(cycle.returning)}")
     if cycle.keeps_standby:
         parts.append("stays in standby")
+    elif cycle.waiting_writes:
+        parts.append(f"writes to {format_list(cycle.waiting_writes, most=MAX_NAMES)} can hang")
     return "; ".join(parts) or "no service is interrupted"
 
 

@@ -20,7 +20,6 @@ from corotui.rollout.cycle.system import needs_reboot, read_boot_state
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import Rollback
 from corotui.rollout.model import NodePlan, Plan
-from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.data import data_impacts, with_replicas_of
 from corotui.rollout.plan.pacemaker_state import read_settled
 from corotui.rollout.plan.prediction import Prediction, Predictor, failed_simulation
@@ -196,13 +195,14 @@ async def _with_prediction(plan: RebootPlan, predictor: Predictor, sample: Sampl
     impact = replace(predictor.impact_with(prediction), restarted=tuple(cycle.node for cycle in simulated.cycles))
     if final := tuple(refusals.refuse_impact(impact)):
         return RebootPlan(plan.request, failed_checks=final)
+    waiting = tuple(service.service for service in impact.services if service.writes_wait)
     return replace(
         plan,
-        cycles=simulated.cycles,
+        cycles=tuple(replace(cycle, waiting_writes=waiting) for cycle in simulated.cycles),
         warnings=(*plan.warnings, *prediction.warnings),
         failed_checks=(*plan.failed_checks, *refusals.refuse_missing_successors(simulated.cycles)),
         impact=impact,
-        assumed=assumptions_of(impact, predictor.context),
+        assumed=predictor.assumptions(impact),
     )
 
 

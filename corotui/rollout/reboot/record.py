@@ -13,14 +13,13 @@ from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.redaction import password_spans
 from corotui.ring.health import HealthProblem
-from corotui.rollout.cycle.model import NodeCycle, ServiceMove
+from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.system import BootState, PackageChange
+from corotui.rollout.hanging_writes import WriteLog
 from corotui.rollout.history.journal import ALLOWS_REPAIRS, DRAINED_NODES, HELD_NODES, IS_PORTABLE, JOB
 from corotui.rollout.outages import Availability
-from corotui.rollout.overrides import Overrides
 from corotui.rollout.probe import ProbeResult
 from corotui.rollout.reboot.model import RebootRequest
-from corotui.rollout.refusal import Override
 from corotui.rollout.report.model import ReportedDevice
 
 _KEY = "rolling_reboot"
@@ -120,12 +119,8 @@ class RebootRecord:
     """The approved plan. A recovery with a new plan replaces it."""
     tolerated: tuple[HealthProblem, ...] = ()
     skipped: tuple[str, ...] = ()
-    allows_moves: bool = False
-    allowed_findings: tuple[str, ...] = ()
     nodes: tuple[NodeProgress, ...] = ()
     """The nodes that the change has begun with, in order."""
-    made: tuple[ServiceMove, ...] = ()
-    """The interruptions since `cycles` was approved."""
     moving: tuple[str, ...] = ()
     """The services that any approved plan of this change interrupts."""
     availability: Availability = field(default_factory=Availability)
@@ -135,10 +130,9 @@ class RebootRecord:
     """A description of the probe without secrets, or "" if there is none."""
     probed: ProbeResult | None = None
     devices: tuple[ReportedDevice, ...] = ()
-    accepted_losses: tuple[str, ...] = ()
-    """The services for which any approved plan of this change has announced a loss of data."""
     recovered_by: str = ""
     """The operator of the last recovery. A recovery runs no probe."""
+    writes: WriteLog = field(default_factory=WriteLog)
 
     def progress_of(self, node: str) -> NodeProgress:
         """Return the progress of a node, which may not have begun."""
@@ -172,17 +166,6 @@ class RebootRecord:
     def settling(self) -> NodeCycle | None:
         """The finished node whose wait for a healthy cluster was interrupted, or None."""
         return next((cycle for cycle in self.cycles if self.progress_of(cycle.node).is_settling), None)
-
-    @property
-    def announced(self) -> tuple[ServiceMove, ...]:
-        """All interruptions of the approved plan."""
-        return tuple(move for cycle in self.cycles for move in (*cycle.leaving, *cycle.returning))
-
-    @property
-    def inherited(self) -> Overrides:
-        """The overrides that also apply to the recovery."""
-        checks = {Override.PACEMAKER} if self.allows_moves else set()
-        return Overrides(frozenset(checks), frozenset(self.allowed_findings))
 
     def to_json(self) -> dict[str, object]:
         """Return the record for the journal."""

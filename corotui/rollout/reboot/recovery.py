@@ -7,6 +7,7 @@ how that node's resources will come back. Otherwise the remaining nodes are plan
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -21,9 +22,9 @@ from corotui.ring.health import HealthKind, HealthProblem, pacemaker_problems, r
 from corotui.rollout.change.kind import CheckedRecord, Interrupted
 from corotui.rollout.change.takeover import report_after_takeover
 from corotui.rollout.cycle.model import NodeCycle
-from corotui.rollout.cycle.moves import moves_of, unannounced_moves
+from corotui.rollout.cycle.moves import moves_of
 from corotui.rollout.cycle.system import read_boot_state
-from corotui.rollout.execute.settling import observe_first
+from corotui.rollout.execute.step_effect import observe_first
 from corotui.rollout.impact import (
     Impact,
     Rollback,
@@ -31,8 +32,6 @@ from corotui.rollout.impact import (
     ServiceImpact,
     worst_impacts,
 )
-from corotui.rollout.overrides import Overrides
-from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.data import readiness_impact
 from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.rejoin import predict_rejoin, predict_remaining_restarts
@@ -44,8 +43,7 @@ from corotui.rollout.reboot.plan_text import describe_guest_moves, describe_move
 from corotui.rollout.reboot.planner import plan_reboot
 from corotui.rollout.reboot.proxmox_state import read_ha
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord
-from corotui.rollout.reboot.refusals import NO_SUCCESSOR, refuse_impact, refuse_problems
-from corotui.rollout.refusal import Override, Refusal
+from corotui.rollout.reboot.refusals import refuse_impact, refuse_missing_successors, refuse_problems
 from corotui.ssh.fanout import Shells
 from corotui.stack.consequences import ResetReason
 
@@ -62,16 +60,21 @@ async def plan_reboot_recovery(
 ) -> RecoveryPlan:
     """Return the plan that continues the reboot or, with `undo`, brings its node back and ends it. Changes nothing."""
     record = reboot.record
+    is_takeover = not reboot.run_id
     returned = await _find_returned(record, situation, shells, undo=undo)
     if returned:
         record = record.with_returned(returned)
     if record.current is None and record.settling is None and record.remaining and not undo:
         names = [cycle.node for cycle in record.remaining]
-        plan = await plan_reboot(record.request, names, situation, shells, expected, record.tolerated)
+        accepted = () if is_takeover else record.tolerated
+        plan = await plan_reboot(record.request, names, situation, shells, expected, accepted)
     elif not undo and (absent := _absent_peers(record, situation, expected)):
         plan = RebootPlan(record.request, failed_checks=tuple(refuse_problems(absent)))
     else:
         plan = await _plan_rest(record, situation, shells, expected, undo=undo)
+        if is_takeover and not undo:
+            faults = [problem for problem in record.tolerated if problem.kind is not HealthKind.DEVICE_FAILED]
+            plan = replace(plan, failed_checks=(*plan.failed_checks, *refuse_problems(faults)))
     finished = [progress.node for progress in record.nodes if progress.is_finished]
     done = (f"It has finished {format_list(finished, most=8)}.",) if finished else ()
     return RecoveryPlan(
@@ -80,9 +83,10 @@ async def plan_reboot_recovery(
         reboot.title,
         undo,
         plan.impact,
-        _inherited(record, plan),
-        plan.fingerprint,
-        tuple(replace(check, next_step=f"{check.next_step} {_END_INSTEAD}".lstrip()) for check in plan.failed_checks),
+        observed=plan.fingerprint,
+        failed_checks=tuple(
+            replace(check, next_step=f"{check.next_step} {_END_INSTEAD}".lstrip()) for check in plan.failed_checks
+        ),
         rest=replace(plan, returned=returned),
         sentences=(*done, *plan.summary, *plan.warnings),
     )
@@ -116,16 +120,6 @@ async def _find_returned(record: RebootRecord, situation: Situation, shells: She
     return current.node if is_in_service and await _will_leave(current, shells, undo=False) else ""
 
 
-def _inherited(record: RebootRecord, plan: RebootPlan) -> Overrides:
-    """Return the overrides that still apply. Those for interruptions cover only as many as were approved."""
-    approved = [move for cycle in record.remaining for move in (*cycle.leaving, *cycle.returning)]
-    moves = [move for cycle in plan.cycles for move in (*cycle.leaving, *cycle.returning)]
-    for position, move in enumerate(moves):
-        if unannounced_moves([move], approved, moves[:position]):
-            return Overrides(findings=record.inherited.findings - {NO_SUCCESSOR})
-    return record.inherited
-
-
 async def _plan_rest(
     record: RebootRecord, situation: Situation, shells: Shells, expected: ExpectedRing, *, undo: bool
 ) -> RebootPlan:
@@ -136,15 +130,12 @@ async def _plan_rest(
     if undo:
         del cycles[len(out) :]
     predictor = settings_predictor(situation)
-    checks = []
+    checks = list(refuse_missing_successors(cycles[len(out) :]))
     started: tuple[str, ...] = ()
     restarted = tuple(cycle.node for cycle in cycles[len(out) :])
     shown = list(cycles)
     if current is not None:
         cycle = await _with_return(cycles[0], current, situation, shells)
-        if cycle.returning:
-            what = f"When {cycle.node} returns, Pacemaker would {describe_moves(cycle.returning)}."
-            checks.append(Refusal("pacemaker", what, None, "Use --allow-pacemaker to proceed.", Override.PACEMAKER))
         cycles[0] = cycle
         shown[0] = replace(cycle, guests=await _guests_left(cycle, current, shells))
         if current.node not in situation.current.members:
@@ -154,8 +145,8 @@ async def _plan_rest(
     names = tuple(cycle.node for cycle in cycles)
     stays = set(out).isdisjoint((*started, *restarted))
     impact = predict_remaining_restarts(situation, started, restarted, Rollback.NONE if undo else Rollback.STOP)
-    impact = replace(impact, services=tuple(_service_impacts(cycles)))
-    if restarted:
+    impact = replace(impact, services=tuple(_service_impacts(cycles, out)))
+    if restarted or any(cycle.returning for cycle in cycles):
         commands = predictor.context.ready_commands
         impact = replace(impact, data=tuple(readiness_impact(name, line) for name, line in commands.items()))
     checks += refuse_impact(impact)
@@ -163,8 +154,7 @@ async def _plan_rest(
         impact = await _with_rejoin(impact, cycles[0], current, situation, shells)
     outages = [] if undo else _new_outages(record, situation)
     checks += refuse_problems(outages)
-    assumed = assumptions_of(impact, predictor.context)
-    assumed = replace(assumed, accepted_losses=frozenset(record.accepted_losses))
+    assumed = predictor.assumptions(impact)
     known = {cycle.node: cycle.pacemaker_name for cycle in record.cycles if cycle.pacemaker_name}
     members = tuple(dict.fromkeys((*assumed.members, *names)))
     # Without a simulation, any resource may stop. Failures still count, and the waits find a service that stays down.
@@ -273,11 +263,20 @@ async def _will_leave(progress: NodeProgress, shells: Shells, *, undo: bool) -> 
     return state.boot_id == progress.rebooted_from
 
 
-def _service_impacts(cycles: list[NodeCycle]) -> Iterator[ServiceImpact]:
+def _service_impacts(cycles: list[NodeCycle], out: Collection[str]) -> Iterator[ServiceImpact]:
+    """Yield the outcome of the approved plan for each service that it still harms."""
     moves = [move for cycle in cycles for move in (*cycle.leaving, *cycle.returning)]
-    for name in dict.fromkeys(move.service for move in moves):
-        has_successor = all(move.targets for move in moves if move.service == name)
-        yield ServiceImpact(name, ServiceEffect.SWITCHES_OVER if has_successor else ServiceEffect.INTERRUPTED)
+    # These outages have begun, so they need no further approval.
+    begun = [move for cycle in cycles if cycle.node in out for move in cycle.leaving if not move.targets]
+    waits = Counter(name for cycle in cycles if cycle.node not in out for name in cycle.waiting_writes)
+    for name in dict.fromkeys((*(move.service for move in moves), *waits)):
+        own = [move for move in moves if move.service == name]
+        impact = ServiceImpact(name, ServiceEffect.KEEPS_RUNNING, writes_wait=name in waits, stops=waits[name])
+        if own:
+            effect = ServiceEffect.SWITCHES_OVER if all(move.targets for move in own) else ServiceEffect.INTERRUPTED
+            count = sum(move not in begun for move in own)
+            impact = replace(impact, effect=effect, interruptions=count, sources=own[0].sources)
+        yield impact
 
 
 def _describe_rest(record: RebootRecord, cycles: list[NodeCycle], *, stays: bool, undo: bool) -> Iterator[str]:
@@ -339,5 +338,5 @@ def check_reboot_takeover(record: RebootRecord, names: Collection[str], director
     if any(password_spans(line) for line in commands):  # redaction would hide a part of it from the operator
         raise ValueError("such a command is never stored on the nodes")
     request = replace(request, report_path=report_after_takeover(request.report_path, directory, record.began))
-    record = replace(record, request=request, allows_moves=False, allowed_findings=(), accepted_losses=())
-    return CheckedRecord(record.to_json(), commands)
+    record = replace(record, request=request)
+    return CheckedRecord(record.to_json(), commands, request)

@@ -12,12 +12,12 @@ from corotui.ring.health import DEGRADED, HealthKind, HealthProblem, describe_pr
 from corotui.ring.model import Ring
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.impact import Impact
+from corotui.rollout.overrides import NO_SUCCESSOR
 from corotui.rollout.reboot.model import RebootRequest
 from corotui.rollout.refusal import Override, Refusal
 from corotui.stack.consequences import ResetReason
 from corotui.stack.reset_text import describe_resets, group_resets
 
-NO_SUCCESSOR = "no-successor"
 COMMAND_PASSWORD = "command-password"  # noqa: S105 - a finding code
 _DOCTOR = "Run `corotui doctor` to find the reason."
 _FINAL = (HealthKind.MEMBERSHIP, HealthKind.VOTES, HealthKind.PMXCFS, HealthKind.UNKNOWN)

@@ -62,7 +62,7 @@ def _recoveries(record: RebootRecord) -> Iterator[RecoveryTime]:
     probed = record.probed
     if record.availability.services or probed is not None or not record.cycles:
         yield RecoveryTime(0.0, 0.0)  # without an outage, the target is met
-    yield from recovery_times(record.availability.outages)
+    yield from recovery_times(record.availability.outages, record.writes)
     if record.remaining:
         yield RecoveryTime()
     if probed is None:
@@ -109,7 +109,8 @@ def _details(record: RebootRecord) -> dict[str, object]:
         "check": redact(record.request.check),
         "log": log_path(record.job) if record.request.command else None,
         "nodes": nodes,
-        "outages": encode(record.availability.outages),
+        "outages": encode((*record.availability.outages, *record.writes.waits)),
+        "writes_not_verified": encode(record.writes.blind),
         "probed": encode(record.probed),
         "recovered_by": record.recovered_by or None,
         "stops": list(record.stops),
@@ -122,7 +123,7 @@ def _sections(record: RebootRecord) -> Iterator[ReportBlock]:
     availability = record.availability
     if availability.services or availability.outages:
         yield ReportHeading("Outages")
-        yield outage_table(availability.outages, availability.services)
+        yield outage_table(availability.outages, record.writes, availability.services)
     if record.probed is not None:
         yield from _probe_blocks(record.probed, is_complete=not record.recovered_by)
     if record.stops:

@@ -52,6 +52,7 @@ def describe_end(end: RebootEnd) -> Outcome:
         unknown = [outage.service for outage in outages if outage.until is None]
         outages = tuple(outage for outage in outages if outage.until is not None)
     down = [outage.service for outage in outages if outage.until is None]
+    outages += record.writes.waits
     outcome = Outcome(RolloutStatus.DONE, "", deviations=end.deviations, outages=outages)
     if not end.errors:
         sentences = [*_describe_progress(record), *describe_downtime(outages)]

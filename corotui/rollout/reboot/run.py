@@ -11,9 +11,10 @@ from corotui.directory.files import LocalWriteError
 from corotui.ring.health import HealthProblem, device_problems
 from corotui.rollout.cycle.run import CycleContext, CycleRun
 from corotui.rollout.execute.supervision import Supervised
+from corotui.rollout.hanging_writes import WriteObserver
 from corotui.rollout.outages import Circumstances, ServiceObserver
 from corotui.rollout.probe import Prober
-from corotui.rollout.reboot.model import RebootPlan, RebootRequest
+from corotui.rollout.reboot.model import RebootPlan, RebootRequest, RebootStep
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord, StepTime
 from corotui.rollout.sample import Sample
 
@@ -24,8 +25,15 @@ class RebootRun(CycleRun):
     def __init__(self, plan: RebootPlan, record: RebootRecord, context: CycleContext) -> None:
         assert plan.expected_ring is not None
         observer = ServiceObserver(plan.assumed, (), time.time(), record.availability)
+        writes = WriteObserver(record.began, record.writes)
         watched = Supervised(
-            plan.assumed, plan.expected_ring, (), reaction="", on_sample=self._keep_outages, observer=observer
+            plan.assumed,
+            plan.expected_ring,
+            (),
+            reaction="",
+            on_sample=self._keep_outages,
+            observer=observer,
+            writes=writes,
         )
         request = record.request
         super().__init__(context, watched, boot_timeout=request.boot_timeout, check_timeout=request.check_timeout)
@@ -46,6 +54,7 @@ class RebootRun(CycleRun):
 
     def save(self) -> None:
         """Write the record to the journal."""
+        self.record = replace(self.record, writes=self.supervisor.writes.log)
         if self.prober is not None:
             self.record = replace(self.record, probed=self.prober.result())
         self.steps.journal.update_plan(self.steps.run_id, self.record.to_json())
@@ -65,9 +74,12 @@ class RebootRun(CycleRun):
     def _keep_outages(self, _: Sample) -> None:
         earlier = self.record.availability.outages
         self.record = replace(self.record, availability=self.supervisor.downtime.availability)
-        if self.record.availability.outages != earlier:
+        if self.record.availability.outages != earlier or self.supervisor.writes.waits != self.record.writes.waits:
             with suppress(LocalWriteError):  # the next step reports that
                 self.save()
 
     def _on_step_done(self, step: str, node: str, began: float) -> None:
-        self.update(node, times=(*self.record.progress_of(node).times, StepTime(step, began, time.time())))
+        progress = self.record.progress_of(node)
+        if step == RebootStep.COMMAND and progress.command_began is not None:
+            began = min(began, progress.command_began)  # an earlier process may have started the command
+        self.update(node, times=(*progress.times, StepTime(step, began, time.time())))

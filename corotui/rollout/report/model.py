@@ -15,6 +15,7 @@ from corotui.cluster.phrasing import format_clock, format_datetime, format_list
 from corotui.cluster.redaction import redact, without_login
 from corotui.fencing.devices import configured_devices
 from corotui.pacemaker.cib_xml import CibCopy
+from corotui.rollout.hanging_writes import WriteLog
 from corotui.rollout.model import Outcome
 from corotui.rollout.outages import MeasuredOutage, OutageCause
 from corotui.rollout.status import RolloutStatus
@@ -28,10 +29,14 @@ _CAUSES = {
 }
 _METHOD = (
     'The outages of services come from the operation records of Pacemaker. "At most" marks a time that only the '
-    "queries of corotui show. Clients can need longer to reconnect, and writes can wait for a synchronous standby."
+    "queries of corotui show. Clients can need longer to reconnect. corotui queries each PostgreSQL primary to time "
+    "the writes that wait for a synchronous standby, and can miss a wait of up to 3 s. For other software, hanging "
+    "writes are not verified."
 )
 _WITH_PROBE = "The client's outage is the time for which the probe failed on the machine that ran corotui."
 _WITHOUT_PROBE = "No probe was given, so the outage was not measured from a client."
+_MAX_PAUSE = 3.0
+"""The seconds between two outages of a service below which they count as one, because the queries are that coarse."""
 _ADDRESS_PARAMETERS = ("ip", "ipaddr", "ipport", "plug", "port", "devices")
 
 
@@ -199,30 +204,56 @@ def reported_devices(cib: CibCopy) -> tuple[ReportedDevice, ...]:
     return tuple(dict.fromkeys(devices))
 
 
-def outage_table(outages: Sequence[MeasuredOutage], services: Iterable[str] = ()) -> ReportTable:
-    """Return a row for each outage, and for each of `services` that had none."""
-    rows = []
-    for outage in outages:
-        until = "still down"
-        length = ""
-        if outage.until is not None:
-            until = format_clock(outage.until)
-            seconds = outage.until - outage.since
-            length = f"at most {math.ceil(seconds)} s" if outage.is_upper_bound else f"{seconds:.0f} s"
-        places = (format_list(outage.sources), format_list(outage.targets))
-        rows.append((outage.service, format_clock(outage.since), until, length, *places, _CAUSES[outage.cause]))
-    interrupted = {outage.service for outage in outages}
-    rows += [(name, "", "", "no outage", "", "", "") for name in services if name not in interrupted]
+def outage_table(outages: Sequence[MeasuredOutage], writes: WriteLog, services: Iterable[str] = ()) -> ReportTable:
+    """Return a row for each outage and each time without an observation, and for each of `services` that had none."""
+    timed = [(outage.since, _outage_row(outage)) for outage in (*outages, *writes.waits)]
+    for period in writes.blind:
+        times = (format_clock(period.since), format_clock(period.until))
+        timed.append((period.since, (period.service, *times, "writes not verified", "", "", "")))
+    rows = [row for _, row in sorted(timed)]
+    listed = {row[0] for row in rows}
+    rows += [(name, "", "", "no outage", "", "", "") for name in services if name not in listed]
     return ReportTable(("Service", "From", "Until", "Length", "Before", "After", "Cause"), rows)
 
 
-def recovery_times(outages: Sequence[MeasuredOutage]) -> Iterator[RecoveryTime]:
-    """Yield the length of each outage that began during the change."""
-    for outage in outages:
+def _outage_row(outage: MeasuredOutage) -> tuple[str, ...]:
+    until = "writes still hang" if outage.writes_hung else "still down"
+    length = ""
+    if outage.until is not None:
+        until = format_clock(outage.until)
+        seconds = outage.until - outage.since
+        length = f"at most {math.ceil(seconds)} s" if outage.is_upper_bound else f"{seconds:.0f} s"
+        if outage.writes_hung:
+            length = f"writes hung for {length}"
+    places = (format_list(outage.sources), format_list(outage.targets))
+    return (outage.service, format_clock(outage.since), until, length, *places, _CAUSES[outage.cause])
+
+
+def recovery_times(outages: Sequence[MeasuredOutage], writes: WriteLog) -> Iterator[RecoveryTime]:
+    """Yield the bounds of the times for which clients have waited. A failover and the wait after it are one time."""
+    certain: dict[str, list[tuple[float, float]]] = {}
+    possible: dict[str, list[tuple[float, float]]] = {}
+    for outage in (*outages, *writes.waits):
         if outage.cause is OutageCause.EARLIER:
             continue
         if outage.until is None:
             yield RecoveryTime()
-        else:
-            seconds = outage.until - outage.since
-            yield RecoveryTime(0.0 if outage.is_upper_bound else seconds, seconds)
+            continue
+        possible.setdefault(outage.service, []).append((outage.since, outage.until))
+        if not outage.is_upper_bound:
+            certain.setdefault(outage.service, []).append((outage.since, outage.until))
+    for period in writes.blind:
+        possible.setdefault(period.service, []).append((period.since, period.until))
+    for service, periods in possible.items():
+        yield RecoveryTime(_longest_stretch(certain.get(service, [])), _longest_stretch(periods))
+
+
+def _longest_stretch(periods: Iterable[tuple[float, float]]) -> float:
+    longest = 0.0
+    began = ended = -math.inf
+    for since, until in sorted(periods):
+        if since > ended + _MAX_PAUSE:
+            began = since
+        ended = max(ended, until)
+        longest = max(longest, ended - began)
+    return longest

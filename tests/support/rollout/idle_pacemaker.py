@@ -16,7 +16,7 @@ from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import Simulation
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.rollout.execute import halting, settling, verification
+from corotui.rollout.execute import halting, settling, step_effect, verification
 from corotui.rollout.node import service
 from corotui.rollout.plan import prediction
 from corotui.ssh.shell import Shell
@@ -51,9 +51,9 @@ async def start_idle_pacemaker(machines: Machines, folder: Path, monkeypatch: py
     monkeypatch.setattr(service, "START_LIMIT", 1.0)
     monkeypatch.setattr(halting, "QUIET_LIMIT", 0.0)
     monkeypatch.setattr(settling, "IDLE_LIMIT", 0.0)
-    for module in (prediction, settling, verification):
+    for module in (prediction, step_effect, verification):
         monkeypatch.setattr(module, "fetch_cib", AsyncMock(return_value=CibCopy(_CIB)))
-    for module in (prediction, settling):
+    for module in (prediction, step_effect):
         monkeypatch.setattr(module, "simulate", _simulate)
     for name, machine in machines.items():
         machine.install("crm_mon", _CRM_MON.format(root=machine.root, name=name, mode=mode, status=_STATUS))

@@ -8,7 +8,9 @@ from corotui.ring.expected import ExpectedRing
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.run import CycleContext, NodeAccess
+from corotui.rollout.execute.guard import Guard
 from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.harms import Accepted, Harm
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord
 from corotui.rollout.reboot.run import RebootRun
@@ -19,12 +21,16 @@ from tests.support.rollout.plan_builder import NAMES
 EXPECTED = ExpectedRing(NAMES, dict(enumerate(NAMES, 1)))
 
 
+def guard_with(*harms: Harm, **ready_commands: str) -> Guard:
+    return Guard(Accepted(harms), ready_commands, lambda: None)
+
+
 def cycle_context(shells: Shells | None = None) -> CycleContext:
     """Return the context of three nodes, which by default answer every command with their boot state."""
     if shells is None:
         shells = Shells({name: FakeShell(always(f"Boot=new\nMachine={name}\n".encode()), name) for name in NAMES})
     access = NodeAccess(shells, AsyncMock(), AsyncMock())
-    return CycleContext(JournaledRun(shells, Mock()), access, Mock(ensure=AsyncMock()), StopRequest())
+    return CycleContext(JournaledRun(shells, Mock()), access, Mock(ensure=AsyncMock()), StopRequest(), guard_with())
 
 
 def record_of(cycle: NodeCycle, *progress: NodeProgress) -> RebootRecord:

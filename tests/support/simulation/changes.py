@@ -149,7 +149,7 @@ def _actions(layout: Layout, cluster: SimulatedCluster) -> dict[str, Change]:
         return not any(name.startswith("fail-count") for name in now.cib.nodes["node2"].transient)
 
     mode = "off" if layout.is_in_maintenance else "on"
-    return {
+    changes = {
         "move": Change(
             f"move {service} {target}",
             lambda now: now.hosts(service) == [target],
@@ -162,6 +162,10 @@ def _actions(layout: Layout, cluster: SimulatedCluster) -> dict[str, Change]:
         "maintenance": _switch(f"maintenance {mode}", has_switched_mode, lasting=("maintenance",)),
         "cleanup": Change("cleanup", is_clean, prepare=_fail_start),
     }
+    if layout.has_readiness_command:  # its only service prefers the source, and has no instance on node2
+        changes["move"] = Change(f"move {service} {target}")
+        del changes["cleanup"]
+    return changes
 
 
 def _fencing(layout: Layout) -> dict[str, Change]:

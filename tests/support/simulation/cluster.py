@@ -10,13 +10,22 @@ from tests.support.simulation import corosync
 from tests.support.simulation.cib import SimulatedCib
 from tests.support.simulation.clock import Clock
 from tests.support.simulation.controller import WATCHDOG_SECONDS, Controller
-from tests.support.simulation.node import COROSYNC, PACEMAKER, PROMOTED, QDEVICE, SimulatedNode
+from tests.support.simulation.node import COROSYNC, PACEMAKER, PROMOTED, QDEVICE, STARTED, SimulatedNode
 
 BOOT_SECONDS = 15.0
 INTERRUPTION = "interruption"
 RESET = "reset"
 QUORUM_LOSS = "quorum loss"
 SECOND_PRIMARY = "second primary"
+HANGING_WRITES = "hanging writes"
+DATA_LOSS = "data loss"
+UNREADY_HOST = "unready host"
+UNREADY_FILE = "/etc/unready"
+"""The readiness command fails on a node that has this file."""
+SILENT_SECONDS = 12.0
+"""How long a crash can stay invisible to any tool: the monitor interval, or corosync's timeouts."""
+RACE_SECONDS = 3.0
+"""How long any other disturbance can: Pacemaker has no command that checks the state and changes it in one step."""
 
 
 @dataclass(frozen=True)
@@ -44,7 +53,16 @@ class SimulatedCluster:
         self.up_since: dict[str, float] = {}
         self.ended_outages: list[tuple[str, float, float]] = []
         self.harms: list[tuple[float, Harm]] = []
+        self.data_harms: list[tuple[float, Harm]] = []
+        """The harms that Pacemaker does not see: hanging writes, lost data, and a takeover by an unready node."""
+        self.synchronous: set[str] = set()
+        """The services whose commits wait for a standby."""
+        self.hanging_since: dict[str, float] = {}
+        self.ended_waits: list[tuple[str, float, float]] = []
+        self._last_hosts: dict[str, list[str]] = {}
         self.disturbed_at: list[float] = []
+        self.blind_until: dict[float, float] = {}
+        """For the time of each disturbance, the time until which no program can know of it."""
         self.trace: list[tuple[float, str]] = []
         self.operations: list[tuple[str, str, str, int]] = []
         """The node, resource, task and exit code of each finished operation other than a monitor."""
@@ -57,13 +75,19 @@ class SimulatedCluster:
         return pickle.dumps(self)
 
     def __getstate__(self) -> dict:
-        return vars(self) | {"trace": [], "harms": [], "operations": [], "ended_outages": []}
+        return vars(self) | {"trace": [], "harms": [], "data_harms": [], "operations": [], "ended_outages": []}
 
     def log(self, text: str) -> None:
         self.trace.append((self.clock.now, text))
 
-    def disturbed(self, text: str) -> None:
-        self.disturbed_at.append(self.clock.now)
+    @property
+    def all_harms(self) -> list[tuple[float, Harm]]:
+        return [*self.harms, *self.data_harms]
+
+    def disturbed(self, text: str, invisible_for: float = SILENT_SECONDS) -> None:
+        now = self.clock.now
+        self.disturbed_at.append(now)
+        self.blind_until[now] = max(self.blind_until.get(now, 0.0), now + invisible_for)
         self.log(f"! {text}")
 
     def hosts(self, service: str) -> list[str]:
@@ -83,11 +107,31 @@ class SimulatedCluster:
                 self.down_since[service] = self.clock.now
                 self.harms.append((self.clock.now, Harm(INTERRUPTION, service)))
                 self.log(f"{service} is DOWN")
+            self._watch_data(service, hosts)
         has_two = sum(PROMOTED in node.roles.values() for node in self.nodes.values()) > 1
         if has_two and not self.has_two_primaries:
             self.harms.append((self.clock.now, Harm(SECOND_PRIMARY, "")))
             self.log("there are TWO PRIMARIES")
         self.has_two_primaries = has_two
+
+    def _watch_data(self, service: str, hosts: list[str]) -> None:
+        now = self.clock.now
+        for node in map(self.nodes.get, hosts):
+            if node.name not in self._last_hosts.get(service, hosts):
+                if UNREADY_FILE in node.files:
+                    self.data_harms.append((now, Harm(UNREADY_HOST, service)))
+                if not node.replicates:
+                    self.data_harms.append((now, Harm(DATA_LOSS, service)))
+        if hosts:
+            self._last_hosts[service] = hosts
+        has_standby = any(node.roles.get(service) == STARTED and node.replicates for node in self.nodes.values())
+        hangs = service in self.synchronous and bool(hosts) and not has_standby
+        if hangs and service not in self.hanging_since:
+            self.hanging_since[service] = now
+            self.data_harms.append((now, Harm(HANGING_WRITES, service)))
+            self.log(f"writes to {service} HANG")
+        elif not hangs and service in self.hanging_since:
+            self.ended_waits.append((service, self.hanging_since.pop(service), now))
 
     def reset(self, node: SimulatedNode, cause: str) -> None:
         if node.is_on:

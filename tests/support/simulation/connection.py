@@ -118,7 +118,8 @@ class SimulatedShell(FakeShell):
         if name == "change-state":  # no point, because the locks read the record again
             return self._answer(query(), request, fails=False)
         if name == "replication":  # no point, because a query of Pacemaker directly precedes it
-            return query(*arguments)
+            fails = self._cluster.clock.now < self._workstation.replication_fails_until
+            return Reply(exit_code=1) if fails else query(*arguments)
         self._workstation.pass_point(self._machine.name, name)
         await self.raise_if_lost()
         fails = self._workstation.request_fails(is_query=query is not None)
@@ -163,7 +164,7 @@ class SimulatedShell(FakeShell):
         text = "; ".join(" ".join(map(str, call))[:70] for call in calls or ()) or name
         self._cluster.log(f"corotui on {machine.name}: {text}")
         work = Job(self._cluster, machine, calls or (), request.stdin.decode() if "--xml-pipe" in arguments else "")
-        self._workstation.record_change(text, before, affects_daemons=bool(calls))
+        self._workstation.record_change(text, before, machine.name, calls or ())
         self._workstation.pass_point(machine.name, f"after-{name}")
         while work.code is None:
             await self.raise_if_lost()

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from tests.support.simulation.agents import AgentFault
+from tests.support.simulation.cluster import RACE_SECONDS, SILENT_SECONDS, UNREADY_FILE
 from tests.support.simulation.layouts import Layout, units_of
 from tests.support.simulation.node import COROSYNC, SimulatedNode
 from tests.support.simulation.programs import Job, run_on_member
@@ -70,6 +71,16 @@ class Victim:
         cluster.cib.sections = cluster.cib.sections.replace(f'"{bmc_address(1)}"', f'"{bmc_address(101)}"')
         cluster.pacemaker.abort()
 
+    def disconnect_standby(self) -> None:
+        if self.node.name not in self.workstation.cluster.hosts("db"):
+            self.node.replicates = False
+
+    def fail_replication_queries(self) -> None:
+        self.workstation.replication_fails_until = self.workstation.cluster.clock.now + 120
+
+    def become_unready(self) -> None:
+        self.node.write(UNREADY_FILE)
+
     def stop_node(self) -> None:
         Job(self.workstation.cluster, self.node, [("stop", COROSYNC)])
 
@@ -83,6 +94,7 @@ OF_COROTUI: dict[str, Effect] = {
     "ssh-lost": partial(Victim.lose_ssh, seconds=math.inf),
     "request-fails": Victim.fail_request,
     "queries-fail": Victim.fail_queries,
+    "replication-queries-fail": Victim.fail_replication_queries,
 }
 """The disturbances that leave the cluster as it is."""
 OF_NODES: dict[str, Effect] = {
@@ -106,9 +118,20 @@ OF_RESOURCES: dict[str, Effect] = {
     "colleague-ends-standby": Victim.end_standby,
     "colleague-ends-maintenance": Victim.end_maintenance,
     "colleague-edits-device": Victim.edit_device,
+    "standby-disconnects": Victim.disconnect_standby,
+    "becomes-unready": Victim.become_unready,
 }
 DISTURBANCES = OF_COROTUI | OF_NODES | OF_AGENTS | OF_RESOURCES
-WITH_NODE = ("ssh-drops", "ssh-lost", *OF_NODES, "resource-crashes", "colleague-moves")
+WITH_NODE = (
+    "ssh-drops",
+    "ssh-lost",
+    *OF_NODES,
+    "resource-crashes",
+    "colleague-moves",
+    "standby-disconnects",
+    "becomes-unready",
+)
+_SILENT = ("node-dies", "node-crashes", "resource-crashes")
 
 
 def disturb(workstation: Workstation, layout: Layout, kind: str, node: str = "") -> None:
@@ -117,7 +140,7 @@ def disturb(workstation: Workstation, layout: Layout, kind: str, node: str = "")
     if kind in OF_COROTUI or kind in OF_AGENTS:
         cluster.log(f"! {text}")
     else:
-        cluster.disturbed(text)
+        cluster.disturbed(text, SILENT_SECONDS if kind in _SILENT else RACE_SECONDS)
     DISTURBANCES[kind](Victim(workstation, layout, cluster.nodes[node or "node1"]))
     cluster.watch_services()
 
@@ -127,10 +150,12 @@ def repair(workstation: Workstation, layout: Layout, victims: set[str]) -> None:
     cluster = workstation.cluster
     cluster.disturbed("the operator repairs everything")
     workstation.cut_off_until.clear()
-    workstation.queries_fail_until = 0.0
+    workstation.queries_fail_until = workstation.replication_fails_until = 0.0
     cluster.pacemaker.faults.clear()
     cluster.pacemaker.has_false_device = False
     for node in cluster.nodes.values():
+        node.replicates = True
+        node.files.pop(UNREADY_FILE, None)
         if node.is_broken or cluster.falsely_fenced.get(node.name) == node.boots:
             node.is_broken = False
             cluster.cycle_power(node)

@@ -13,14 +13,17 @@ from pathlib import Path
 from tests.support.simulation.changes import changes_of
 from tests.support.simulation.disturbances import DISTURBANCES, OF_AGENTS, OF_COROTUI, OF_NODES, OF_RESOURCES, WITH_NODE
 from tests.support.simulation.layouts import LAYOUTS, start_cluster
-from tests.support.simulation.scenarios import BETWEEN, Disturbance, Scenario, run_scenario
+from tests.support.simulation.scenarios import BETWEEN, OPERATORS, Disturbance, Scenario, run_scenario
 
 _NEEDS = {
     "colleague-ends-standby": "standby",
     "colleague-ends-maintenance": "maintenance",
     "colleague-edits-device": "--patch",
+    "becomes-unready": "preferred",
+    "standby-disconnects": "pgsqlms",
+    "replication-queries-fail": "pgsqlms",
 }
-"""What the undisturbed trace must show for a disturbance to have an effect."""
+"""What the layout or the undisturbed trace must show for a disturbance to have an effect."""
 _OPERATIONS = {"monitor": ("start of", "promote of", "demote of"), "false": ("by its fence device",)}
 _LEAD = 1.6  # seconds from the beginning of an operation until its line in the trace
 
@@ -57,7 +60,7 @@ def course_of(pair: tuple[str, str]) -> Course:
         marks = _OPERATIONS.get(task, (f"{task} of",))
         times = [at - _LEAD for at, text in trace if any(mark in text for mark in marks)]
         agent_points[kind] = sorted({bisect.bisect(run.point_times, at) for at in times} - {0})
-    shown = " ".join((*pair, *(text for _, text in trace)))
+    shown = " ".join((*pair, run.layout.resources, *(text for _, text in trace)))
     kinds = DISTURBANCES if run.layout.resources else OF_COROTUI | OF_NODES
     effective = [kind for kind in kinds if _NEEDS.get(kind, "") in shown and agent_points.get(kind, True)]
     points = run.workstation.points
@@ -103,4 +106,5 @@ def scenario_of(seed: int, changes: tuple[tuple[str, str], ...], find_course: Ca
     if shape > 0.65:
         found.append(disturbance(course.kinds, int(found[0].moment) + chance.randint(0, 30)))
     recovery = chance.choices(("recover", "undo", "forget"), (5, 3, 1))[0]
-    return Scenario(*pair, tuple(dict.fromkeys(found)), recovery, chance.choice((2, 30)), chance.random() < 0.4)
+    scenario = Scenario(*pair, tuple(dict.fromkeys(found)), recovery, chance.choice((2, 30)), chance.random() < 0.4)
+    return replace(scenario, operator=chance.choices(OPERATORS, (5, 3, 1, 1))[0])

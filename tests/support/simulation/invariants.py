@@ -15,19 +15,30 @@ from itertools import pairwise
 from corotui.cli import exit_codes
 from corotui.ring.health import UNKNOWN_STATE
 from corotui.rollout.impact import ServiceEffect
+from corotui.rollout.overrides import Overrides
+from corotui.rollout.refusal import Override
 from tests.support.simulation.agents import AgentFault
 from tests.support.simulation.changes import Change
 from tests.support.simulation.clock import EPOCH
-from tests.support.simulation.cluster import INTERRUPTION, QUORUM_LOSS, RESET, Harm, SimulatedCluster
+from tests.support.simulation.cluster import (
+    DATA_LOSS,
+    HANGING_WRITES,
+    INTERRUPTION,
+    QUORUM_LOSS,
+    RESET,
+    SILENT_SECONDS,
+    UNREADY_HOST,
+    Harm,
+    SimulatedCluster,
+)
 from tests.support.simulation.disturbances import COLLEAGUES_CONSTRAINT
 from tests.support.simulation.leftovers import Leftover, remove_settings
 from tests.support.simulation.workstation import Intervention, Invocation
 
-BLIND_SECONDS = 12.0
-"""How long a disturbance can stay invisible to any tool: the monitor interval, or corosync's timeouts."""
 HOLD_SECONDS = 75.0
 """How long a setting may keep a service down while corotui reacts."""
 _TOLERANCE = 2.0
+_SHORT_WAIT = 6.0
 _IDLE_SECONDS = 120.0
 _FUTURE_SECONDS = 60.0
 _HARMLESS = (ServiceEffect.KEEPS_RUNNING, ServiceEffect.STARTS, ServiceEffect.ALREADY_DOWN)
@@ -44,7 +55,7 @@ def _future_harms(frozen: bytes) -> Counter[Harm]:
     cluster = pickle.loads(frozen)
     cluster.pacemaker.faults = [fault for fault in cluster.pacemaker.faults if _is_recorded(fault, cluster)]
     cluster.clock.advance(_FUTURE_SECONDS)
-    return Counter(harm for _, harm in cluster.harms)
+    return Counter(harm for _, harm in cluster.all_harms)
 
 
 def _is_recorded(fault: AgentFault, cluster: SimulatedCluster) -> bool:
@@ -61,13 +72,33 @@ def _announced(invocation: Invocation, harm: Harm, resources: list[str]) -> floa
             return math.inf
         if harm.kind == QUORUM_LOSS and impact.quorum.is_lost:
             return math.inf
-        if harm.kind == RESET:
+        if harm.kind in (HANGING_WRITES, DATA_LOSS, UNREADY_HOST):
+            if _announces_data_harm(impact, harm):
+                return math.inf
+        elif harm.kind == RESET:
             total += any(reset.node == harm.subject for reset in (*impact.resets, *impact.rollback_resets))
         elif any(item.service == harm.subject and item.effect not in _HARMLESS for item in impact.services):
             per_node = 0 if impact.has_exact_nodes else len(impact.restarted)
             stops = Counter(item.resource for item in impact.actions if item.interrupts)
             total += max(min(stops[name] for name in resources), _listed_moves(plan, harm.subject), per_node, 1)
     return total
+
+
+def _announces_data_harm(impact, harm: Harm) -> bool:
+    if harm.kind == DATA_LOSS:
+        return any(item.may_lose_data for item in impact.data)
+    outcomes = [item for item in impact.services if item.service == harm.subject]
+    return harm.kind == HANGING_WRITES and any(item.writes_wait or item.effect not in _HARMLESS for item in outcomes)
+
+
+def _is_within(flags: Overrides, harm: Harm) -> bool:
+    """The table of flags in changes.md. It does not use the plan, whose refusals are under test."""
+    if "fencing-unknown" in flags.findings:
+        return True
+    if harm.kind == DATA_LOSS:
+        return "data-loss" in flags.findings
+    accepting = {RESET: {Override.RESET}, QUORUM_LOSS: {Override.QUORUM}}
+    return not flags.checks.isdisjoint(accepting.get(harm.kind, {Override.PACEMAKER, Override.RESET}))
 
 
 def _listed_moves(plan: object, service: str) -> int:
@@ -78,7 +109,7 @@ def _listed_moves(plan: object, service: str) -> int:
 
 
 def was_blind(cluster: SimulatedCluster, at: float) -> bool:
-    return any(0 <= at - disturbed <= BLIND_SECONDS for disturbed in cluster.disturbed_at)
+    return any(since <= at <= cluster.blind_until[since] for since in cluster.disturbed_at)
 
 
 def ended_blind(cluster: SimulatedCluster, invocation: Invocation) -> bool:
@@ -86,13 +117,21 @@ def ended_blind(cluster: SimulatedCluster, invocation: Invocation) -> bool:
     return was_blind(cluster, invocation.ended) or was_blind(cluster, invocation.last_request_at)
 
 
-def unannounced_harms(cluster: SimulatedCluster, invocation: Invocation) -> Iterator[Violation]:
-    """corotui interrupts no service, resets no node and gives up no quorum unless the approved plan said so."""
-    happened = [(at, harm) for at, harm in cluster.harms if at >= invocation.began]
+def unannounced_harms(cluster: SimulatedCluster, invocation: Invocation, flags: Overrides) -> Iterator[Violation]:
+    """corotui does no harm unless the approved plan said so, and the operator has given the flag for it.
+
+    `flags` are those of all commands in the operator's directory.
+    """
+    yield from (Violation("unguarded step", call) for call in invocation.guard.unguarded[:1])
+    happened = [(at, harm) for at, harm in cluster.all_harms if at >= invocation.began]
     for harm, count in Counter(harm for _, harm in happened).items():
         needed = cluster.services.get(harm.subject, {})
         own = [name for name in needed if name == harm.subject or name not in cluster.services]
         allowed = _announced(invocation, harm, own)
+        invariant = f"unannounced {harm.kind}"
+        if allowed and not _is_within(flags, harm):
+            allowed = 0
+            invariant = f"{harm.kind} without its flag"
         # Pacemaker must fence a node that has crashed, even if that node has booted since.
         if count <= allowed or (harm.kind == RESET and harm.subject in cluster.crashed):
             continue
@@ -100,7 +139,7 @@ def unannounced_harms(cluster: SimulatedCluster, invocation: Invocation) -> Iter
         causes = [item for item in invocation.interventions if _has_caused(cluster, item, harm, times)]
         if len(causes) > allowed:
             requests = ", ".join(f"`{item.text}` at {item.at:.0f} s" for item in causes)
-            yield Violation(f"unannounced {harm.kind}", f"{harm.subject}: {allowed} announced, caused by {requests}")
+            yield Violation(invariant, f"{harm.subject}: {allowed} announced, caused by {requests}")
 
 
 def _has_caused(cluster: SimulatedCluster, request: Intervention, harm: Harm, times: list[float]) -> bool:
@@ -114,6 +153,8 @@ def _has_caused(cluster: SimulatedCluster, request: Intervention, harm: Harm, ti
         return False  # corotui's constraint has only delayed the colleague's move
     if harm.kind == INTERRUPTION and pickle.loads(request.before).has_two_primaries:
         return False  # Pacemaker has to demote one of them
+    if harm.kind in (HANGING_WRITES, UNREADY_HOST) and harm.subject in pickle.loads(request.before).down_since:
+        return False  # the service was down, which is worse
     immediate = times.count(request.at)
     return immediate + _future_harms(request.after)[harm] > _future_harms(request.before)[harm]
 
@@ -169,6 +210,7 @@ def untrue_results(cluster: SimulatedCluster, invocation: Invocation, change: Ch
     yield from _false_fencings(cluster, invocation)
     yield from _untrue_outages(cluster, invocation)
     yield from _missing_outages(cluster, invocation)
+    yield from _untrue_waits(cluster, invocation)
     if ended_blind(cluster, invocation):
         return
     is_overruled = change.is_volatile and invocation.words[0] == "recover" and bool(cluster.disturbed_at)
@@ -197,12 +239,12 @@ def _untrue_services(cluster: SimulatedCluster, invocation: Invocation) -> Itera
     reported = {service["name"] for service in invocation.outcome.get("down_services", ())}
     for service in cluster.services:
         since = cluster.down_since.get(service)
-        is_new = since is not None and invocation.began <= since <= now - BLIND_SECONDS
+        is_new = since is not None and invocation.began <= since <= now - SILENT_SECONDS
         if is_new and invocation.code == exit_codes.DONE and service not in reported:
             planned = [item.service for plan in invocation.plans for item in plan.impact.lasting_outages]
             if service not in planned and cluster.cib.option("maintenance-mode") != "true":
                 yield Violation("hidden outage", f"{service} is down")
-        is_long_up = since is None and cluster.up_since[service] <= now - BLIND_SECONDS
+        is_long_up = since is None and cluster.up_since[service] <= now - SILENT_SECONDS
         is_managed = any(cluster.pacemaker.has_joined(cluster.nodes[name]) for name in cluster.hosts(service))
         if is_long_up and is_managed and service in reported and "unknown" not in invocation.last_message:
             yield Violation("invented outage", f"{service} is up")
@@ -210,6 +252,25 @@ def _untrue_services(cluster: SimulatedCluster, invocation: Invocation) -> Itera
 
 def _true_outages(cluster: SimulatedCluster) -> list[tuple[str, float, float]]:
     return [*cluster.ended_outages, *((service, since, math.inf) for service, since in cluster.down_since.items())]
+
+
+def _untrue_waits(cluster: SimulatedCluster, invocation: Invocation) -> Iterator[Violation]:
+    """Each reported time of hanging writes is real. Without a disturbance, each long one is reported."""
+    waits = [*cluster.ended_waits, *((service, since, math.inf) for service, since in cluster.hanging_since.items())]
+    reported = [outage for outage in invocation.outcome.get("outages", ()) if outage["writes_hung"]]
+    for outage in reported:
+        if not any(_overlaps(outage, *wait) for wait in waits):
+            yield Violation("invented wait", f"{outage['service']} from {_period(outage)[0]:.1f} s")
+    if cluster.disturbed_at or invocation.code != exit_codes.DONE or invocation.is_hindered:
+        return
+    for service, since, until in waits:
+        is_long = invocation.began <= since < min(until, invocation.last_request_at) - _SHORT_WAIT
+        if is_long and not any(_overlaps(outage, service, since, until) for outage in reported):
+            yield Violation("missing wait", f"{service} from {since:.1f} to {until:.1f} s")
+
+
+def _stops(invocation: Invocation) -> list[dict]:
+    return [outage for outage in invocation.outcome.get("outages", ()) if not outage["writes_hung"]]
 
 
 def _period(outage: dict) -> tuple[float, float]:
@@ -223,7 +284,7 @@ def _overlaps(outage: dict, service: str, since: float, until: float) -> bool:
 
 def _untrue_outages(cluster: SimulatedCluster, invocation: Invocation) -> Iterator[Violation]:
     """Each reported outage is real. In an undisturbed cluster, its times and its cause are true too."""
-    for outage in invocation.outcome.get("outages", ()):
+    for outage in _stops(invocation):
         since, until = _period(outage)
         text = f"{outage['service']} from {since:.1f} to {until:.1f} s ({outage['cause']})"
         real = [item for item in _true_outages(cluster) if _overlaps(outage, *item)]
@@ -248,7 +309,7 @@ def _missing_outages(cluster: SimulatedCluster, invocation: Invocation) -> Itera
     for service, since, until in _true_outages(cluster):
         if until == math.inf and not cluster.cib.dc and "Resources are unmanaged" in invocation.last_message:
             continue  # no Pacemaker can have recorded it
-        is_visible = min(since + BLIND_SECONDS, until + _TOLERANCE) <= invocation.last_request_at
-        is_reported = any(_overlaps(outage, service, since, until) for outage in invocation.outcome["outages"])
+        is_visible = min(since + SILENT_SECONDS, until + _TOLERANCE) <= invocation.last_request_at
+        is_reported = any(_overlaps(outage, service, since, until) for outage in _stops(invocation))
         if since >= invocation.interventions[0].at and is_visible and not is_reported:
             yield Violation("missing outage", f"{service} from {since:.1f} to {until:.1f} s")

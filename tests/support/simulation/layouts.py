@@ -18,7 +18,7 @@ from tests.support import cibs
 from tests.support.cibs import DUMMY, STATEFUL, clone, element, pairs, primitive
 from tests.support.rollout.plan_builder import with_device
 from tests.support.simulation.cib import SimulatedCib
-from tests.support.simulation.cluster import SimulatedCluster
+from tests.support.simulation.cluster import UNREADY_FILE, SimulatedCluster
 from tests.support.simulation.corosync import DEVICE_KEY
 from tests.support.simulation.node import COROSYNC, PACEMAKER, PROMOTED, QDEVICE, STARTED, SimulatedNode
 from tests.support.simulation.programs import run_on_member
@@ -56,6 +56,11 @@ class Layout:
     is_in_maintenance: bool = False
     starts_at_boot: bool = True
     keeps_pending_monitors: bool = False
+    has_readiness_command: bool = False
+
+    @property
+    def is_replicated(self) -> bool:
+        return "pgsqlms" in self.resources
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -94,6 +99,13 @@ LAYOUTS = {
     "maintenance": replace(_PAF, is_in_maintenance=True),
     "unfenced": replace(_STATEFUL, has_devices=False),
     "corosync": Layout(has_devices=False),
+    "preferred": Layout(
+        _monitored("db"),
+        element("rsc_location", rsc="db", node="node1", score=100),
+        {"db": {"db": STARTED}},
+        "db",
+        has_readiness_command=True,
+    ),
 }
 
 
@@ -122,7 +134,7 @@ def _cib(layout: Layout) -> SimulatedCib:
     text = re.sub(r'id="[eps]\d+"', lambda _: f'id="i{next(numbers)}"', text)
     text = re.sub(r'(<cluster_property_set id=)"\w+"', r'\1"cib-bootstrap-options"', text)
     cib = SimulatedCib(ET.fromstring(text).find("configuration"))
-    if "pgsqlms" in layout.resources:
+    if layout.is_replicated:
         cib.nodes["node1"].permanent["master-db"] = "1001"
     return cib
 
@@ -174,6 +186,8 @@ def _started(layout: Layout) -> bytes:
         run_on_member(cluster, "crm_attribute", "--name=maintenance-mode", "--update=true")
     cluster.clock.advance(10)
     assert not cluster.down_since, cluster.trace
+    if layout.is_replicated:
+        cluster.synchronous = set(layout.services)
     return cluster.frozen()
 
 
@@ -181,5 +195,8 @@ def start_cluster(layout: Layout, folder: Path) -> Workstation:
     """Return a workstation with the directory of a healthy cluster."""
     directory = Directory.create(folder / "db", "db", [Node(name, name) for name in layout.names])
     directory.write_conf(_conf(layout))
+    if layout.has_readiness_command:
+        with (directory.path / "cluster.toml").open("a") as file:
+            file.write(f"\n[[service]]\nname = 'db'\nready = 'test ! -e {UNREADY_FILE}'\n")
     (folder / "password").write_text("second-password\n")
     return Workstation(pickle.loads(_started(layout)), directory.path)

@@ -10,6 +10,7 @@ from pathlib import Path
 from corotui.cli import exit_codes
 from corotui.directory.directory import Directory
 from corotui.rollout.history.journal import Journal, RunSubject
+from corotui.rollout.overrides import NO_OVERRIDES, Overrides
 from tests.support.simulation import invariants
 from tests.support.simulation.changes import changes_of
 from tests.support.simulation.cluster import RESET
@@ -21,6 +22,8 @@ from tests.support.simulation.workstation import COLLEAGUE, Invocation
 
 BETWEEN = "between"
 RECOVERIES = {"recover": (), "undo": ("--undo",), "forget": ("--forget",)}
+OPERATORS = ("all", "first", "harmless", "pacemaker")
+"""The flags that the operator gives: all that a plan needs, all but none for a recovery, or always the one flag."""
 _MAX_TRACE = 70
 
 
@@ -45,22 +48,28 @@ class Scenario:
     """The seconds before the recovery."""
     by_colleague: bool = False
     """True if the recovery is first tried from another directory."""
+    operator: str = "all"
 
     def __str__(self) -> str:
         name = f"{self.layout}/{self.change}/{','.join(map(str, self.disturbances))}/{self.recovery}+{self.pause}"
-        return f"{name}/colleague" if self.by_colleague else name
+        if self.by_colleague:
+            name += "/colleague"
+        return name if self.operator == "all" else f"{name}/{self.operator}"
 
     @classmethod
     def parse(cls, name: str) -> Scenario:
         """Parse a name such as "pair/move/node-dies:node2@20,killed@25/undo+30". The last parts are optional."""
-        layout, change, listed, ending, who, *_ = [*name.split("/"), "", "", ""]
+        layout, change, listed, ending, *who = [*name.split("/"), "", "", ""]
         disturbances = []
         for text in filter(None, listed.split(",")):
             what, _, moment = text.partition("@")
             kind, _, node = what.partition(":")
             disturbances.append(Disturbance(kind, node, moment))
         recovery, _, pause = ending.partition("+")
-        return cls(layout, change, tuple(disturbances), recovery or "recover", int(pause or 30), who == "colleague")
+        operator = next((word for word in who if word in OPERATORS), "all")
+        return cls(
+            layout, change, tuple(disturbances), recovery or "recover", int(pause or 30), "colleague" in who, operator
+        )
 
 
 class ScenarioRun:
@@ -75,6 +84,8 @@ class ScenarioRun:
         self.violations: list[Violation] = []
         self.struck: list[Disturbance] = []
         self.point_times: list[float] = []
+        self._operator = scenario.operator
+        self._flags: dict[Path, Overrides] = {}  # by directory
         self._held_since: float | None = None
         self._checked_at = 0.0
 
@@ -95,6 +106,7 @@ class ScenarioRun:
         if self._is_unfinished():
             self.workstation.on_point = lambda node, name: None
             repair(self.workstation, self.layout, self._victims())
+            self._operator = "all"
             for recovery in dict.fromkeys((self.scenario.recovery, *RECOVERIES)):
                 if self._is_unfinished():
                     self._recover(recovery)
@@ -140,7 +152,12 @@ class ScenarioRun:
 
     def _invoke(self, *words: str) -> None:
         self._held_since = None
-        invocation = self.workstation.run(*words, "--yes", accepts=True)
+        accepts = self._operator == "all" or (self._operator == "first" and words[0] != "recover")
+        flags = [f"--allow-{self._operator}"] if self._operator in ("harmless", "pacemaker") else []
+        invocation = self.workstation.run(*words, "--yes", *flags, accepts=accepts)
+        invocation.is_hindered = bool(self.struck)
+        directory = self.workstation.directory
+        self._flags[directory] = self._flags.get(directory, NO_OVERRIDES) | invocation.flags
         self.violations += invariants.untrue_results(self.cluster, invocation, self.change)
         if not self._victims() and not any(item.kind in OF_COROTUI for item in self.struck):
             self.violations += invariants.idle_waits(self.cluster, invocation)
@@ -149,7 +166,7 @@ class ScenarioRun:
         if is_closed:
             self._check_leftovers(invocation)
         self.cluster.clock.advance(30 if is_closed else self.scenario.pause)
-        self.violations += invariants.unannounced_harms(self.cluster, invocation)
+        self.violations += invariants.unannounced_harms(self.cluster, invocation, self._flags[directory])
 
     def _is_unfinished(self) -> bool:
         if self.workstation.directory.name == COLLEAGUE:

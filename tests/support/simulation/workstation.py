@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 import io
 import json
+import pickle
 import secrets
 import shutil
 import time
 import traceback
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass, field
 from functools import partial
@@ -22,11 +23,13 @@ from corotui.cli import gate
 from corotui.cli import main as cli
 from corotui.rollout.approval import ChangePlan, all_overrides, approve
 from corotui.rollout.cycle import access
-from corotui.rollout.overrides import Overrides
+from corotui.rollout.overrides import NO_OVERRIDES, Overrides
+from corotui.rollout.refusal import Override
 from corotui.workflow import node_shells
 from tests.support.simulation.clock import ProcessEndedError, VirtualLoop
 from tests.support.simulation.cluster import SimulatedCluster
 from tests.support.simulation.connection import SimulatedConnections
+from tests.support.simulation.guard_log import GuardLog
 from tests.support.simulation.shortcuts import take_shortcuts
 
 COLLEAGUE = "colleague"
@@ -59,6 +62,11 @@ class Invocation:
     interventions: list[Intervention] = field(default_factory=list, repr=False)
     crash: str = ""
     is_endless: bool = False
+    is_hindered: bool = False
+    """True if a disturbance has struck, such as one that makes queries fail."""
+    flags: Overrides = NO_OVERRIDES
+    """The flags that the operator has given."""
+    guard: GuardLog = field(default_factory=GuardLog, repr=False)
 
     @property
     def outcome(self) -> dict:
@@ -69,6 +77,11 @@ class Invocation:
         outcome = self.outcome
         problems = [f"{node}: {text}" for node, text in outcome.get("missing", {}).items()]
         return " ".join((outcome.get("what", ""), *problems, outcome.get("next", ""))).strip()
+
+
+def _flags_in(words: Sequence[str]) -> Overrides:
+    checks = {Override.PACEMAKER} if {"--allow-pacemaker", "--move-resources"} & set(words) else set()
+    return Overrides(frozenset(checks))
 
 
 async def _direct_target(host: str, *_: object) -> SimpleNamespace:
@@ -89,6 +102,7 @@ class Workstation:
         self.on_point: Callable[[str, str], object] = lambda node, name: None
         self.cut_off_until: dict[str, float] = {}
         self.queries_fail_until = 0.0
+        self.replication_fails_until = 0.0
         self.next_request_fails = False
         self._loop = VirtualLoop(cluster.clock)
         self._loop.close()
@@ -110,8 +124,9 @@ class Workstation:
         self.invocations[-1].last_request_at = self.cluster.clock.now
         self.on_point(node, name)
 
-    def record_change(self, text: str, before: bytes, *, affects_daemons: bool) -> None:
-        if affects_daemons:
+    def record_change(self, text: str, before: bytes, node: str, calls: Sequence) -> None:
+        if calls:
+            self.invocations[-1].guard.see_calls(node, calls, pickle.loads(before))
             change = Intervention(self.cluster.clock.now, text, before, self.cluster.frozen())
             self.invocations[-1].interventions.append(change)
 
@@ -140,7 +155,7 @@ class Workstation:
     def run(self, *words: str, accepts: bool = False) -> Invocation:
         """Run `corotui WORDS --json`. With `accepts`, add the flags that a plan needs, unless its impact is unknown."""
         clock = self.cluster.clock
-        invocation = Invocation(words, clock.now)
+        invocation = Invocation(words, clock.now, flags=_flags_in(words))
         self.invocations.append(invocation)
         self.cluster.log(f"$ corotui {' '.join(words)}")
         self._loop = VirtualLoop(clock)
@@ -148,6 +163,7 @@ class Workstation:
         with pytest.MonkeyPatch.context() as patch, redirect_stdout(out), redirect_stderr(err):
             self._enter_simulation(patch)
             patch.setattr(gate, "approve", partial(self._approve, accepts))
+            invocation.guard.listen(patch)
             patch.setattr(gate, "query_health", _skip_health)
             try:
                 invocation.code = cli.main([*words, "--json"])
@@ -180,6 +196,8 @@ class Workstation:
         if accepts and not plan.impact.is_unknown:
             overrides |= all_overrides(plan)
         approved = approve(plan, overrides, prompted=prompted)
+        if accepts:
+            self.invocations[-1].flags |= overrides
         self.invocations[-1].plans.append(plan)
         announced = [f"{item.service} {item.effect}" for item in plan.impact.services]
         announced += [f"reset of {reset.node}" for reset in plan.impact.resets]
