@@ -17,7 +17,7 @@ from corotui.cli.session import attempt_work
 from corotui.cluster.finding import Finding, RollOut, in_brief
 from corotui.doctor.remedies import with_related_fixes
 from corotui.errors import RefusedError, UsageError
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.workflow.fix_plan import FixPlan, runnable_remedies
 from corotui.workflow.workflow import Workflow
 

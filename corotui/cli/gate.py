@@ -29,7 +29,7 @@ from corotui.rollout.approval import (
     raise_refusals,
     refusals_of,
 )
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.overrides import NO_OVERRIDES, Overrides
 from corotui.rollout.plan_text import describe_plan
 from corotui.rollout.refusal import Override

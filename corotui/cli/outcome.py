@@ -10,7 +10,7 @@ from corotui.cli.output import Output
 from corotui.cli.prose import Prose
 from corotui.errors import CorotuiError
 from corotui.ring.health import Health, cluster_health
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.workflow import Workflow
 

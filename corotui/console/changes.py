@@ -25,9 +25,10 @@ from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 if TYPE_CHECKING:  # the console opens sooner without the planners
     from corotui.rollout.actions.model import ActionPlan
     from corotui.rollout.actions.requests import ActionRequest
+    from corotui.rollout.change.recovery_plan import RecoveryPlan
     from corotui.rollout.execute.forget import ForgetPlan
-    from corotui.rollout.model import Outcome, Plan
-    from corotui.rollout.plan.recovery import RecoveryPlan
+    from corotui.rollout.model import Plan
+    from corotui.rollout.outcome import Outcome
     from corotui.rollout.qdevice.plan import QdevicePlan
     from corotui.rollout.qdevice.request import DeviceRequest
     from corotui.rollout.reboot.model import RebootPlan, RebootRequest

@@ -19,7 +19,7 @@ from corotui.console.widgets import RowList
 from corotui.practice import inject
 from corotui.practice.instances import cluster_name_for_directory
 from corotui.practice.model import name_flag
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.state import Step, WorkflowState
 

@@ -21,13 +21,13 @@ from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_fault, describe_result
 from corotui.rollout.approval import Approved
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
+from corotui.rollout.change.recovery_plan import RecoveryPlan
 from corotui.rollout.change.site import Site
 from corotui.rollout.cycle.run import CycleContext, NodeAccess
 from corotui.rollout.cycle.system import STACK_PACKAGES, read_boot_state, read_packages
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import RunState
-from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.probe import Prober, describe_probe
 from corotui.rollout.report.file import deliver_report
 from corotui.rollout.status import RolloutStatus

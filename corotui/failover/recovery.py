@@ -17,11 +17,11 @@ from corotui.failover.run import FailoverRun
 from corotui.failover.text import describe_places
 from corotui.rollout.assumptions import NO_ASSUMPTIONS
 from corotui.rollout.change.kind import CheckedRecord, Interrupted
+from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.rollout.change.takeover import report_after_takeover
 from corotui.rollout.hanging_writes import WriteObserver
 from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact, worst_impacts
 from corotui.rollout.outages import Availability, ServiceObserver
-from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.rejoin import predict_rejoin, unknown_rejoin
 from corotui.rollout.plan.situation import Situation
 from corotui.ssh.fanout import Shells

@@ -11,7 +11,7 @@ from corotui.failover.record import FailoverRecord
 from corotui.failover.text import VERDICTS, describe_fault, describe_hanging, describe_places
 from corotui.review.model import FencingMethod
 from corotui.rollout.cycle.model import ServiceMove
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.report.model import (
     ChangeReport,
     RecoveryTime,

@@ -8,7 +8,7 @@ from corotui.cluster.phrasing import MAX_NAMES, format_count, format_list
 from corotui.errors import NOTHING_CHANGED
 from corotui.failover.model import CaseProblemKind, CaseResult, CaseVerdict, FailoverCase
 from corotui.failover.record import FailoverRecord
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 
 _DEVICE = "Correct the fence device with `corotui fencing add`, then repeat the test."

@@ -8,7 +8,7 @@ from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional
 from corotui.errors import NOTHING_CHANGED
 from corotui.rollout.approval import raise_if_changed
-from corotui.rollout.model import ABSENT
+from corotui.rollout.node.node_plan import ABSENT
 from corotui.ssh.file_scripts import sha256_of
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
 from typing import TypeVar
 
 from corotui.classes import dataclass
@@ -16,13 +15,7 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.conf.document import ConfNode, cluster_name, conf_nodes, config_version, parse
-from corotui.directory.directory import Directory
-from corotui.errors import CorotuiError
 from corotui.ring.membership import SURPLUS_MEMBER, VOTES_DIFFER
-from corotui.rollout.history.generations import GenerationStore
-from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.members import MemberRegistry, MemberState
-from corotui.rollout.refusal import Refusal
 
 CHANGED_ON_NODES = "changed-on-nodes"
 """The code of the finding, and of the refusal of a plan that would revert the change."""
@@ -113,14 +106,6 @@ class OutsideChanges:
         """True if a finding is only a consequence of these changes. `retired` is the result of `retired`."""
         return finding.node in retired or finding.place in retired or finding.code in _CONSEQUENCES
 
-    def refusal(self) -> Refusal:
-        """Return the refusal of a plan that would revert these changes."""
-        return Refusal(
-            CHANGED_ON_NODES,
-            f"{self.sentence} Rolling out the cluster directory would revert that change.",
-            next_step="Run `corotui pull` to import it (in the console, press g).",
-        )
-
     def finding(self) -> Finding:
         """Return the finding that advises `corotui pull`."""
         source = "nodelist"
@@ -141,29 +126,6 @@ class OutsideChanges:
                 ),
             ),
         )
-
-
-def read_baseline(directory: Directory) -> Baseline:
-    """Return the baseline of a cluster directory. Changes nothing."""
-    records = MemberRegistry(directory).records()
-    members = frozenset(record.node.name for record in records if record.state is MemberState.MEMBER)
-    synced = synced_conf(directory)
-    return Baseline(Nodelist.of(directory.read_conf()), None if synced is None else Nodelist.of(synced), members)
-
-
-def synced_conf(directory: Directory) -> bytes | None:
-    """Return the corosync.conf that the nodes had after the last rollout, adoption or pull, or None if it is unknown.
-
-    It is unknown after an incomplete rollout, and in a directory that an earlier release adopted.
-    """
-    with Journal(directory) as journal, suppress(CorotuiError):
-        store = GenerationStore(directory, journal)
-        for generation in store.all()[-1:]:
-            run = journal.last_rollout()
-            complete = (RunState.DONE, RunState.UNDONE)
-            if run is None or run.state in complete or run.plan["generation"] != generation.number:
-                return store.read_conf(generation.number)
-    return None
 
 
 def find_outside_changes(on_nodes: Nodelist | None, baseline: Baseline) -> OutsideChanges:

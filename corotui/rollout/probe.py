@@ -23,7 +23,7 @@ from corotui.cluster.text import bounded_text, one_line
 from corotui.errors import RefusedError, UsageError
 from corotui.patterns import regex
 from corotui.rollout.execute.waits import cancel
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.requests import ClientProbe
 from corotui.ssh import fanout
 

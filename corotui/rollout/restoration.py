@@ -10,7 +10,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import parse_int
 from corotui.conf.constants import CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.document import config_version, parse
-from corotui.rollout.model import ABSENT, STARTS, NodePlan
+from corotui.rollout.node.node_plan import ABSENT, STARTS, NodePlan
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.plan.inputs import unapplied_settings
 

@@ -24,9 +24,9 @@ from corotui.rollout.approval import Approved
 from corotui.rollout.change.conflicts import refuse_conflict
 from corotui.rollout.change.engine import run_change
 from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
+from corotui.rollout.change.recovery_plan import RecoveryPlan
 from corotui.rollout.change.unfinished import find_unfinished, read_node_changes
-from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.plan.situation import Situation, take_situation
 from corotui.ssh.batch import QueryBatch
 from corotui.ssh.fanout import Shells

@@ -33,8 +33,8 @@ from corotui.ring.health import Health, cluster_health
 from corotui.ring.history.store import latest_events
 from corotui.ring.resources import with_pacemaker
 from corotui.ring.unfinished import with_unfinished_findings
+from corotui.rollout.baseline import read_baseline
 from corotui.rollout.change.unfinished import find_unfinished, with_unfinished
-from corotui.rollout.outside_changes import read_baseline
 from corotui.ssh.fanout import Shells
 from corotui.workflow.access import with_access_last
 from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes, record_failed_fix, without_failed_fixes

@@ -20,7 +20,7 @@ from corotui.errors import CorotuiError
 from corotui.incidents.model import LoggedChange, LoggedChangeKind
 
 if TYPE_CHECKING:
-    from corotui.rollout.model import Outcome
+    from corotui.rollout.outcome import Outcome
 
 _FILE = "failed-fixes.json"
 _MAX_AGE = 3600.0  # seconds; the logs do not show every correction

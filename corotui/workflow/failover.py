@@ -22,9 +22,9 @@ from corotui.rollout.approval import Approved
 from corotui.rollout.change.admission import refuse_unfinished
 from corotui.rollout.change.engine import run_change
 from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
+from corotui.rollout.change.recovery_plan import RecoveryPlan
 from corotui.rollout.cycle.remote_nodes import describe_untested_remotes
-from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.plan.situation import take_situation
 from corotui.rollout.probe import configured_probe
 from corotui.rollout.report.file import check_report_path, replacement_warnings

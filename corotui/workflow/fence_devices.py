@@ -13,6 +13,7 @@ from corotui.rollout.approval import Approved
 from corotui.rollout.change.admission import refuse_unfinished
 from corotui.rollout.change.engine import run_change
 from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
+from corotui.rollout.change.recovery_plan import RecoveryPlan
 from corotui.rollout.fencing.addition import plan_addition, read_family
 from corotui.rollout.fencing.agents import AgentChoices, find_agents, plan_installation
 from corotui.rollout.fencing.execute import execute_fencing, resume_fencing
@@ -24,8 +25,7 @@ from corotui.rollout.fencing.record import FencingRecord, read_fencing_record
 from corotui.rollout.fencing.recovery import plan_fencing_recovery
 from corotui.rollout.fencing.removal import plan_removal
 from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, InstallAgentRequest
-from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.plan.situation import take_situation
 from corotui.rollout.refusal import Refusal
 from corotui.workflow.node_shells import NodeShells

@@ -29,15 +29,15 @@ from corotui.errors import (
 from corotui.remedies import run_remedies
 from corotui.rollout.approval import Approved, raise_refusals, verify
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
-from corotui.rollout.change.conflicts import intent_of
 from corotui.rollout.change.engine import guard_without_journal
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
 from corotui.rollout.execute.guard import GuardedStep
 from corotui.rollout.execute.rollback import UNCHANGED
 from corotui.rollout.execute.step_effect import LiveCluster
 from corotui.rollout.impact import NO_IMPACT, Impact
-from corotui.rollout.model import Outcome, Plan
+from corotui.rollout.model import Plan, intent_of
 from corotui.rollout.node.snapshot import take_snapshot
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.plan.situation import take_situation
 from corotui.rollout.status import RolloutStatus
 from corotui.source.releases import chosen_version

@@ -13,8 +13,9 @@ from corotui.cluster.text import parse_int
 from corotui.conf.document import nodes_in_map
 from corotui.directory.directory import Directory
 from corotui.ring.model import Ring
+from corotui.rollout.baseline import read_baseline
 from corotui.rollout.members import MemberRegistry
-from corotui.rollout.outside_changes import Nodelist, find_outside_changes, read_baseline
+from corotui.rollout.outside_changes import Nodelist, find_outside_changes
 
 
 def missed_change_findings(directory: Directory) -> tuple[Finding, ...]:

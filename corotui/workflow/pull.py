@@ -16,10 +16,11 @@ from corotui.directory.files import write_atomic
 from corotui.errors import CorotuiError, RefusedError, WorkError, raise_all
 from corotui.facts.gather import complete_conf, gather_facts
 from corotui.facts.model import NodeFacts
+from corotui.rollout.baseline import read_baseline, refuse_revert
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.members import MemberRecord, MemberRegistry, MemberState
-from corotui.rollout.outside_changes import Nodelist, find_outside_changes, prevailing, read_baseline
+from corotui.rollout.outside_changes import Nodelist, find_outside_changes, prevailing
 from corotui.ssh.file_scripts import sha256_of
 from corotui.workflow.earlier_files import Files, read_files
 from corotui.workflow.edit import Edit
@@ -154,7 +155,7 @@ class Pull(Operations):
         on_nodes = Nodelist.of(_prevailing_conf(facts))
         changes = find_outside_changes(on_nodes, read_baseline(self.directory))
         if any(name in unreachable for name in changes.retired(self.state.cluster.nodes)):
-            refusal = changes.refusal()
+            refusal = refuse_revert(changes)
             raise RefusedError(refusal.what, next_step=refusal.next_step, codes=(refusal.code,))
 
     async def _read_conf(self, source: str) -> bytes:

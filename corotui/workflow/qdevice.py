@@ -23,13 +23,14 @@ from corotui.ring.query import query_ring
 from corotui.rollout.approval import Approved, all_overrides, approve, verify
 from corotui.rollout.change.engine import guard_without_journal
 from corotui.rollout.change.recorder import Recorder
+from corotui.rollout.change.steps import JournaledRun
 from corotui.rollout.directory_files import raise_if_directory_changed
 from corotui.rollout.execute.device_vote import query_device
 from corotui.rollout.execute.files import delete_abandoned_files
-from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import UNDO, Journal, RunState, RunSubject
 from corotui.rollout.history.qnetd_login import recorded_login
-from corotui.rollout.model import Outcome, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.overrides import Overrides
 from corotui.rollout.plan.device import device_host
 from corotui.rollout.qdevice import execute

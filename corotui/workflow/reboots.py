@@ -19,11 +19,11 @@ from corotui.rollout.approval import Approved
 from corotui.rollout.change.admission import refuse_unfinished
 from corotui.rollout.change.engine import run_change
 from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
+from corotui.rollout.change.recovery_plan import RecoveryPlan
 from corotui.rollout.change.site import Site
 from corotui.rollout.cycle.remote_nodes import describe_unpatched_remotes
 from corotui.rollout.cycle.run import NodeAccess
-from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.plan.situation import Situation, take_situation
 from corotui.rollout.probe import configured_probe
 from corotui.rollout.reboot.execute import execute_reboot, resume_reboot

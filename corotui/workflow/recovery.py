@@ -16,14 +16,14 @@ from corotui.rollout.change.inheritance import with_inheritance
 from corotui.rollout.change.interrupted import Kinds, Recoverable, next_to_recover, read_foreign, read_own
 from corotui.rollout.change.kind import KindOfChange
 from corotui.rollout.change.recorder import close_ended_elsewhere
+from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.rollout.change.takeover import refuse_missing_readiness
 from corotui.rollout.change.unfinished import foreign_changes, read_node_changes
 from corotui.rollout.execute import forget, recovery
 from corotui.rollout.execute.forget import ForgetPlan
 from corotui.rollout.execute.run import rollout_nodes
 from corotui.rollout.history.journal import Journal, RunRecord
-from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.qdevice.execute import interrupted_change
 from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
 from corotui.ssh.fanout import Shells

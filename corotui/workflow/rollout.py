@@ -16,6 +16,7 @@ from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
 from corotui.errors import CorotuiError, PlanChangedError, RefusedError, known_errors
 from corotui.rollout.approval import Approved, approve, raise_if_changed, raise_new_refusals
+from corotui.rollout.baseline import read_baseline
 from corotui.rollout.change.conflicts import ANY_CHANGE, Intent, raise_conflicts
 from corotui.rollout.change.unfinished import find_unfinished, read_node_changes
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
@@ -24,8 +25,8 @@ from corotui.rollout.execute.run import Callbacks, steps_of
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.members import MemberRegistry
-from corotui.rollout.model import Outcome, Plan
-from corotui.rollout.outside_changes import read_baseline
+from corotui.rollout.model import Plan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.plan.key_rotation import plan_key_rotation
 from corotui.rollout.plan.planner import plan_rollout
 from corotui.rollout.plan.services import plan_service_change

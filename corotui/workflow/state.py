@@ -29,7 +29,8 @@ if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.rollout.cycle.model import ServiceMove
     from corotui.rollout.history.journal import RunState
     from corotui.rollout.members import MemberRecord, PendingChange
-    from corotui.rollout.model import Outcome, Plan
+    from corotui.rollout.model import Plan
+    from corotui.rollout.outcome import Outcome
     from corotui.workflow.earlier_files import Files
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from corotui.cli.definitions import COMMANDS
 from corotui.cli.outcome import exit_code
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 
 PAGE = Path(__file__).parents[2] / "corotui/guide/ansible.md"

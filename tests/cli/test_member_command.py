@@ -19,7 +19,8 @@ from corotui.errors import NOTHING_CHANGED, RefusedError
 from corotui.facts.model import Address, Interface, NodeFacts
 from corotui.rollout.execute.transaction import end_with_ring
 from corotui.rollout.members import MemberRegistry, MemberState
-from corotui.rollout.model import Outcome, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.requests import KeyRotationRequest, PlanOptions, Request
 from corotui.workflow.rollout import Rollout
 from tests.support.command_line import CommandLine

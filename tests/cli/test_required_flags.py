@@ -21,7 +21,8 @@ from corotui.rollout.impact import (
     ServiceEffect,
     ServiceImpact,
 )
-from corotui.rollout.model import Outcome, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.rollout.status import RolloutStatus
 from corotui.stack.consequences import Reset, ResetReason

@@ -27,7 +27,9 @@ from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring
 from corotui.ring.qdevice import find_qdevice_faults
 from corotui.rollout.history.journal import Journal, interrupted_rollout
-from corotui.rollout.model import NodePlan, Outcome, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import NodePlan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.qdevice.plan import QdevicePlan, QdeviceStep
 from corotui.rollout.refusal import Refusal
 from corotui.rollout.status import RolloutStatus

@@ -18,7 +18,9 @@ from corotui.console.widgets import FormFields, MessageBar
 from corotui.errors import FileError, RefusedError, WorkError
 from corotui.rollout.history.journal import RunState
 from corotui.rollout.impact import Duration, Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact
-from corotui.rollout.model import KeyAction, Outcome, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import KeyAction
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.refusal import Override, Refusal
 from corotui.rollout.requests import KeyChoice, KeyRotationRequest, PlanOptions, Request, ServiceRequest, UpgradeRequest
 from corotui.rollout.status import RolloutStatus

@@ -13,7 +13,7 @@ from corotui.console.render.layout import RenderContext
 from corotui.console.tour import FAULT, HEIGHT, Tour, TourScreen, TourStage, instructions, render_guide
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.practice.faults import FAULTS_BY_NAME
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states

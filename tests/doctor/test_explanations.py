@@ -18,7 +18,7 @@ from corotui.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent, LogLine
 from corotui.ring.model import NodeView
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection

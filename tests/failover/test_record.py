@@ -24,10 +24,10 @@ from corotui.failover.recovery import plan_test_recovery
 from corotui.failover.result import describe_end
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.change.kind import Interrupted
+from corotui.rollout.change.recovery_plan import RecoveryAction
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.execute.forget import plan_forget
 from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.plan.recovery import RecoveryAction
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells

@@ -51,7 +51,7 @@ from corotui.ring.overview.text import describe_health, describe_trouble
 from corotui.ring.proxmox_ha import HaGuest, HaStatus
 from corotui.ring.resources import with_pacemaker
 from corotui.ring.unfinished import UnfinishedChange
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 from tests.support import console_states, overviews
 from tests.support.overviews import DB, NODES, POWER, VIP, scores

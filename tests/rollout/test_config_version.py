@@ -10,7 +10,8 @@ from hypothesis import strategies as st
 
 from corotui.conf.constants import AUTHKEY_PATH
 from corotui.conf.document import config_version, parse
-from corotui.rollout.model import ConfAction, Plan, ServiceAction
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import ConfAction, ServiceAction
 from corotui.ssh.file_scripts import sha256_of
 from tests.support.rollout.plan_builder import NAMES, TOKEN, actions, everywhere, on_node, planned, ring_conf
 

@@ -7,8 +7,8 @@ import math
 import pytest
 
 from corotui.rollout.hanging_writes import BlindPeriod, WriteLog, WriteObserver, hanging_since
-from corotui.rollout.model import Outcome
 from corotui.rollout.outages import MeasuredOutage, OutageCause
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.report.model import RecoveryTime, outage_table, recovery_times
 from corotui.rollout.status import RolloutStatus
 

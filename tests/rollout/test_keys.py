@@ -15,8 +15,9 @@ from hypothesis import strategies as st
 
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.errors import RefusedError, WorkError
-from corotui.rollout.model import KeyAction, Plan
+from corotui.rollout.model import Plan
 from corotui.rollout.node.key_file import KeyFile, key_problem, parse_key_file
+from corotui.rollout.node.node_plan import KeyAction
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot
 from corotui.rollout.refusal import Override
 from corotui.rollout.requests import DEFAULT_OPTIONS, KeyChoice, PlanOptions, StartOrder

@@ -18,8 +18,8 @@ from corotui.conf.version import Version
 from corotui.errors import WorkError
 from corotui.facts.daemons import Service
 from corotui.facts.model import Corosync, NodeFacts
-from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
+from corotui.rollout.node.node_plan import NodePlan, ServiceAction
 from corotui.rollout.node.snapshot import SCRIPT, NodeSnapshot, parse_snapshot
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.planner import make_plan

@@ -7,8 +7,8 @@ import pytest
 from corotui.cluster.commands import ServiceManager
 from corotui.errors import WorkError
 from corotui.rollout.impact import ResourceEffect
-from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
+from corotui.rollout.node.node_plan import NodePlan, ServiceAction
 from corotui.rollout.node.service import PacemakerState, parse_pacemaker, start_pacemaker
 from corotui.rollout.plan.resource_impacts import resource_impacts
 from corotui.rollout.requests import StartOrder

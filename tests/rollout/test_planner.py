@@ -16,8 +16,9 @@ from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.summary import summarize
 from corotui.facts.daemons import Service
 from corotui.facts.model import Address, Interface
-from corotui.rollout.model import ConfAction, KeyAction, Plan, ServiceAction
+from corotui.rollout.model import Plan
 from corotui.rollout.node.key_file import KeyFile
+from corotui.rollout.node.node_plan import ConfAction, KeyAction, ServiceAction
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.plan.device import needs_device_restart

@@ -17,7 +17,7 @@ from corotui.pacemaker.graph import Action, ActionKind
 from corotui.pacemaker.resource import Resource
 from corotui.pacemaker.simulation import Simulation
 from corotui.rollout.approval import required_flags
-from corotui.rollout.execute.verification import History, newly_fenced
+from corotui.rollout.execute.history_check import History, newly_fenced
 from corotui.rollout.expectation import Expectation, Placement, placement_differences
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact

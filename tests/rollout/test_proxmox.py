@@ -17,7 +17,8 @@ from corotui.errors import WorkError
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
-from corotui.rollout.model import NodePlan, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import NodePlan
 from corotui.rollout.proxmox import ha as proxmox_ha
 from corotui.rollout.proxmox import health, publishing
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod, ProxmoxSteps

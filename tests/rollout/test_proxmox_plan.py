@@ -14,7 +14,8 @@ from corotui.ring.model import NodeView, Ring
 from corotui.rollout.actions.planner import plan_action
 from corotui.rollout.actions.requests import StandbyRequest
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
-from corotui.rollout.model import KeyAction, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import KeyAction
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation

@@ -25,8 +25,8 @@ from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact
-from corotui.rollout.model import Outcome
 from corotui.rollout.outages import Availability, LastWorking, MeasuredOutage
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.reboot import refusals
 from corotui.rollout.reboot.job import log_path, units_to_hold
 from corotui.rollout.reboot.model import RebootRequest

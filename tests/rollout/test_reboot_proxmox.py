@@ -14,15 +14,15 @@ from corotui.errors import WorkError
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.approval import all_overrides, approve
 from corotui.rollout.change.kind import Interrupted
+from corotui.rollout.change.recovery_plan import RecoveryPlan
+from corotui.rollout.change.steps import JournaledRun
 from corotui.rollout.cycle import gates
 from corotui.rollout.cycle import run as cycle_run
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.returning import ReturningNode
 from corotui.rollout.cycle.run import CycleContext, NodeAccess, SurpriseError
 from corotui.rollout.cycle.system import BootState
-from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.node import service
-from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot import departure, proxmox_drain
 from corotui.rollout.reboot.cycle import NodeReboot

@@ -15,12 +15,12 @@ from corotui.pacemaker.resource import Resource
 from corotui.rollout.approval import required_flags
 from corotui.rollout.assumptions import Assumptions
 from corotui.rollout.change.kind import Interrupted
+from corotui.rollout.change.recovery_plan import RecoveryPlan
 from corotui.rollout.cycle import returning
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.node import service
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.plan.prediction import Prediction, Predictor
-from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.reboot.record import NodeProgress
 from corotui.rollout.reboot.recovery import plan_reboot_recovery

@@ -14,7 +14,7 @@ from corotui.conf.constants import CONF_PATH
 from corotui.errors import WorkError
 from corotui.rollout.execute import rollback_check
 from corotui.rollout.execute.rollback import ALL_RESTORED
-from corotui.rollout.model import ABSENT, NodePlan, ServiceAction
+from corotui.rollout.node.node_plan import ABSENT, NodePlan, ServiceAction
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.restoration import LeftoverKind, find_leftover
 from corotui.rollout.status import RolloutStatus

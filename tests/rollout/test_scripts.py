@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 
 from corotui.rollout.execute.files import PREPARE
-from corotui.rollout.model import NodePlan, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import NodePlan
 from corotui.ssh import file_scripts
 from corotui.ssh.commands import put_command
 from corotui.ssh.file_scripts import (

@@ -18,7 +18,9 @@ from corotui.facts.gather import PROXMOX
 from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
-from corotui.rollout.model import KeyAction, Outcome, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import KeyAction
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.plan.key_rotation import plan_key_rotation
 from corotui.rollout.plan.services import make_service_plan, plan_service_change
 from corotui.rollout.plan.situation import take_situation

@@ -17,9 +17,9 @@ from corotui.rollout.actions import run as action_run
 from corotui.rollout.actions.model import CHANGE
 from corotui.rollout.actions.requests import MoveRequest
 from corotui.rollout.approval import all_overrides, approve
-from corotui.rollout.execute import settling
+from corotui.rollout.baseline import read_baseline
+from corotui.rollout.execute import step_effect
 from corotui.rollout.history.journal import RESOURCES, Journal, RunState
-from corotui.rollout.outside_changes import read_baseline
 from corotui.rollout.status import RolloutStatus
 from tests.support.cibs import edited
 from tests.support.described_documents import _described_documents
@@ -224,10 +224,10 @@ def test_constraint_stays_while_pacemaker_cannot_be_queried(
 ) -> None:
     queries = []
 
-    async def observe(*arguments: Any) -> settling.Outlook | None:
+    async def observe(*arguments: Any) -> step_effect.Outlook | None:
         queries.append(arguments)
         if len(queries) <= answers:
-            return await settling.observe_first(*arguments)
+            return await step_effect.observe_first(*arguments)
         return None
 
     monkeypatch.setattr(action_run, "observe_first", observe)

@@ -13,7 +13,7 @@ from corotui.rollout.actions import planner, run
 from corotui.rollout.execute.guard import Guard
 from corotui.rollout.execute.step_effect import LiveCluster
 from corotui.rollout.execute.write_watch import WriteWatch
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.reboot.drain import StandbyDrain
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh import file_scripts

@@ -16,7 +16,8 @@ from corotui.network.probe_report import report_probe
 from corotui.network.probing.observe import STEPS
 from corotui.ring.model import DeviceView, LinkView, NodeView, Ring
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, Rollback
-from corotui.rollout.model import ConfAction, KeyAction, NodePlan, Plan, PlanReport, PlanStep, ServiceAction
+from corotui.rollout.model import Plan, PlanReport, PlanStep
+from corotui.rollout.node.node_plan import ConfAction, KeyAction, NodePlan, ServiceAction
 from corotui.workflow.state import (
     InstallFailure,
     NodeStatus,

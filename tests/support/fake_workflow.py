@@ -26,14 +26,15 @@ from corotui.ring.model import LoggedLine
 from corotui.rollout.actions.model import CHANGE, ActionPlan, ActionStep
 from corotui.rollout.actions.requests import ActionRequest
 from corotui.rollout.approval import Approved
+from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.rollout.execute.forget import ForgetPlan
 from corotui.rollout.fencing.addition import power_refusals
 from corotui.rollout.fencing.agents import AgentChoices
 from corotui.rollout.fencing.form import FenceForm
 from corotui.rollout.fencing.model import DEVICES, FencingPlan, FencingStep
 from corotui.rollout.fencing.requests import FencingRequest, InstallAgentRequest
-from corotui.rollout.model import Outcome, Plan
-from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.model import Plan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.qdevice.plan import QdevicePlan, QdeviceStep
 from corotui.rollout.qdevice.request import DeviceRequest
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.qdevice.request import DeviceRequest
 from corotui.rollout.refusal import Override
 from corotui.ssh.prompts import NonInteractive

@@ -13,7 +13,8 @@ from corotui.cluster.model import Cluster, Node, Ssh
 from corotui.conf.constants import CONF_PATH
 from corotui.facts.model import Address, Clock, Corosync, Disk, File, Interface, NodeFacts, Os
 from corotui.network.model import Endpoint, LinkProposal
-from corotui.rollout.model import ConfAction, NodePlan, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import ConfAction, NodePlan
 from corotui.rollout.refusal import Refusal
 from corotui.workflow.state import NodeStatus, Step, StepState, WorkflowState
 from corotui.workflow.step_status import step_statuses

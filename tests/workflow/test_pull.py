@@ -10,7 +10,8 @@ from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
 from corotui.facts.model import Corosync, File, NodeFacts
 from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
-from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes, read_baseline
+from corotui.rollout.baseline import read_baseline
+from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes
 from corotui.workflow.earlier_files import read_files
 from corotui.workflow.imported_nodes import candidate_nodes
 from corotui.workflow.new_directory import record_found_conf

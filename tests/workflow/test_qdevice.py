@@ -11,7 +11,7 @@ from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
 from corotui.facts.model import NodeFacts
-from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.change.steps import JournaledRun
 from corotui.rollout.qdevice import execute
 from corotui.rollout.qdevice.execute import QnetdHost
 from corotui.rollout.qdevice.plan import CERTIFICATES, QdevicePlan, kept_algorithm

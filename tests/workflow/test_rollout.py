@@ -25,7 +25,7 @@ from corotui.errors import LockedError, NodeUnreachableError, PlanChangedError, 
 from corotui.facts.model import Address, Corosync, Interface, NodeFacts
 from corotui.rollout.approval import approve
 from corotui.rollout.history.journal import Journal, RunState, RunSubject
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.overrides import Overrides
 from corotui.rollout.qdevice.execute import DeviceChange
 from corotui.rollout.qdevice.request import DeviceRequest

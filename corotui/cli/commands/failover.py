@@ -12,7 +12,7 @@ from corotui.cli.plan_output import print_text
 from corotui.failover.model import FailoverCase, FailoverPlan, FailoverRequest
 from corotui.failover.text import describe_test
 from corotui.rollout.approval import Approved
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.probe import probe_of
 from corotui.workflow.workflow import Workflow
 

@@ -24,7 +24,7 @@ from corotui.rollout.fencing.requests import (
     RemoveDevicesRequest,
     full_agent_name,
 )
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 from corotui.workflow.workflow import Workflow
 

@@ -20,7 +20,7 @@ from corotui.cluster.node_list import NodeList
 from corotui.cluster.phrasing import format_datetime
 from corotui.errors import NOTHING_CHANGED, CorotuiError, UsageError, leaves
 from corotui.rollout.members import MemberRegistry
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.refusal import Override
 from corotui.rollout.requests import KeyRotationRequest
 from corotui.rollout.status import RolloutStatus

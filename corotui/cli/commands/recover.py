@@ -10,9 +10,9 @@ from corotui.cli.commands.qdevice import prepare_device
 from corotui.cli.gate import PROCEED, Change, Gate, run_command
 from corotui.cli.output import Output
 from corotui.cli.plan_output import print_text
+from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.rollout.execute.forget import ForgetPlan
-from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.plan_text import describe_plan
 from corotui.rollout.qdevice.plan import QdevicePlan
 from corotui.rollout.qdevice.request import DeviceRequest

@@ -22,7 +22,8 @@ from corotui.errors import UsageError
 from corotui.rollout.approval import refusals_of
 from corotui.rollout.history.generations import GenerationStore, describe_changes
 from corotui.rollout.history.journal import Journal, describe_interrupted
-from corotui.rollout.model import Outcome, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.overrides import QUORUM_LOSS
 from corotui.rollout.requests import ConfRequest
 from corotui.workflow.fix_plan import FixPlan

@@ -21,8 +21,9 @@ from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, 
 from corotui.console.render.progress import render_progress
 from corotui.console.render.reboot import render_interruption, render_reboot
 from corotui.rollout.history.journal import COMMIT, LEAVE, TEST, UNDO, RunState
-from corotui.rollout.model import ABSENT, KeyAction, NodePlan, Plan
+from corotui.rollout.model import Plan
 from corotui.rollout.new_nodes import ManualStep
+from corotui.rollout.node.node_plan import ABSENT, KeyAction, NodePlan
 from corotui.rollout.plan.report import diffs_by_content
 from corotui.rollout.plan_text import PlanText, describe_plan
 from corotui.workflow.state import Progress, RebootStatus, Step, StepStatus, WorkflowState

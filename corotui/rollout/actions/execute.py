@@ -15,12 +15,12 @@ from corotui.rollout.approval import Approved, verify
 from corotui.rollout.change.conflicts import Intent
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
 from corotui.rollout.change.kind import as_recovered
+from corotui.rollout.change.recovery_plan import RecoveryPlan
 from corotui.rollout.change.site import Site
 from corotui.rollout.execute.guard import refused_step
 from corotui.rollout.execute.waits import HaltedError, Waits
 from corotui.rollout.history.journal import RunState
-from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.probe import CLIENT_LIMIT, Prober, probing, with_probe_result
 from corotui.rollout.status import RolloutStatus
 

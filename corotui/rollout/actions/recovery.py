@@ -20,7 +20,7 @@ from corotui.rollout.actions.record import ActionRecord
 from corotui.rollout.actions.requests import MoveRequest
 from corotui.rollout.actions.target import interrupted_setback
 from corotui.rollout.change.kind import Interrupted
-from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.refusal import Refusal
 from corotui.rollout.sample import Sample

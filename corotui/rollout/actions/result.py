@@ -27,8 +27,8 @@ from corotui.rollout.deviation_text import describe_deviations, describe_downtim
 from corotui.rollout.deviations import Deviation
 from corotui.rollout.expectation import Difference, DifferenceKind
 from corotui.rollout.impact import ServiceEffect
-from corotui.rollout.model import Outcome
 from corotui.rollout.outages import MeasuredOutage
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 
 _MAX_SENTENCES = 6

@@ -29,16 +29,16 @@ from corotui.rollout.actions.result import (
     repeated_failures,
 )
 from corotui.rollout.actions.target import MoveTarget
+from corotui.rollout.change.steps import JournaledRun
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute.guard import Guard, GuardedStep
-from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.execute.history_check import History, history_differences, newly_fenced, read_first_history
 from corotui.rollout.execute.settling import AGENT_LIMIT, IDLE_LIMIT, observations_until_idle
 from corotui.rollout.execute.step_effect import LiveCluster, Outlook, observe_first
 from corotui.rollout.execute.supervision import Supervised, Supervisor
-from corotui.rollout.execute.verification import History, history_differences, newly_fenced, read_first_history
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import Difference, DifferenceKind, placement_differences
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import StopRequest, attempts
 

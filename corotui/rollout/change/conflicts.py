@@ -8,7 +8,6 @@ from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.errors import RefusedError
 from corotui.ring.unfinished import UnfinishedChange
-from corotui.rollout.model import Plan
 from corotui.rollout.refusal import Refusal
 
 
@@ -23,14 +22,6 @@ class Intent:
 
 
 ANY_CHANGE = Intent()
-
-
-def intent_of(plan: Plan) -> Intent:
-    """Return the intent of a rollout."""
-    change = plan.service_change
-    if change is None or change.verb != "start":
-        return ANY_CHANGE
-    return Intent(is_repair=True, starts=change.nodes)
 
 
 def refuse_conflict(changes: Sequence[UnfinishedChange], intent: Intent = ANY_CHANGE) -> Refusal | None:

@@ -11,14 +11,14 @@ from corotui.errors import CorotuiError
 from corotui.rollout.approval import Approved, P, raise_if_changed, verify
 from corotui.rollout.change.conflicts import ANY_CHANGE, Intent
 from corotui.rollout.change.recorder import Recorder, locked
+from corotui.rollout.change.recovery_plan import RecoveryPlan
 from corotui.rollout.change.site import Site
+from corotui.rollout.change.steps import JournaledRun
 from corotui.rollout.change.unfinished import own_runs
 from corotui.rollout.execute.guard import Guard
-from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.harms import DOWNTIME, Accepted, Harm
 from corotui.rollout.history.journal import ACCEPTED, CHECKED_SERVICES, Journal, RunRecord, RunState
-from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.outcome import Outcome
 from corotui.ssh.fanout import run_to_safe_point
 from corotui.ssh.lock import ClusterLock
 

@@ -8,10 +8,10 @@ from typing import Any
 
 from corotui.cluster.dataclass_json import decode
 from corotui.rollout.approval import all_overrides
+from corotui.rollout.change.recovery_plan import RecoveryPlan
 from corotui.rollout.harms import ANY, DATA_HARMS, DOWNTIME, NOTHING_ACCEPTED, Accepted, Harm, HarmKind, harms_of
 from corotui.rollout.history.journal import ACCEPTED
 from corotui.rollout.overrides import DATA_LOSS, NO_SUCCESSOR, Overrides
-from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.refusal import Override
 
 _NEED_PACEMAKER_FLAG = (*DOWNTIME, HarmKind.WAITING_WRITES, HarmKind.INSTANCE_STOP, HarmKind.LEFT_RUNNING)

@@ -8,9 +8,9 @@ from typing import Any, Generic, Protocol, TypeVar
 
 from corotui.classes import dataclass
 from corotui.rollout.approval import Approved
+from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.rollout.history.journal import JournalEntry
-from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 
 R = TypeVar("R")

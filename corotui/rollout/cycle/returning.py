@@ -18,8 +18,8 @@ from corotui.rollout.cycle.run import CycleRun
 from corotui.rollout.cycle.system import BootState, read_boot_state
 from corotui.rollout.execute.guard import Direction, GuardedStep
 from corotui.rollout.execute.waits import HaltedError
-from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
+from corotui.rollout.node.node_plan import NodePlan, ServiceAction
 from corotui.stack.model import StackQuery
 from corotui.stack.query import fetch_stack
 from corotui.stack.resets import predict_resets

@@ -17,9 +17,9 @@ from corotui.ring.health import BUSY, UNKNOWN_STATE, HealthProblem, pacemaker_pr
 from corotui.ring.model import Ring
 from corotui.ring.query import query_ring
 from corotui.rollout.change.engine import LockedChange
+from corotui.rollout.change.steps import JournaledRun
 from corotui.rollout.execute.deadline import ProgressDeadline
 from corotui.rollout.execute.guard import Guard
-from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.execute.step_effect import LiveCluster, Outlook, witnesses_of
 from corotui.rollout.execute.supervision import Supervised, Supervisor
 from corotui.rollout.execute.waits import HaltedError, Waits

@@ -34,13 +34,13 @@ from corotui.rollout.execute.phases import (
     start_pacemakers,
 )
 from corotui.rollout.execute.run import NodeOperation, RolloutRun
-from corotui.rollout.execute.settling import wait_for_previous_node
 from corotui.rollout.execute.supervision import Supervisor
+from corotui.rollout.execute.waiting import wait_for_previous_node
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import LEAVE, RING, SET_UP, START, TEST, UNDO, JournalEntry
 from corotui.rollout.members import REMOVED_SUFFIX, LeavingNode
-from corotui.rollout.model import STARTS, STOPS, NodePlan, ServiceAction
 from corotui.rollout.node import service, snapshot
+from corotui.rollout.node.node_plan import STARTS, STOPS, NodePlan, ServiceAction
 from corotui.rollout.plan.device import has_device
 from corotui.rollout.plan.inputs import unapplied_settings
 from corotui.rollout.plan.recovery import reloadable_nodes

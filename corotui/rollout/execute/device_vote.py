@@ -15,8 +15,9 @@ from corotui.ring.model import NodeView, Ring
 from corotui.ring.qdevice import SCRIPT, QdeviceReport, find_qdevice_faults, parse_report
 from corotui.ring.query import query_ring
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.model import STARTS, Outcome
+from corotui.rollout.node.node_plan import STARTS
 from corotui.rollout.node.service import RESET_AND_START_DEVICE
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.plan.device import has_device, needs_device_restart
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest, attempts, on_each

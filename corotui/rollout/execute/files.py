@@ -14,8 +14,8 @@ from corotui.errors import CommandTimeoutError, RefusedError, WorkError
 from corotui.messages.start_reasons import causal_lines, is_reload_applied
 from corotui.rollout.execute.run import RolloutRun, read_sums
 from corotui.rollout.history.journal import COMMIT, STAGE, TEST
-from corotui.rollout.model import ABSENT, STARTS, KeyAction, NodePlan, ServiceAction
 from corotui.rollout.node import service
+from corotui.rollout.node.node_plan import ABSENT, STARTS, KeyAction, NodePlan, ServiceAction
 from corotui.rollout.proxmox.publishing import publish, publish_previous
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults

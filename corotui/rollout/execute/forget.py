@@ -31,8 +31,8 @@ from corotui.rollout.history.journal import (
 from corotui.rollout.history.plan_json import plan_from_json
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.members import REMOVED_SUFFIX
-from corotui.rollout.model import Outcome
 from corotui.rollout.node.snapshot import take_snapshot
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.refusal import Refusal
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, StopRequest, on_each

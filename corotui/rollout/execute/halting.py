@@ -17,10 +17,11 @@ from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute import settling
 from corotui.rollout.execute.phases import ask_to_start
 from corotui.rollout.execute.run import RolloutRun
+from corotui.rollout.execute.waiting import observations
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import START, RunState
-from corotui.rollout.model import STOPS, NodePlan, ServiceAction
 from corotui.rollout.node import service
+from corotui.rollout.node.node_plan import STOPS, NodePlan, ServiceAction
 from corotui.ssh.fanout import NodeResults, attempts, on_each
 
 RECONNECT_LIMIT = 60.0
@@ -211,7 +212,7 @@ async def wait_for_recovery(run: RolloutRun) -> None:
 async def _poll_recovery(run: RolloutRun) -> None:
     supervisor = run.supervisor
     active_at = time.monotonic()
-    async for now in settling.observations(run, Scenario()):
+    async for now in observations(run, Scenario()):
         if now is not None and (now.is_busy or now.simulation.actions):
             active_at = time.monotonic()
             continue

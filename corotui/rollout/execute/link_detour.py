@@ -31,7 +31,9 @@ from corotui.rollout.link_detour import (
     required_links,
     stage_conf,
 )
-from corotui.rollout.model import ConfAction, Outcome, Plan, ServiceAction
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import ConfAction, ServiceAction
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.proxmox.health import wait_for_pmxcfs
 from corotui.rollout.proxmox.publishing import publish_anywhere
 from corotui.rollout.status import RolloutStatus

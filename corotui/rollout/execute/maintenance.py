@@ -30,8 +30,9 @@ from corotui.rollout.execute.guard import Direction, GuardedStep
 from corotui.rollout.execute.halting import bring_back
 from corotui.rollout.execute.phases import halt_unless
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.execute.settling import AttributeWait, observations, pacemaker_nodes
+from corotui.rollout.execute.settling import AttributeWait
 from corotui.rollout.execute.step_effect import LiveCluster, Outlook
+from corotui.rollout.execute.waiting import observations, pacemaker_nodes
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import Expectation, unannounced_actions
 from corotui.rollout.history.journal import RESOURCES

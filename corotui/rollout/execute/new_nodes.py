@@ -11,10 +11,10 @@ from corotui.patterns import regex
 from corotui.rollout.execute.daemons import nodes_to_restore
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.journal import SET_UP, STAGE
-from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.new_nodes import CopiedFile, NodeSetup
 from corotui.rollout.node import service
 from corotui.rollout.node.inventory import CIB_DIRECTORY, SBD_SETTINGS
+from corotui.rollout.node.node_plan import NodePlan, ServiceAction
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults
 from corotui.ssh.remote_script import RemoteScript

@@ -22,8 +22,8 @@ from corotui.rollout.execute.settling import IDLE_LIMIT, PAUSE
 from corotui.rollout.execute.step_effect import LiveCluster, witnesses_of
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import UNDO
-from corotui.rollout.model import STOPS, NodePlan
 from corotui.rollout.node import service
+from corotui.rollout.node.node_plan import STOPS, NodePlan
 from corotui.ssh.fanout import NodeResults, attempts
 from corotui.ssh.shell import Shell
 

@@ -12,6 +12,7 @@ from corotui.ring import query as ring_query
 from corotui.rollout.approval import Approved, raise_if_changed
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
 from corotui.rollout.change.inheritance import with_inheritance
+from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.rollout.change.site import Site
 from corotui.rollout.directory_files import directory_digests
 from corotui.rollout.execute.daemons import (
@@ -27,9 +28,10 @@ from corotui.rollout.execute.run import (
     finished_nodes,
     read_rolled_out,
     rollout_nodes,
+    supervised_parts,
 )
 from corotui.rollout.execute.supervised_run import run_supervised
-from corotui.rollout.execute.supervision import Supervised, Supervisor
+from corotui.rollout.execute.supervision import Supervisor
 from corotui.rollout.execute.transaction import (
     RUN_DOCTOR,
     RUN_STATUS,
@@ -51,15 +53,15 @@ from corotui.rollout.history.journal import (
 )
 from corotui.rollout.history.plan_json import plan_from_json
 from corotui.rollout.members import MemberRegistry
-from corotui.rollout.model import ABSENT, NodePlan, Outcome, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import ABSENT, NodePlan
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snapshots
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.overrides import NO_OVERRIDES
 from corotui.rollout.plan.assumed import failed_since, with_placements
 from corotui.rollout.plan.members import describe_pending_changes, with_member_changes
 from corotui.rollout.plan.prediction import Predictor
 from corotui.rollout.plan.recovery import (
-    RecoveryAction,
-    RecoveryPlan,
     RemainingWork,
     finishing_impact,
     refuse_key_rollback,
@@ -219,7 +221,7 @@ async def _resume(recovery: RecoveryPlan, callbacks: Callbacks, change: LockedCh
     plan = replace(plan, current_conf=_previous_conf(plan, generations))  # for the quorum device
     if recovery.impact.quorum.is_lost:
         plan = replace(plan, keeps_quorum=False, may_lose_quorum=True)
-    supervisor = Supervisor(Supervised.of(plan), site.shells, site.report, site.stop)
+    supervisor = Supervisor(supervised_parts(plan), site.shells, site.report, site.stop)
     run = RolloutRun(
         shells=supervisor.shells,
         supervisor=supervisor,

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from corotui.cluster.limits import joined
 from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.execute.settling import pacemaker_nodes
+from corotui.rollout.execute.waiting import pacemaker_nodes
 from corotui.ssh.remote_script import RemoteScript
 
 

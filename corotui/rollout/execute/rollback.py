@@ -35,7 +35,7 @@ from corotui.rollout.history.journal import (
     UNDO,
     RunState,
 )
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.proxmox.completion import complete_rollback
 from corotui.rollout.proxmox.publishing import is_restoring, restored_conf, restored_sums
 from corotui.rollout.status import RolloutStatus

@@ -12,8 +12,8 @@ from corotui.ring.running_conf import has_full_reload
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.journal import LEAVE, START, UNDO
 from corotui.rollout.members import LeavingNode
-from corotui.rollout.model import ABSENT, NodePlan
 from corotui.rollout.node import service
+from corotui.rollout.node.node_plan import ABSENT, NodePlan
 from corotui.rollout.node.snapshot import take_snapshot
 from corotui.rollout.restoration import Leftover, LeftoverKind, find_leftover
 from corotui.ssh.fanout import NodeResults, attempts

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import field
 from typing import TypeVar
 
 from corotui.classes import dataclass
-from corotui.cluster.events import EventSink, Note, ProgressState, StepChanged, ignore_event
+from corotui.cluster.events import Note, ProgressState
 from corotui.cluster.finding import Finding
 from corotui.errors import CorotuiError, FileError, RefusedError
 from corotui.rollout.change.recorder import Recorder
+from corotui.rollout.change.steps import JournaledRun
 from corotui.rollout.execute.guard import Guard
-from corotui.rollout.execute.supervision import Supervisor
+from corotui.rollout.execute.supervision import Supervised, Supervisor
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import (
     COMMIT,
@@ -34,7 +35,8 @@ from corotui.rollout.history.journal import (
 )
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.members import LeavingNode
-from corotui.rollout.model import ABSENT, NodePlan, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import ABSENT, NodePlan
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each
 from corotui.ssh.lock import ClusterLock
@@ -63,52 +65,6 @@ class Callbacks:
 
 
 NO_CALLBACKS = Callbacks()
-
-
-@dataclass
-class JournaledRun:
-    """Runs steps on nodes, and journals and reports their progress."""
-
-    shells: Shells
-    journal: Journal
-    run_id: int = 0
-    """The ID of the run in the journal."""
-    report: EventSink = ignore_event
-
-    def report_step(
-        self,
-        step: str,
-        state: ProgressState,
-        nodes: Sequence[str] = (),
-        detail: str = "",
-        limit: float | None = None,
-    ) -> None:
-        """Journal and report a step's new state, for the given nodes or for the step as a whole."""
-        self._on_step(step, state)
-        self.journal.add_entries(self.run_id, step, state, nodes or ("",), detail)
-        for name in nodes or (None,):
-            self.report(StepChanged(step=step, state=state, node=name, detail=detail, limit=limit))
-
-    def _on_step(self, step: str, state: ProgressState) -> None:
-        """Hook that is called before a step is written to the journal."""
-
-    async def on_nodes(
-        self, step: str, nodes: Collection[str], operation: Callable[[str], Awaitable[str]], limit: float | None = None
-    ) -> NodeResults[str]:
-        """Run part of a step on these nodes in parallel. The operation returns a detail to display, or ""."""
-        if nodes:
-            self.report_step(step, ProgressState.RUNNING, tuple(nodes), limit=limit)
-
-        async def reported(name: str) -> str:
-            try:
-                detail = await operation(name)
-            except CorotuiError as error:
-                self.report_step(step, ProgressState.FAILED, [name], error.what)
-                raise
-            self.report_step(step, ProgressState.DONE, [name], detail)
-            return detail
-
-        return await on_each(nodes, reported)
 
 
 @dataclass(kw_only=True)
@@ -336,3 +292,9 @@ def read_rolled_out(record: RunRecord, generations: GenerationStore) -> bytes:
             str(generations.path(number)), "was modified after it was rolled out; restore its original content"
         )
     return conf
+
+
+def supervised_parts(plan: Plan) -> Supervised:
+    """Return the parts of a rollout's plan that the supervision needs."""
+    nodes = tuple(node.name for node in plan.nodes if node.pacemaker)
+    return Supervised(plan.assumed, plan.expected_ring, plan.impact.down_services, nodes)

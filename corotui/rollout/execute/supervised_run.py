@@ -13,15 +13,16 @@ from corotui.rollout.deviation_text import describe_deviations, describe_downtim
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute.daemons import unfinished_nodes
 from corotui.rollout.execute.halting import bring_back, wait_for_recovery
+from corotui.rollout.execute.history_check import History, newly_fenced
 from corotui.rollout.execute.maintenance import Hold, end_maintenance
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.execute.settling import pacemaker_nodes
-from corotui.rollout.execute.verification import History, find_differences, newly_fenced, read_history
+from corotui.rollout.execute.verification import find_differences, read_history
+from corotui.rollout.execute.waiting import pacemaker_nodes
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import DifferenceKind
 from corotui.rollout.history.journal import RunState
 from corotui.rollout.impact import Rollback
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 
 _MAX_SENTENCES = 8

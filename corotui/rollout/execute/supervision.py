@@ -25,7 +25,6 @@ from corotui.rollout.execute.waits import Waits, cancel
 from corotui.rollout.execute.witnesses import Witnesses
 from corotui.rollout.execute.write_watch import WriteWatch
 from corotui.rollout.hanging_writes import WriteObserver
-from corotui.rollout.model import Plan
 from corotui.rollout.outages import Circumstances, MeasuredOutage, OutageCause, ServiceObserver
 from corotui.rollout.sample import Sample
 from corotui.ssh.abandonable import AbandonableShell
@@ -61,12 +60,6 @@ class Supervised:
     """Continues the observation of an earlier part of the change."""
     writes: WriteObserver | None = None
     """The same for hanging writes."""
-
-    @classmethod
-    def of(cls, plan: Plan) -> Supervised:
-        """Return the parts of a rollout's plan."""
-        nodes = tuple(node.name for node in plan.nodes if node.pacemaker)
-        return cls(plan.assumed, plan.expected_ring, plan.impact.down_services, nodes)
 
 
 class Supervisor:

@@ -17,7 +17,6 @@ from corotui.messages.start_reasons import causal_lines
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
 from corotui.rollout.approval import Approved
-from corotui.rollout.change.conflicts import intent_of
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
 from corotui.rollout.change.site import Site
 from corotui.rollout.directory_files import raise_if_directory_changed
@@ -71,9 +70,10 @@ from corotui.rollout.execute.run import (
     Callbacks,
     Diagnose,
     RolloutRun,
+    supervised_parts,
 )
 from corotui.rollout.execute.supervised_run import run_supervised
-from corotui.rollout.execute.supervision import Supervised, Supervisor
+from corotui.rollout.execute.supervision import Supervisor
 from corotui.rollout.execute.verification import wait_for_planned_placement
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.generations import GenerationNote, GenerationStore
@@ -86,8 +86,10 @@ from corotui.rollout.history.journal import (
 from corotui.rollout.impact import Rollback
 from corotui.rollout.link_detour import format_links
 from corotui.rollout.members import MemberRegistry
-from corotui.rollout.model import STARTS, ConfAction, LinkMove, Outcome, Plan, ServiceAction, ServiceChange
+from corotui.rollout.model import LinkMove, Plan, ServiceChange, intent_of
 from corotui.rollout.node import service
+from corotui.rollout.node.node_plan import STARTS, ConfAction, ServiceAction
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.plan.members import with_member_changes
 from corotui.rollout.plan.recovery import reload_back_costs_quorum
 from corotui.rollout.plan.report import revert_sentence
@@ -418,7 +420,7 @@ async def apply(
                 number, is_new = generations.add(part.conf, note)
             # Ignore stop requests until the removed links have been added again.
             part_stop = StopRequest() if part.links_back else stop
-            supervisor = Supervisor(Supervised.of(part), shells, report, part_stop)
+            supervisor = Supervisor(supervised_parts(part), shells, report, part_stop)
             run = RolloutRun(
                 shells=supervisor.shells,
                 supervisor=supervisor,

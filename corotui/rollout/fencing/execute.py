@@ -10,14 +10,14 @@ from corotui.fencing.metadata import fetch_metadata
 from corotui.rollout.approval import Approved
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
 from corotui.rollout.change.kind import as_recovered
+from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.rollout.change.site import Site
 from corotui.rollout.fencing.model import INSTALL, FencingPlan
 from corotui.rollout.fencing.record import FencingRecord
 from corotui.rollout.fencing.requests import InstallAgentRequest
 from corotui.rollout.fencing.run import FencingRun
 from corotui.rollout.history.journal import RunState
-from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells, on_each
 

@@ -9,6 +9,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.pacemaker.fence_edit import FenceEdit, read_device
 from corotui.rollout.change.kind import Interrupted
+from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.rollout.fencing.addition import describe_unused
 from corotui.rollout.fencing.inputs import FencingInputs, with_simulation
 from corotui.rollout.fencing.leftovers import describe_configuration, differing_devices
@@ -16,7 +17,6 @@ from corotui.rollout.fencing.model import DEVICES, ENABLE, FencingPlan, FencingS
 from corotui.rollout.fencing.record import FencingRecord
 from corotui.rollout.history.journal import UNDO
 from corotui.rollout.node.fence_secrets import is_secret_path
-from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.refusal import Refusal
 
 _CLOSE_INSTEAD = "To close the interrupted change without changing anything, run `corotui recover --forget`."

@@ -20,26 +20,26 @@ from corotui.pacemaker.fence_edit import FenceEdit, with_fence_edit
 from corotui.pacemaker.query import fetch_cib
 from corotui.pacemaker.scenario import Scenario
 from corotui.pacemaker.simulation import simulate
+from corotui.rollout.change.steps import JournaledRun
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.guard import Direction, Guard, GuardedStep
-from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.execute.history_check import History, history_differences, read_first_history
 from corotui.rollout.execute.settling import AGENT_LIMIT, IDLE_LIMIT, observations_until_idle
 from corotui.rollout.execute.step_effect import LiveCluster, Outlook, observe_first
 from corotui.rollout.execute.supervision import Supervised, Supervisor
-from corotui.rollout.execute.verification import History, history_differences, read_first_history
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.expectation import Difference, DifferenceKind, placement_differences
 from corotui.rollout.fencing.addition import power_refusals, query_devices
 from corotui.rollout.fencing.model import CLEAN_UP, POWER, SECRETS, FencingPlan, FencingStep, fencing_basis
 from corotui.rollout.history.journal import UNDO, RunState
-from corotui.rollout.model import Outcome
 from corotui.rollout.node.fence_secrets import (
     SECRET_DIRECTORY,
     delete_unused_scripts,
     used_secret_paths,
     write_secret_script,
 )
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import StopRequest, attempts
 from corotui.ssh.shell import Shell

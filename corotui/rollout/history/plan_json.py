@@ -16,8 +16,9 @@ from corotui.errors import RefusedError
 from corotui.rollout.expectation import Expectation
 from corotui.rollout.link_detour import LinkDetour
 from corotui.rollout.members import MemberChanges, changes_from_json
-from corotui.rollout.model import ConfAction, KeyAction, NodePlan, Plan, ServiceAction, ServiceChange
+from corotui.rollout.model import Plan, ServiceChange
 from corotui.rollout.new_nodes import Additions
+from corotui.rollout.node.node_plan import ConfAction, KeyAction, NodePlan, ServiceAction
 from corotui.rollout.proxmox.steps import ProxmoxSteps
 from corotui.rollout.requests import StartOrder
 from corotui.source.upgrade import PackageSwap

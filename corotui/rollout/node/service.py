@@ -16,7 +16,7 @@ from corotui.logs.kinds import LogKind
 from corotui.logs.recognize import lines_of_kind
 from corotui.ring import tools
 from corotui.ring.commands import HAS_REJOINED, RELOAD
-from corotui.rollout.model import STARTS, STOPS, NodePlan, ServiceAction
+from corotui.rollout.node.node_plan import STARTS, STOPS, NodePlan, ServiceAction
 from corotui.ssh.fanout import attempts
 from corotui.ssh.remote_script import JOURNAL_RESPONDS, RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript, text_of
 from corotui.ssh.shell import Shell

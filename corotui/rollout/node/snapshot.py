@@ -17,8 +17,8 @@ from corotui.errors import WorkError
 from corotui.facts import daemons
 from corotui.facts.daemons import Service
 from corotui.ring import tools
-from corotui.rollout.model import ABSENT
 from corotui.rollout.node.key_file import KeyFile, parse_key_file, parse_open_directory
+from corotui.rollout.node.node_plan import ABSENT
 from corotui.rollout.node.service import PACEMAKER_SECTIONS, PacemakerState, parse_pacemaker
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import Shells, on_nodes

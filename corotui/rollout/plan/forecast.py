@@ -1,4 +1,4 @@
-"""Predicts the impact of a change from the state of the nodes. Pure."""
+"""Predicts the impact of a rollout from the state of the nodes."""
 
 from __future__ import annotations
 
@@ -8,23 +8,29 @@ from math import ceil
 
 from corotui.conf.document import config_version, parse
 from corotui.conf.effects import ConfEffects
-from corotui.ring.model import Ring
-from corotui.ring.quorum import forecast_stop
 from corotui.rollout.impact import (
     Duration,
     Impact,
     QuorumEffect,
     QuorumImpact,
     Rollback,
-    VoteCount,
 )
-from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import STARTS, STOPS, NodePlan, ServiceAction
 from corotui.rollout.plan.inputs import PlanInputs
-from corotui.rollout.plan.resets import plan_context, with_resets
+from corotui.rollout.plan.prediction import Predictor
+from corotui.rollout.plan.resets import ChangeContext, pacemaker_starts, with_resets
 from corotui.rollout.plan.resource_impacts import resource_impacts
-from corotui.rollout.plan.votes import awaited_nodes, is_quorate_now, is_quorate_with, votes_in_file
+from corotui.rollout.plan.votes import (
+    awaited_nodes,
+    is_quorate_now,
+    is_quorate_with,
+    stop_groups,
+    votes_in_file,
+)
 from corotui.rollout.proxmox.plan import with_ha_steps
 from corotui.rollout.requests import StartOrder
+from corotui.ssh.fanout import Shells
 
 _RESTART_SECONDS = 1.0
 """Seconds that a restarted corosync needs on a small machine before it starts to look for its peers."""
@@ -41,13 +47,6 @@ def restart_time(effects: ConfEffects) -> Duration:
     if effects.transport != "knet" or effects.nodes < 3:
         return Duration(shortest, shortest)
     return Duration(shortest, ceil(seconds + effects.token_ms / 1000))
-
-
-def stop_groups(names: Sequence[str], order: StartOrder) -> list[Sequence[str]]:
-    """Return the groups of nodes that are stopped at the same time."""
-    if order is StartOrder.ROLLING:
-        return [[name] for name in names]
-    return [names] if names else []
 
 
 def with_impact(plan: Plan, inputs: PlanInputs, quorum: QuorumImpact, rollback: Rollback) -> Plan:
@@ -90,35 +89,6 @@ def _rollback_restarts_all(plan: Plan, inputs: PlanInputs) -> bool:
     return (config_version(parse(plan.conf)) or 0) > (config_version(parse(inputs.current_conf or b"")) or 0)
 
 
-def quorum_during_stops(
-    ring: Ring,
-    groups: Sequence[Sequence[str]],
-    *,
-    is_quorate_after: bool,
-    outage: Duration | None = None,
-    joining: Sequence[str] = (),
-) -> QuorumImpact:
-    """Return the effect on quorum of stopping each group of nodes in turn, using the running daemons' votes.
-
-    The nodes in `joining` are started before the first group stops. Each counts as one vote.
-    """
-    if not ring.quorate:
-        return QuorumImpact(QuorumEffect.REGAINED if is_quorate_after else QuorumEffect.ABSENT)
-    forecasts = [forecast_stop(ring, group, joining) for group in groups if set(group) & set(ring.members)]
-    if not forecasts:
-        return QuorumImpact(QuorumEffect.UNAFFECTED)
-    worst = min(forecasts, key=lambda forecast: (forecast.keeps_quorum, forecast.votes_left or 0))
-    votes = None
-    if worst.votes_left is not None and worst.quorum is not None:
-        votes = VoteCount(worst.votes_left, worst.votes, worst.quorum)
-    if worst.keeps_quorum:
-        return QuorumImpact(QuorumEffect.NOT_COUNTED if votes is None else QuorumEffect.KEPT, votes)
-    if not is_quorate_after:
-        return QuorumImpact(QuorumEffect.LOST, votes)
-    interruptions = sum(not forecast.keeps_quorum for forecast in forecasts)
-    return QuorumImpact(QuorumEffect.INTERRUPTED, votes, outage, interruptions)
-
-
 def quorum_during_rollout(inputs: PlanInputs, nodes: Sequence[NodePlan], order: StartOrder) -> QuorumImpact:
     """Return the effect on quorum of rolling out a corosync.conf or an authkey, using the new configuration's votes."""
     members = [node.name for node in nodes if node.was_in_ring]
@@ -153,3 +123,38 @@ def quorum_during_rollout(inputs: PlanInputs, nodes: Sequence[NodePlan], order: 
         return QuorumImpact(QuorumEffect.LOST, lowest.count, awaited=awaited_nodes(inputs, [*members, *started]))
     interruptions = max(sum(not left.has_quorum for left in during), 1)
     return QuorumImpact(QuorumEffect.INTERRUPTED, lowest.count, outage, interruptions)
+
+
+async def with_prediction(plan: Plan, shells: Shells, context: ChangeContext) -> Plan:
+    """Return the plan with what Pacemaker will do. Changes nothing. Raises the errors of a lost connection."""
+    predictor = Predictor(plan.impact, context, plan.node_names)
+    prediction = await predictor.predict(shells)
+    impact = predictor.impact_with(prediction)
+    warnings = (*plan.warnings, *prediction.warnings)
+    assumed = predictor.assumptions(impact)
+    return replace(plan, impact=impact, expectation=prediction.expectation, assumed=assumed, warnings=warnings)
+
+
+def plan_context(plan: Plan, inputs: PlanInputs) -> ChangeContext:
+    """Return the context of a rollout, a service change, a key rotation or an upgrade."""
+    was_quorate = bool(inputs.in_ring) and is_quorate_now(inputs)
+    present = [node.name for node in plan.nodes if node.was_in_ring or node.service_action in STARTS]
+    is_quorate_after = None
+    if not was_quorate and plan.service_change is None:
+        is_quorate_after = is_quorate_with(inputs, present, forms_again=True)
+    return ChangeContext(
+        inputs.snapshots,
+        inputs.in_ring,
+        inputs.target_release,
+        conf=plan.conf,
+        nodes=inputs.cluster.nodes,
+        order=plan.order,
+        pacemaker_starts=pacemaker_starts(plan.nodes),
+        killed=tuple(node.name for node in plan.nodes if node.kills_corosync),
+        uses_maintenance=bool(plan.kept_resources),
+        was_quorate=was_quorate,
+        is_quorate_after=is_quorate_after,
+        ring=inputs.ring,
+        quorate_members=tuple(name for name in inputs.in_ring if was_quorate and name in inputs.main_ring),
+        ready_commands=inputs.cluster.ready_commands,
+    )

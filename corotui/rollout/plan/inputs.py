@@ -20,13 +20,14 @@ from corotui.conf.effects import ConfEffects, compute_effects, is_encrypted
 from corotui.conf.semantic_diff import ChangeKind, ConfDiff, SettingChange, diff_documents, diff_running
 from corotui.conf.summary import ConfSummary, summarize
 from corotui.conf.version import Version
+from corotui.facts.gather import PROXMOX
 from corotui.facts.model import NodeFacts
 from corotui.prerequisites.corosync import conf_environment
 from corotui.ring import tools
 from corotui.ring.model import Ring
 from corotui.ring.running_conf import has_complete_cmap, has_full_reload, running_links
-from corotui.rollout.model import ConfAction, KeyAction, ServiceAction
 from corotui.rollout.new_nodes import NO_ADDITIONS, Additions
+from corotui.rollout.node.node_plan import ConfAction, KeyAction, ServiceAction
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions, StartOrder
@@ -383,3 +384,8 @@ def is_unmanaged(inputs: PlanInputs, node: str) -> bool:
     """True if corosync was started outside the service manager, which therefore cannot stop it."""
     snapshot = inputs.snapshots[node]
     return snapshot.running > 0 and bool(snapshot.service.active) and not snapshot.service.is_active
+
+
+def is_proxmox(facts: Mapping[str, NodeFacts], node: str) -> bool:
+    """True if Proxmox VE manages the node's corosync.conf."""
+    return PROXMOX in facts[node].managers

@@ -8,11 +8,8 @@ from dataclasses import replace
 
 from corotui.cluster.limits import joined
 from corotui.conf.constants import CONF_PATH
-from corotui.rollout.model import (
-    ABSENT,
-    KeyAction,
-)
 from corotui.rollout.node.key_file import key_problem
+from corotui.rollout.node.node_plan import ABSENT, KeyAction
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.refusal import Override, Refusal
 

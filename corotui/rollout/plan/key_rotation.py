@@ -10,20 +10,20 @@ from corotui.facts.model import NodeFacts
 from corotui.rollout.impact import Rollback
 from corotui.rollout.model import Plan
 from corotui.rollout.plan.forecast import (
+    plan_context,
     quorum_during_rollout,
     with_impact,
+    with_prediction,
 )
 from corotui.rollout.plan.inputs import (
     PlanInputs,
     choose_service_actions,
 )
 from corotui.rollout.plan.planner import build_plan
-from corotui.rollout.plan.prediction import with_prediction
 from corotui.rollout.plan.report import (
     plan_steps,
     step_sentences,
 )
-from corotui.rollout.plan.resets import plan_context
 from corotui.rollout.plan.situation import refuse_stopped, take_situation
 from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions

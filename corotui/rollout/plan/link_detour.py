@@ -11,11 +11,11 @@ from corotui.errors import UsageError
 from corotui.ring.commands import RELOAD
 from corotui.ring.running_conf import has_full_reload
 from corotui.rollout.link_detour import DetourStage, LinkDetour, describe_stage, format_links, stage_conf
-from corotui.rollout.model import Plan, PlanStep, ServiceAction
-from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, is_unmanaged, running_diff
+from corotui.rollout.model import Plan, PlanStep
+from corotui.rollout.node.node_plan import ServiceAction
+from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, is_proxmox, is_unmanaged, running_diff
 from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.plan.votes import is_quorate_now
-from corotui.rollout.proxmox.refusals import is_proxmox
 from corotui.rollout.requests import StartOrder
 
 

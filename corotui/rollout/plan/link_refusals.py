@@ -7,10 +7,8 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.limits import joined
 from corotui.ring.model import Ring
 from corotui.rollout.link_detour import format_links
-from corotui.rollout.model import (
-    Plan,
-    ServiceAction,
-)
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import ServiceAction
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.refusal import Refusal
 

@@ -7,18 +7,12 @@ from collections.abc import Sequence
 from corotui.cluster.phrasing import format_list
 from corotui.pacemaker.agents import traits_of
 from corotui.pacemaker.status import Pacemaker
-from corotui.rollout.model import STOPS, NodePlan, ServiceAction
+from corotui.rollout.node.node_plan import STOPS, NodePlan, ServiceAction
 from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.plan.prediction import granted_tickets
 from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.requests import StartOrder
-from corotui.stack.model import Stack, is_dlm_agent
-
-
-def granted_tickets(stack: Stack) -> tuple[str, ...]:
-    """Return the tickets that this site holds. They exist only in the memory of the running Pacemaker daemons."""
-    names = [rule.ticket for rule in stack.cib.tickets if rule.is_granted] if stack.cib else []
-    names += [ticket.name for ticket in stack.status.tickets if ticket.granted] if stack.status else []
-    return tuple(dict.fromkeys(names))
+from corotui.stack.model import is_dlm_agent
 
 
 def maintenance_obstacle(inputs: PlanInputs, nodes: Sequence[NodePlan], order: StartOrder) -> str:

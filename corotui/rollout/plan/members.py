@@ -13,6 +13,7 @@ from corotui.conf import summary
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import ConfNode, conf_nodes, config_version, parse
 from corotui.ring import tools
+from corotui.rollout.baseline import refuse_revert
 from corotui.rollout.impact import QuorumEffect, QuorumImpact
 from corotui.rollout.members import (
     REMOVED_SUFFIX,
@@ -23,8 +24,10 @@ from corotui.rollout.members import (
     MemberState,
     PendingChange,
 )
-from corotui.rollout.model import NodePlan, Outcome, Plan, PlanStep
+from corotui.rollout.model import Plan, PlanStep
+from corotui.rollout.node.node_plan import NodePlan
 from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.outside_changes import (
     NO_BASELINE,
     Baseline,
@@ -33,10 +36,11 @@ from corotui.rollout.outside_changes import (
     find_outside_changes,
     prevailing,
 )
+from corotui.rollout.plan.forecast import plan_context
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.refusals import belongs_to_cluster
 from corotui.rollout.plan.report import quorum_risk
-from corotui.rollout.plan.resets import ChangeContext, plan_context, with_resets
+from corotui.rollout.plan.resets import ChangeContext, with_resets
 from corotui.rollout.plan.resource_impacts import resource_impacts
 from corotui.rollout.plan.votes import Votes, running_votes, votes_in_file
 from corotui.rollout.proxmox.refusals import absent_warnings
@@ -247,7 +251,7 @@ class MemberPlanner:
             nodes,
             node_names=plan.node_names,
             summary=("No change can be planned until the cluster directory is up to date.",),
-            failed_checks=(self._reverted.refusal(),),
+            failed_checks=(refuse_revert(self._reverted),),
         )
 
     def _refuse_unreachable(self) -> Iterator[Refusal]:

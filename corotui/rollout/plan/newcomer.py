@@ -15,9 +15,9 @@ from corotui.fencing.metadata import is_agent_name
 from corotui.pacemaker.fence_edit import default_device_name
 from corotui.prerequisites.fence_agents import install_fence_agent
 from corotui.prerequisites.packages import install_packages, install_service
-from corotui.rollout.model import STARTS
 from corotui.rollout.node.fence_secrets import is_secret_path
 from corotui.rollout.node.inventory import Equipment, Inventory
+from corotui.rollout.node.node_plan import STARTS
 from corotui.rollout.plan.inputs import PlanInputs, choose_service_actions
 from corotui.rollout.plan.refusals import belongs_to_cluster
 from corotui.stack.model import Stack

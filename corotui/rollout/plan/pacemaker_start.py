@@ -9,7 +9,8 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from corotui.cluster.phrasing import format_list
-from corotui.rollout.model import Plan, ServiceAction
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import ServiceAction
 from corotui.rollout.plan.inputs import PlanInputs
 
 

@@ -6,9 +6,9 @@ from collections.abc import Callable
 
 from corotui.pacemaker.query import fetch_state_and_cib
 from corotui.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.rollout.plan.inputs import is_proxmox
 from corotui.rollout.plan.prediction import Predictor
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.proxmox.refusals import is_proxmox
 from corotui.rollout.refusal import Refusal
 from corotui.rollout.sample import Sample
 from corotui.ssh.fanout import Shells, attempts

@@ -15,22 +15,15 @@ from corotui.ring import query as ring_query
 from corotui.rollout.impact import QuorumEffect, Rollback
 from corotui.rollout.link_detour import DetourStage
 from corotui.rollout.members import NO_MEMBER_REQUEST, MemberRequest
-from corotui.rollout.model import (
-    ROOT_READABLE,
-    ConfAction,
-    KeyAction,
-    LinkMove,
-    NodePlan,
-    Plan,
-    PlanReport,
-    ServiceAction,
-)
+from corotui.rollout.model import LinkMove, Plan, PlanReport
+from corotui.rollout.node.node_plan import ROOT_READABLE, ConfAction, KeyAction, NodePlan, ServiceAction
 from corotui.rollout.node.snapshot import take_snapshot, take_snapshots
 from corotui.rollout.outside_changes import NO_BASELINE, Baseline
 from corotui.rollout.plan.config_version import conf_without_links, with_raised_version
 from corotui.rollout.plan.forecast import (
     quorum_during_rollout,
     with_impact,
+    with_prediction,
 )
 from corotui.rollout.plan.inputs import (
     PlanInputs,
@@ -45,7 +38,6 @@ from corotui.rollout.plan.link_refusals import find_link_refusals, removed_links
 from corotui.rollout.plan.maintenance import kept_resources, maintenance_obstacle
 from corotui.rollout.plan.members import MemberPlanner
 from corotui.rollout.plan.new_nodes import query_additions
-from corotui.rollout.plan.prediction import with_prediction
 from corotui.rollout.plan.refusals import ELSEWHERE, find_absent_addresses, find_refusals
 from corotui.rollout.plan.report import (
     DIRECTORY,

@@ -42,11 +42,9 @@ from corotui.rollout.impact import (
     worst_impacts,
 )
 from corotui.rollout.impact_text import describe_actions
-from corotui.rollout.model import Plan
 from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY
 from corotui.rollout.plan.assumed import assumptions_of
 from corotui.rollout.plan.data import data_impacts, misnamed_services, with_replicas_of
-from corotui.rollout.plan.maintenance import granted_tickets
 from corotui.rollout.plan.resets import ChangeContext, covers_all_nodes, stack_of
 from corotui.rollout.plan.service_impacts import simulated_impacts, untouched_impacts
 from corotui.rollout.plan.stages import Stage, stages_of
@@ -60,6 +58,7 @@ from corotui.rollout.plan.takeovers import (
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
 from corotui.stack.consequences import Layer, Reset, ResetReason, StackRisk
+from corotui.stack.model import Stack
 from corotui.stack.unknowns import unknown_impact
 
 
@@ -454,16 +453,6 @@ def evaluate_stages(
     return Prediction(actions, None if unclean else expectation)
 
 
-async def with_prediction(plan: Plan, shells: Shells, context: ChangeContext) -> Plan:
-    """Return the plan with what Pacemaker will do. Changes nothing. Raises the errors of a lost connection."""
-    predictor = Predictor(plan.impact, context, plan.node_names)
-    prediction = await predictor.predict(shells)
-    impact = predictor.impact_with(prediction)
-    warnings = (*plan.warnings, *prediction.warnings)
-    assumed = predictor.assumptions(impact)
-    return replace(plan, impact=impact, expectation=prediction.expectation, assumed=assumed, warnings=warnings)
-
-
 def release_risks(status: Pacemaker | None) -> tuple[StackRisk, ...]:
     """Return a warning if corotui's predictions are not tested with the running Pacemaker."""
     message = describe_untested(status.version) if status else ""
@@ -485,3 +474,10 @@ def fault_impact(layers: tuple[Layer, ...], simulations: Iterable[Simulation], r
         is_simulated=True,
         rollback=Rollback.FAULT,
     )
+
+
+def granted_tickets(stack: Stack) -> tuple[str, ...]:
+    """Return the tickets that this site holds. They exist only in the memory of the running Pacemaker daemons."""
+    names = [rule.ticket for rule in stack.cib.tickets if rule.is_granted] if stack.cib else []
+    names += [ticket.name for ticket in stack.status.tickets if ticket.granted] if stack.status else []
+    return tuple(dict.fromkeys(names))

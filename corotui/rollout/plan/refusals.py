@@ -14,12 +14,8 @@ from corotui.network.probing.observations import node_of
 from corotui.prerequisites.other_clusters import ClusterIdentity
 from corotui.ring import tools
 from corotui.ring.ready import find_need
-from corotui.rollout.model import (
-    STARTS,
-    NodePlan,
-    Plan,
-    ServiceAction,
-)
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import STARTS, NodePlan, ServiceAction
 from corotui.rollout.plan.device import find_device_refusals
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.proxmox.refusals import find_proxmox_refusals

@@ -6,8 +6,9 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, Rollback
+from corotui.rollout.plan.forecast import plan_context
 from corotui.rollout.plan.prediction import Predictor
-from corotui.rollout.plan.resets import plan_context, stack_of, with_resets
+from corotui.rollout.plan.resets import stack_of, with_resets
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.settings import settings_predictor
 from corotui.rollout.plan.situation import Situation

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from corotui.rollout.model import NodePlan, Plan, ServiceAction
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import NodePlan, ServiceAction
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.requests import Repair, ServiceRequest
 

@@ -21,23 +21,14 @@ from corotui.ring.commands import RELOAD
 from corotui.rollout.history.generations import describe_difference
 from corotui.rollout.impact import QuorumImpact
 from corotui.rollout.impact_text import describe_quorum
-from corotui.rollout.model import (
-    ABSENT,
-    STARTS,
-    STOPS,
-    ConfAction,
-    KeyAction,
-    LinkMove,
-    Plan,
-    PlanStep,
-    ServiceAction,
-)
+from corotui.rollout.model import LinkMove, Plan, PlanStep
+from corotui.rollout.node.node_plan import ABSENT, STARTS, STOPS, ConfAction, KeyAction, ServiceAction
 from corotui.rollout.plan.device import device_steps
-from corotui.rollout.plan.forecast import stop_groups
 from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, running_diff
 from corotui.rollout.plan.link_detour import detour_steps
 from corotui.rollout.plan.new_node_steps import installation_steps, setup_steps, start_steps
 from corotui.rollout.plan.refusals import format_nodes_by_value
+from corotui.rollout.plan.votes import stop_groups
 from corotui.rollout.proxmox import plan as proxmox
 from corotui.rollout.proxmox.refusals import published_drift
 

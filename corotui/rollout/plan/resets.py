@@ -13,11 +13,9 @@ from corotui.ring import tools
 from corotui.ring.expected import names_from_conf
 from corotui.ring.model import Ring
 from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect, Rollback
-from corotui.rollout.model import STARTS, NodePlan, Plan
+from corotui.rollout.node.node_plan import NodePlan
 from corotui.rollout.node.snapshot import NodeSnapshot
-from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.unknowns import find_unknowns
-from corotui.rollout.plan.votes import is_quorate_now, is_quorate_with
 from corotui.rollout.requests import StartOrder
 from corotui.stack.consequences import Reset, StackRisk
 from corotui.stack.model import Stack
@@ -73,31 +71,6 @@ class ChangeContext:
 def stack_of(snapshots: Mapping[str, NodeSnapshot]) -> Stack:
     """Return the stack of the nodes in these snapshots."""
     return Stack({name: snapshot.stack for name, snapshot in snapshots.items()})
-
-
-def plan_context(plan: Plan, inputs: PlanInputs) -> ChangeContext:
-    """Return the context of a rollout, a service change, a key rotation or an upgrade."""
-    was_quorate = bool(inputs.in_ring) and is_quorate_now(inputs)
-    present = [node.name for node in plan.nodes if node.was_in_ring or node.service_action in STARTS]
-    is_quorate_after = None
-    if not was_quorate and plan.service_change is None:
-        is_quorate_after = is_quorate_with(inputs, present, forms_again=True)
-    return ChangeContext(
-        inputs.snapshots,
-        inputs.in_ring,
-        inputs.target_release,
-        conf=plan.conf,
-        nodes=inputs.cluster.nodes,
-        order=plan.order,
-        pacemaker_starts=pacemaker_starts(plan.nodes),
-        killed=tuple(node.name for node in plan.nodes if node.kills_corosync),
-        uses_maintenance=bool(plan.kept_resources),
-        was_quorate=was_quorate,
-        is_quorate_after=is_quorate_after,
-        ring=inputs.ring,
-        quorate_members=tuple(name for name in inputs.in_ring if was_quorate and name in inputs.main_ring),
-        ready_commands=inputs.cluster.ready_commands,
-    )
 
 
 def pacemaker_starts(nodes: Sequence[NodePlan]) -> tuple[str, ...]:

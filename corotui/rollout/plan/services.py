@@ -18,26 +18,20 @@ from corotui.ring.quorum import forecast_stop
 from corotui.ring.ready import find_need
 from corotui.ring.running_conf import has_complete_cmap, running_links
 from corotui.rollout.impact import QuorumEffect, QuorumImpact, Rollback
-from corotui.rollout.model import STOPS, ConfAction, Plan, ServiceAction, ServiceChange
-from corotui.rollout.plan.forecast import (
-    quorum_during_stops,
-    restart_time,
-    stop_groups,
-    with_impact,
-)
+from corotui.rollout.model import Plan, ServiceChange
+from corotui.rollout.node.node_plan import STOPS, ConfAction, ServiceAction
+from corotui.rollout.plan.forecast import plan_context, restart_time, with_impact, with_prediction
 from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, running_diff
 from corotui.rollout.plan.pacemaker_start import with_pacemaker_starts
 from corotui.rollout.plan.planner import build_plan
-from corotui.rollout.plan.prediction import with_prediction
 from corotui.rollout.plan.refusals import refuse_unready
 from corotui.rollout.plan.repairs import added_daemons_title, with_repairs
 from corotui.rollout.plan.report import (
     plan_steps,
     step_sentences,
 )
-from corotui.rollout.plan.resets import plan_context
 from corotui.rollout.plan.situation import Situation, refuse_stopped, take_situation
-from corotui.rollout.plan.votes import awaited_nodes, is_quorate_with
+from corotui.rollout.plan.votes import awaited_nodes, is_quorate_with, quorum_during_stops, stop_groups
 from corotui.rollout.refusal import Refusal
 from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions, ServiceRequest, StartOrder
 from corotui.ssh.fanout import Shells

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from corotui.rollout.impact import Impact
-from corotui.rollout.plan.forecast import quorum_during_stops
 from corotui.rollout.plan.prediction import Predictor
 from corotui.rollout.plan.resets import ChangeContext, with_resets
 from corotui.rollout.plan.situation import Situation
-from corotui.rollout.plan.votes import is_quorate_with
+from corotui.rollout.plan.votes import is_quorate_with, quorum_during_stops
 
 
 def settings_predictor(situation: Situation, *, reloads: bool = False, changes_settings: bool = True) -> Predictor:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from corotui.classes import dataclass
 from corotui.rollout.impact import Impact, QuorumEffect
-from corotui.rollout.plan.forecast import stop_groups
+from corotui.rollout.plan.votes import stop_groups
 from corotui.rollout.requests import StartOrder
 
 _GAINS_QUORUM = (QuorumEffect.REGAINED, QuorumEffect.FORCED)

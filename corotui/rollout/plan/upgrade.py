@@ -12,8 +12,7 @@ from corotui.errors import RefusedError
 from corotui.facts.model import NodeFacts
 from corotui.rollout.impact import Rollback
 from corotui.rollout.model import Plan
-from corotui.rollout.plan.prediction import with_prediction
-from corotui.rollout.plan.resets import plan_context
+from corotui.rollout.plan.forecast import plan_context, with_prediction
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation, refuse_stopped, take_situation
 from corotui.rollout.refusal import Refusal

@@ -1,16 +1,23 @@
-"""Applies `predict_quorum` to the votes in corosync.conf. Pure."""
+"""Applies `predict_quorum` to the votes in corosync.conf and in the running daemons. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.conf.document import conf_nodes, numbered_nodes, parse
 from corotui.conf.effects import compute_quorum
-from corotui.ring.quorum import QuorumRules, predict_quorum
-from corotui.rollout.impact import VoteCount
+from corotui.ring.model import Ring
+from corotui.ring.quorum import QuorumRules, forecast_stop, predict_quorum
+from corotui.rollout.impact import (
+    Duration,
+    QuorumEffect,
+    QuorumImpact,
+    VoteCount,
+)
 from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.requests import StartOrder
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,3 +142,39 @@ def awaited_nodes(inputs: PlanInputs, present: Collection[str]) -> tuple[str, ..
     if not present or not inputs.target_effects.wait_for_all:
         return ()
     return tuple(node.label for node in conf_nodes(parse(inputs.conf)) if node.label not in present)
+
+
+def stop_groups(names: Sequence[str], order: StartOrder) -> list[Sequence[str]]:
+    """Return the groups of nodes that are stopped at the same time."""
+    if order is StartOrder.ROLLING:
+        return [[name] for name in names]
+    return [names] if names else []
+
+
+def quorum_during_stops(
+    ring: Ring,
+    groups: Sequence[Sequence[str]],
+    *,
+    is_quorate_after: bool,
+    outage: Duration | None = None,
+    joining: Sequence[str] = (),
+) -> QuorumImpact:
+    """Return the effect on quorum of stopping each group of nodes in turn, using the running daemons' votes.
+
+    The nodes in `joining` are started before the first group stops. Each counts as one vote.
+    """
+    if not ring.quorate:
+        return QuorumImpact(QuorumEffect.REGAINED if is_quorate_after else QuorumEffect.ABSENT)
+    forecasts = [forecast_stop(ring, group, joining) for group in groups if set(group) & set(ring.members)]
+    if not forecasts:
+        return QuorumImpact(QuorumEffect.UNAFFECTED)
+    worst = min(forecasts, key=lambda forecast: (forecast.keeps_quorum, forecast.votes_left or 0))
+    votes = None
+    if worst.votes_left is not None and worst.quorum is not None:
+        votes = VoteCount(worst.votes_left, worst.votes, worst.quorum)
+    if worst.keeps_quorum:
+        return QuorumImpact(QuorumEffect.NOT_COUNTED if votes is None else QuorumEffect.KEPT, votes)
+    if not is_quorate_after:
+        return QuorumImpact(QuorumEffect.LOST, votes)
+    interruptions = sum(not forecast.keeps_quorum for forecast in forecasts)
+    return QuorumImpact(QuorumEffect.INTERRUPTED, votes, outage, interruptions)

@@ -19,7 +19,8 @@ from corotui.rollout.execute.daemons import query_cluster
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.generations import GenerationNote
 from corotui.rollout.history.journal import COMMIT, HA, PROXMOX, RunState
-from corotui.rollout.model import STARTS, Outcome
+from corotui.rollout.node.node_plan import STARTS
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.proxmox import publishing
 from corotui.rollout.proxmox.conf_lock import release_abandoned_lock
 from corotui.rollout.proxmox.faults import DOWN_STATES

@@ -7,11 +7,12 @@ from dataclasses import replace
 
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import config_version, parse
-from corotui.rollout.model import Plan, PlanStep, ServiceAction
-from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.model import Plan, PlanStep
+from corotui.rollout.node.node_plan import ServiceAction
+from corotui.rollout.plan.inputs import PlanInputs, is_proxmox
 from corotui.rollout.plan.votes import is_quorate_now
 from corotui.rollout.proxmox.faults import DOWN_STATES
-from corotui.rollout.proxmox.refusals import PVE_CONF, PVE_STAGED, is_proxmox, pmxcfs_of
+from corotui.rollout.proxmox.refusals import PVE_CONF, PVE_STAGED, pmxcfs_of
 from corotui.rollout.proxmox.steps import HA_MANAGER, HaPause, PauseMethod, ProxmoxSteps
 from corotui.stack.consequences import ResetReason
 from corotui.stack.proxmox import ArmState

@@ -18,7 +18,8 @@ from corotui.conf.document import config_version, parse
 from corotui.errors import CorotuiError, WorkError
 from corotui.rollout.execute.run import RolloutRun, read_sum
 from corotui.rollout.history.journal import COMMIT, PROXMOX, UNDO, Journal, RunState
-from corotui.rollout.model import ABSENT, ConfAction, NodePlan, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import ABSENT, ConfAction, NodePlan
 from corotui.rollout.proxmox.conf_lock import release_abandoned_lock
 from corotui.rollout.proxmox.health import responding_nodes, unless_down, wait_until_writable
 from corotui.rollout.proxmox.refusals import PVE_CONF, PVE_STAGED

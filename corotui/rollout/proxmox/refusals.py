@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.commands import command
@@ -12,14 +12,12 @@ from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import config_version, option_value, parse
 from corotui.conf.semantic_diff import diff_documents
 from corotui.conf.version import Version
-from corotui.facts.gather import PROXMOX
-from corotui.facts.model import NodeFacts
 from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.patterns import regex
 from corotui.rollout.impact import QuorumEffect
 from corotui.rollout.model import Plan
 from corotui.rollout.outside_changes import CHANGED_ON_NODES
-from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.plan.inputs import PlanInputs, is_proxmox
 from corotui.rollout.refusal import Override, Refusal
 from corotui.ssh.file_scripts import sha256_of
 
@@ -32,11 +30,6 @@ _STALE_MEMBER_BUG_UNTIL = Version(3, 1, 10)
 """The last corosync release in which a node that joins and exits immediately can stay in process groups."""
 _STALE_MEMBER_FIX = regex(r"3\.1\.10-pve(?:[3-9]|\d\d)")
 """Matches the Proxmox corosync versions that fix stale process group members (corosync pull request 828)."""
-
-
-def is_proxmox(facts: Mapping[str, NodeFacts], node: str) -> bool:
-    """True if Proxmox VE manages the node's corosync.conf."""
-    return PROXMOX in facts[node].managers
 
 
 def pmxcfs_of(inputs: PlanInputs, node: str) -> Pmxcfs | None:

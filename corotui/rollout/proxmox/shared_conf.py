@@ -15,7 +15,7 @@ from corotui.conf.constants import CONF_PATH
 from corotui.errors import CommandTimeoutError, CorotuiError, WorkError
 from corotui.facts.pmxcfs import PmxcfsState
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.model import ABSENT
+from corotui.rollout.node.node_plan import ABSENT
 from corotui.rollout.proxmox.conf_lock import LOCK, LOCK_FUNCTIONS, LockExit
 from corotui.rollout.proxmox.health import pmxcfs_error, raise_if_down, unless_down
 from corotui.rollout.proxmox.refusals import PVE_CONF, PVE_STAGED

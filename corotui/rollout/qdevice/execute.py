@@ -28,8 +28,8 @@ from corotui.ring.model import Ring
 from corotui.ring.qdevice import parse_certificate
 from corotui.ring.qnetd import parse_clients
 from corotui.ring.query import query_ring
+from corotui.rollout.change.steps import JournaledRun
 from corotui.rollout.execute.device_vote import VOTE_LIMIT, missing_votes
-from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import UNDO, Journal, RunState, RunSubject, is_in_progress
 from corotui.rollout.node.inventory import DEVICE_DATABASE
 from corotui.rollout.qdevice.plan import (

@@ -12,8 +12,8 @@ from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.returning import ReturningNode
 from corotui.rollout.cycle.run import SurpriseError
 from corotui.rollout.execute.guard import GuardedStep
-from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
+from corotui.rollout.node.node_plan import NodePlan, ServiceAction
 from corotui.rollout.proxmox.faults import describe_fault
 from corotui.rollout.proxmox.health import probe_state
 from corotui.rollout.reboot.checks import require_quorum_without

@@ -29,7 +29,7 @@ from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.guard import Clearance, Direction, GuardedStep
 from corotui.rollout.execute.settling import AGENT_LIMIT, ATTRIBUTE_LIMIT, IDLE_LIMIT
 from corotui.rollout.execute.step_effect import Outlook, observe_first
-from corotui.rollout.model import NodePlan
+from corotui.rollout.node.node_plan import NodePlan
 from corotui.rollout.node.service import runs_pacemaker
 from corotui.rollout.reboot.plan_text import describe_made
 from corotui.rollout.reboot.run import RebootRun

@@ -17,14 +17,14 @@ from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.ring.health import HealthKind, ring_problems
 from corotui.rollout.approval import Approved
 from corotui.rollout.change.engine import Ending, LockedChange, run_change
+from corotui.rollout.change.recovery_plan import RecoveryPlan
 from corotui.rollout.change.site import Site
 from corotui.rollout.cycle import gates
 from corotui.rollout.cycle.run import CycleContext, NodeAccess, SurpriseError
 from corotui.rollout.deviations import DeviationKind
 from corotui.rollout.execute.waits import HaltedError
 from corotui.rollout.history.journal import RunRecord, RunState
-from corotui.rollout.model import Outcome
-from corotui.rollout.plan.recovery import RecoveryPlan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.probe import CLIENT_LIMIT, describe_probe, probing
 from corotui.rollout.reboot.checks import pass_check
 from corotui.rollout.reboot.cycle import NodeReboot

@@ -19,16 +19,17 @@ from corotui.rollout.cycle.remote_nodes import describe_unpatched_remotes
 from corotui.rollout.cycle.system import needs_reboot, read_boot_state
 from corotui.rollout.expectation import Expectation, placements_of
 from corotui.rollout.impact import Rollback
-from corotui.rollout.model import NodePlan, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.node.node_plan import NodePlan
 from corotui.rollout.plan.data import data_impacts, with_replicas_of
+from corotui.rollout.plan.forecast import plan_context
+from corotui.rollout.plan.inputs import is_proxmox
 from corotui.rollout.plan.pacemaker_state import read_settled
 from corotui.rollout.plan.prediction import Prediction, Predictor, failed_simulation
-from corotui.rollout.plan.resets import plan_context
 from corotui.rollout.plan.service_impacts import simulated_impacts
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.takeovers import agent_warnings, former_primary_risks, has_election
-from corotui.rollout.proxmox.refusals import is_proxmox
 from corotui.rollout.reboot import refusals
 from corotui.rollout.reboot.job import units_to_hold
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest

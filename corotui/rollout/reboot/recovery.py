@@ -20,6 +20,7 @@ from corotui.patterns import regex
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.health import HealthKind, HealthProblem, pacemaker_problems, ring_problems
 from corotui.rollout.change.kind import CheckedRecord, Interrupted
+from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.rollout.change.takeover import report_after_takeover
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.moves import moves_of
@@ -33,7 +34,6 @@ from corotui.rollout.impact import (
     worst_impacts,
 )
 from corotui.rollout.plan.data import readiness_impact
-from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
 from corotui.rollout.plan.rejoin import predict_rejoin, predict_remaining_restarts
 from corotui.rollout.plan.resets import stack_of
 from corotui.rollout.plan.settings import settings_predictor

@@ -8,7 +8,7 @@ from dataclasses import replace
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.phrasing import MAX_NAMES, format_clock, format_list
 from corotui.cluster.redaction import redact
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.probe import ProbeResult, with_probe_result
 from corotui.rollout.reboot.job import log_path
 from corotui.rollout.reboot.model import RebootStep

@@ -17,7 +17,7 @@ from corotui.rollout.cycle.run import DeviatedError
 from corotui.rollout.deviation_text import describe_deviations, describe_downtime
 from corotui.rollout.deviations import Deviation, DeviationKind
 from corotui.rollout.execute.waits import HaltedError
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.proxmox.steps import HaPause, PauseMethod
 from corotui.rollout.reboot.job import HOLD_FILE, log_path
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord

@@ -13,7 +13,7 @@ from corotui.cluster.html_page import html_element, page_start
 from corotui.cluster.text import outgoing_json
 from corotui.directory.files import check_writable, write_private
 from corotui.errors import CorotuiError, UsageError
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.report.model import (
     ChangeReport,
     ReportBlock,

@@ -16,8 +16,8 @@ from corotui.cluster.redaction import redact, without_login
 from corotui.fencing.devices import configured_devices
 from corotui.pacemaker.cib_xml import CibCopy
 from corotui.rollout.hanging_writes import WriteLog
-from corotui.rollout.model import Outcome
 from corotui.rollout.outages import MeasuredOutage, OutageCause
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 
 _CAUSES = {

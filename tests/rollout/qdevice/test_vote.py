@@ -12,7 +12,7 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import DeviceView, NodeView, Ring
 from corotui.ring.qdevice import QdeviceReport
 from corotui.rollout.execute import device_vote as vote
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from tests.support.fake_shell import FakeShell

@@ -20,7 +20,7 @@ from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, LockedError, leaves
 from corotui.facts.gather import gather_all
 from corotui.facts.model import NodeFacts
-from corotui.rollout.model import Outcome
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.refusal import Override
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import NodeResults, Shells

@@ -10,7 +10,8 @@ from corotui.directory.directory import Directory
 from corotui.rollout.approval import Approved, P, approve
 from corotui.rollout.execute import forget as closing
 from corotui.rollout.execute import recovery, transaction
-from corotui.rollout.model import Outcome, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.outcome import Outcome
 from corotui.rollout.overrides import Overrides
 from corotui.rollout.refusal import Override
 from corotui.ssh.fanout import Shells

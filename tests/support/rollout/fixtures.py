@@ -16,7 +16,8 @@ from corotui.directory.directory import Directory
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
 from corotui.rollout.history.journal import Journal, RunRecord, interrupted_rollout
-from corotui.rollout.model import Outcome, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.outcome import Outcome
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.approved import apply, recover
 from tests.support.rollout.machines import Machine, ring_of

@@ -6,10 +6,10 @@ from unittest.mock import AsyncMock, Mock
 
 from corotui.ring.expected import ExpectedRing
 from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.rollout.change.steps import JournaledRun
 from corotui.rollout.cycle.model import NodeCycle
 from corotui.rollout.cycle.run import CycleContext, NodeAccess
 from corotui.rollout.execute.guard import Guard
-from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.harms import Accepted, Harm
 from corotui.rollout.reboot.model import RebootPlan, RebootRequest
 from corotui.rollout.reboot.record import NodeProgress, RebootRecord
