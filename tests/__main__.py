@@ -40,8 +40,8 @@ VM_PACKAGES = ("qemu-system-x86", "qemu-utils", "libfaketime", "e2fsprogs")
 OWN_OPTIONS = ("--fast", "--builds", "--vms", "--acceptance", "--yes")
 WORKERS = 6  # upper limit, because each worker runs three or more nodes
 BUILD_CODE_PATTERNS = (
-    "corotui/source",
-    "corotui/prerequisites",
+    "corotui/setup/source",
+    "corotui/setup/prerequisites",
     "corotui/ssh",
     "tests/nodes/test_source*.py",
     "tests/support/source",

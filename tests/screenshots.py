@@ -29,6 +29,7 @@ from textual.app import App
 from textual.pilot import Pilot
 
 from corotui import practice
+from corotui.changes.reboot.model import RebootStep
 from corotui.console.app import load_workflow
 from corotui.console.clusters import ClusterListScreen
 from corotui.console.dialogs.base import Dialog
@@ -39,11 +40,10 @@ from corotui.console.style import StyleContext
 from corotui.console.terminal.app import ConsoleApp
 from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError
+from corotui.monitor.health import HealthKind
+from corotui.monitor.overview.model import make_overview
 from corotui.practice.lifecycle import load_running
 from corotui.practice.model import BMC_USER, PracticeCluster
-from corotui.ring.health import HealthKind
-from corotui.ring.overview.model import make_overview
-from corotui.rollout.reboot.model import RebootStep
 from corotui.workflow.clusters import ClusterOverview
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import Step, WorkflowState

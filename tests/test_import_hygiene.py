@@ -15,10 +15,18 @@ LOG = CHECKOUT / "tests/fixtures/incidents/postgresql-2.1/node1.log.gz"
 
 COMMON = ("classes", "patterns", "cli", "cluster", "conf", "console.render", "directory.files", "errors", "manual")
 """The packages and modules that every command may import."""
-LOGS = ("logs", "messages")
+LOGS = ("stack.logs", "stack.messages")
 LOCAL_TOOLS = ("ssh.commands", "ssh.fanout", "ssh.local", "ssh.prompts", "ssh.remote_script", "ssh.shell")
 """The modules that run Pacemaker's tools on this machine."""
-CIB = (*LOCAL_TOOLS, "directory.lock", "facts", "pacemaker", "review", "ring", "stack")
+CIB = (
+    *LOCAL_TOOLS,
+    "directory.lock",
+    "stack.facts",
+    "stack.pacemaker",
+    "diagnosis.review",
+    "monitor",
+    "diagnosis.resets",
+)
 OFFLINE_COMMANDS = {
     "--help": (),
     "apply --help": (),
@@ -27,26 +35,25 @@ OFFLINE_COMMANDS = {
     "completion bash": (),
     "conf check CONF": (),
     "conf set CONF totem.token 5000": ("directory",),
-    "explain LOG": (*LOGS, "doctor", "ring.json_form", "source.releases"),
+    "explain LOG": (*LOGS, "diagnosis.doctor", "monitor.json_form", "setup.source.releases"),
     "why --from LOG": (
         *LOGS,
-        "incidents",
-        "pacemaker.agents",
-        "pacemaker.input_changes",
-        "pacemaker.values",
-        "ring.json_form",
+        "diagnosis.incidents",
+        "stack.pacemaker.agents",
+        "stack.pacemaker.input_changes",
+        "stack.pacemaker.values",
+        "monitor.json_form",
     ),
-    "review --from CONF": (*CIB, "logs", "network.shared_interfaces"),
+    "review --from CONF": (*CIB, "stack.logs", "setup.network.shared_interfaces"),
     "doctor --from LOG": (
         *CIB,
         *LOGS,
         "directory",
-        "doctor",
-        "failover.marks",
-        "incidents",
-        "network",
-        "prerequisites",
-        "source",
+        "diagnosis.doctor",
+        "diagnosis.incidents",
+        "setup.network",
+        "setup.prerequisites",
+        "setup.source",
     ),
 }
 """Command lines that contact no node, and what each may import in addition to COMMON."""
@@ -101,7 +108,15 @@ def test_completion_imports_only_the_common_packages() -> None:
 @pytest.mark.parametrize("pane", ["overview", "nodes"])
 def test_first_screen_imports_no_planner_or_connection(pane: str) -> None:
     loaded = modules_after(f"import corotui.cli.console, corotui.console.app, corotui.console.panes.{pane}")
-    later = ("conf.check", "doctor", "incidents", "network", "pacemaker.query", "rollout.model", "ssh.connections")
+    later = (
+        "conf.check",
+        "diagnosis.doctor",
+        "diagnosis.incidents",
+        "setup.network",
+        "stack.pacemaker.query",
+        "changes.config.model",
+        "ssh.connections",
+    )
     assert [name for name in later if f"corotui.{name}" in loaded] == []
     assert "asyncssh" not in loaded
 

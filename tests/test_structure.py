@@ -59,10 +59,11 @@ def files_with(pattern: str) -> set[str]:
 
 
 def test_only_the_prediction_creates_an_impact() -> None:
-    assert {path for path in files_with(r"\bImpact\(") if not path.startswith("rollout/plan/")} == {"rollout/impact.py"}
+    folders = {str(Path(path).parent) for path in files_with(r"\bImpact\(")}
+    assert folders == {"engine/predict", "changes/config/plan"}
 
 
 def test_only_the_engine_locks_nodes_and_begins_runs() -> None:
     """A change of the quorum device contains rollouts, and also locks the qnetd host."""
-    expected = {"rollout/change/engine.py", "rollout/change/recorder.py", "workflow/qdevice.py"}
+    expected = {"engine/change.py", "engine/record/recorder.py", "workflow/qdevice.py"}
     assert files_with(r"with lock_nodes\(|journal\.(begin|resume|take_over)\(") == expected

@@ -25,7 +25,7 @@ _PROJECT_PAGES = [
     "/CHANGELOG",
     "/corotui/README",
     "/corotui/console/README",
-    "/corotui/doctor/README",
+    "/corotui/diagnosis/doctor/README",
 ]
 
 

@@ -124,7 +124,7 @@ def _values_of(kind: str, directory: str) -> list[Candidate]:
 
             return [(fault.name, fault.title) for fault in FAULTS]
         case "CODE" | "WORD":
-            from corotui.messages.glossary import load_finding_codes, load_glossary
+            from corotui.stack.messages.glossary import load_finding_codes, load_glossary
 
             known = load_finding_codes() if kind == "CODE" else load_glossary()
             return [(word, meaning) for word, meaning in known.items() if " " not in word]

@@ -10,11 +10,11 @@ from corotui.cli.output import Output
 from corotui.cli.prose import Prose
 from corotui.cluster.finding import NODE_UNREACHABLE, PEERS_NOT_CHECKED, Finding, Severity, in_brief
 from corotui.cluster.phrasing import format_count
-from corotui.doctor.causes.services import DISABLED
-from corotui.doctor.diagnose import CAUSE_COUNT
+from corotui.diagnosis.doctor.causes.services import DISABLED
+from corotui.diagnosis.doctor.diagnose import CAUSE_COUNT
 from corotui.errors import UsageError
-from corotui.ring.health import Health, HealthState, describe_problems
-from corotui.ring.unfinished import CHANGE_INTERRUPTED
+from corotui.monitor.health import Health, HealthState, describe_problems
+from corotui.monitor.unfinished import CHANGE_INTERRUPTED
 
 
 def print_diagnosis(

@@ -15,9 +15,9 @@ from corotui.cli.output import Output
 from corotui.cli.plan_output import print_plan
 from corotui.cli.session import attempt_work
 from corotui.cluster.finding import Finding, RollOut, in_brief
-from corotui.doctor.remedies import with_related_fixes
+from corotui.diagnosis.doctor.remedies import with_related_fixes
+from corotui.engine.outcome import Outcome
 from corotui.errors import RefusedError, UsageError
-from corotui.rollout.outcome import Outcome
 from corotui.workflow.fix_plan import FixPlan, runnable_remedies
 from corotui.workflow.workflow import Workflow
 

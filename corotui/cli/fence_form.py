@@ -8,12 +8,12 @@ from dataclasses import replace
 from itertools import product
 from pathlib import Path
 
+from corotui.changes.fence_devices.form import MAX_VALUE, FenceForm, FormField, exposed_secret, form_error
+from corotui.changes.fence_devices.requests import AddDevicesRequest, FieldKey
 from corotui.cli.output import Output
 from corotui.cli.terminal_input import prompt_secret, prompt_text
 from corotui.cluster.phrasing import excerpt
 from corotui.errors import UsageError
-from corotui.rollout.fencing.form import MAX_VALUE, FenceForm, FormField, exposed_secret, form_error
-from corotui.rollout.fencing.requests import AddDevicesRequest, FieldKey
 from corotui.ssh.prompts import Secret
 
 _STDIN = "-"

@@ -18,8 +18,7 @@ from corotui.cli.plan_output import warning_lines
 from corotui.cli.prompts import confirm
 from corotui.cli.session import open_workflow, report_steps, stop_on_signals
 from corotui.cli.terminal_input import discard_typed_input, prompt_text
-from corotui.errors import CorotuiError, PlanChangedError, RefusedError, is_known_error, known_errors
-from corotui.rollout.approval import (
+from corotui.engine.approve.approval import (
     Approved,
     ChangePlan,
     P,
@@ -29,12 +28,13 @@ from corotui.rollout.approval import (
     raise_refusals,
     refusals_of,
 )
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.overrides import NO_OVERRIDES, Overrides
-from corotui.rollout.plan_text import describe_plan
-from corotui.rollout.refusal import Override
-from corotui.rollout.requests import KeyChoice, PlanOptions
-from corotui.rollout.status import RolloutStatus
+from corotui.engine.approve.overrides import NO_OVERRIDES, Overrides
+from corotui.engine.approve.plan_text import describe_plan
+from corotui.engine.approve.refusal import Override
+from corotui.engine.outcome import Outcome
+from corotui.engine.requests import KeyChoice, PlanOptions
+from corotui.engine.status import RolloutStatus
+from corotui.errors import CorotuiError, PlanChangedError, RefusedError, is_known_error, known_errors
 from corotui.workflow.workflow import Workflow
 
 PROCEED = "Run this plan?"

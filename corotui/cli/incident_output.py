@@ -14,18 +14,32 @@ from corotui.cli.output import Output
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.redaction import redact
 from corotui.cluster.short_names import full_name
+from corotui.diagnosis.incidents import text
+from corotui.diagnosis.incidents.coverage_text import coverage_text, has_unread_lines
+from corotui.diagnosis.incidents.json_form import report_document
+from corotui.diagnosis.incidents.model import Incident, IncidentKind, IncidentReport
+from corotui.diagnosis.incidents.presentation import (
+    LINK_FAILURES,
+    ROLE_LABELS,
+    link_sentences,
+    period_text,
+    silence_notes,
+)
+from corotui.diagnosis.incidents.report_file import write_report
+from corotui.diagnosis.incidents.selection import (
+    NEAR,
+    affected_resources,
+    affecting,
+    gravest,
+    known_nodes,
+    nearest,
+    with_recent,
+)
+from corotui.diagnosis.incidents.time_text import format_tenths
 from corotui.errors import UsageError
-from corotui.incidents import text
-from corotui.incidents.coverage_text import coverage_text, has_unread_lines
-from corotui.incidents.json_form import report_document
-from corotui.incidents.model import Incident, IncidentKind, IncidentReport
-from corotui.incidents.presentation import LINK_FAILURES, ROLE_LABELS, link_sentences, period_text, silence_notes
-from corotui.incidents.report_file import write_report
-from corotui.incidents.selection import NEAR, affected_resources, affecting, gravest, known_nodes, nearest, with_recent
-from corotui.incidents.time_text import format_tenths
-from corotui.logs.model import LogEvent
-from corotui.logs.past_times import PastPeriod, parse_period
-from corotui.logs.timestamps import DAY
+from corotui.stack.logs.model import LogEvent
+from corotui.stack.logs.past_times import PastPeriod, parse_period
+from corotui.stack.logs.timestamps import DAY
 
 _MAX_LISTED = 30
 _MAX_REPLAYED = 3

@@ -8,10 +8,10 @@ from contextlib import suppress
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.cli.prose import Prose
+from corotui.engine.outcome import Outcome
+from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError
-from corotui.ring.health import Health, cluster_health
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.status import RolloutStatus
+from corotui.monitor.health import Health, cluster_health
 from corotui.workflow.workflow import Workflow
 
 _HEALTH_TIMEOUT = 30.0  # seconds

@@ -8,14 +8,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import groupby
 
+from corotui.changes.config.model import Plan, PlanStep
+from corotui.changes.config.plan.report import diffs_by_content
+from corotui.changes.quorum_device.plan import QdeviceStep
 from corotui.cli.output import Output
 from corotui.cli.prose import Prose
 from corotui.cluster.text import lines_of
-from corotui.rollout.approval import gate_json, refusals_of
-from corotui.rollout.model import Plan, PlanStep
-from corotui.rollout.plan.report import diffs_by_content
-from corotui.rollout.plan_text import PlanText, command_lines, describe_plan
-from corotui.rollout.qdevice.plan import QdeviceStep
+from corotui.engine.approve.approval import gate_json, refusals_of
+from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
 from corotui.workflow.fix_plan import FixPlan
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.console.render.review import describe_acknowledged, render_outcomes
-from corotui.review.model import Review
+from corotui.diagnosis.review.model import Review
 
 
 def print_review(result: Review, out: Output) -> int:

@@ -13,11 +13,11 @@ from corotui.console.render.grid import render_folded_grid
 from corotui.console.render.layout import RenderContext, plain_text, sections
 from corotui.console.render.overview import render_nodes
 from corotui.console.render.ring import render_ring
-from corotui.pacemaker.releases import describe_untested
-from corotui.ring.health import cluster_health
-from corotui.ring.model import Ring
-from corotui.ring.overview.model import make_overview
-from corotui.ring.overview.text import describe_health, describe_votes
+from corotui.monitor.health import cluster_health
+from corotui.monitor.model import Ring
+from corotui.monitor.overview.model import make_overview
+from corotui.monitor.overview.text import describe_health, describe_votes
+from corotui.stack.pacemaker.releases import describe_untested
 
 
 def ring_exit_code(ring: Ring) -> int:

@@ -6,19 +6,19 @@ import json
 from pathlib import Path
 from typing import Any
 
+from corotui.changes.failover_test.model import CaseProblem, CaseTimes, LoggedEvidence, NodeBoots, SkippedCase
 from corotui.cli.output import VERSION
-from corotui.facts.pmxcfs import Pmxcfs
-from corotui.failover.model import CaseProblem, CaseTimes, LoggedEvidence, NodeBoots, SkippedCase
-from corotui.fencing.matrix import PowerCell
-from corotui.incidents.json_form import schema_definitions
-from corotui.pacemaker.data_loss import DataImpact
-from corotui.pacemaker.replica import Replica
-from corotui.review.model import PredictedFencing
-from corotui.ring.health import HealthProblem, HealthState
-from corotui.ring.json_form import json_schema
-from corotui.ring.model import DeviceView, NodeView, event_schema
-from corotui.rollout.hanging_writes import BlindPeriod
-from corotui.rollout.outages import MeasuredOutage
+from corotui.diagnosis.incidents.json_form import schema_definitions
+from corotui.diagnosis.review.model import PredictedFencing
+from corotui.engine.observe.hanging_writes import BlindPeriod
+from corotui.engine.observe.outages import MeasuredOutage
+from corotui.monitor.health import HealthProblem, HealthState
+from corotui.monitor.json_form import json_schema
+from corotui.monitor.model import DeviceView, NodeView, event_schema
+from corotui.stack.facts.pmxcfs import Pmxcfs
+from corotui.stack.pacemaker.data_loss import DataImpact
+from corotui.stack.pacemaker.replica import Replica
+from corotui.stack.power.matrix import PowerCell
 
 _DERIVED = (
     Replica,

@@ -21,7 +21,7 @@ from corotui.cluster.events import (
 )
 from corotui.cluster.phrasing import FEW_NAMES, format_count, format_duration, format_list, format_wait
 from corotui.cluster.text import lines_of
-from corotui.rollout.history.journal import LEAVE, START, UNDO
+from corotui.engine.record.journal import LEAVE, START, UNDO
 from corotui.workflow.state import ProgressCell
 
 _COLUMN = 10  # width of the column with the name of a step or a node

@@ -5,6 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from corotui.changes.actions.requests import (
+    ActionRequest,
+    CleanupRequest,
+    MaintenanceRequest,
+    MoveRequest,
+    StandbyRequest,
+)
 from corotui.console.changes import plan_action
 from corotui.console.constraints import constraint_key
 from corotui.console.dialogs.base import Sheet
@@ -15,17 +22,10 @@ from corotui.console.render.grid import GridItem, render_cell
 from corotui.console.search import Entry
 from corotui.console.session import Session
 from corotui.errors import UsageError
-from corotui.pacemaker.status import PacemakerStatus
-from corotui.ring.overview.grid import GridRow, InstanceState, RowKind
-from corotui.ring.overview.model import Overview
-from corotui.ring.overview.nodes import NodeCondition, OverviewNode
-from corotui.rollout.actions.requests import (
-    ActionRequest,
-    CleanupRequest,
-    MaintenanceRequest,
-    MoveRequest,
-    StandbyRequest,
-)
+from corotui.monitor.overview.grid import GridRow, InstanceState, RowKind
+from corotui.monitor.overview.model import Overview
+from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
+from corotui.stack.pacemaker.status import PacemakerStatus
 
 USAGES = {
     "standby": ":standby NODE",

@@ -254,7 +254,7 @@ def render_entry_text(entry: LogEntry, context: RenderContext) -> list[Row]:
 
 def render_meaning(text: str, context: RenderContext) -> list[Row]:
     """Return the explanation of a corosync log line. The result is empty if the message is unknown."""
-    from corotui.messages import explain_with_codes  # reads the dictionary
+    from corotui.stack.messages import explain_with_codes  # reads the dictionary
 
     descriptions = [explanation.message.describe() for explanation in explain_with_codes(text)]
     return sections(*(context.note(*lines) for lines in descriptions))

@@ -15,23 +15,23 @@ from corotui.cluster.text import lines_of
 from corotui.console.gate import PlanDialog, plan_and_confirm
 from corotui.console.render.findings import remedy_title
 from corotui.console.session import Session
+from corotui.engine.approve.approval import Approved
+from corotui.engine.approve.plan_text import command_lines, describe_plan
+from corotui.engine.requests import Request, ServiceRequest
+from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, UsageError
-from corotui.rollout.approval import Approved
-from corotui.rollout.plan_text import command_lines, describe_plan
-from corotui.rollout.requests import Request, ServiceRequest
-from corotui.rollout.status import RolloutStatus
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
 if TYPE_CHECKING:  # the console opens sooner without the planners
-    from corotui.rollout.actions.model import ActionPlan
-    from corotui.rollout.actions.requests import ActionRequest
-    from corotui.rollout.change.recovery_plan import RecoveryPlan
-    from corotui.rollout.execute.forget import ForgetPlan
-    from corotui.rollout.model import Plan
-    from corotui.rollout.outcome import Outcome
-    from corotui.rollout.qdevice.plan import QdevicePlan
-    from corotui.rollout.qdevice.request import DeviceRequest
-    from corotui.rollout.reboot.model import RebootPlan, RebootRequest
+    from corotui.changes.actions.model import ActionPlan
+    from corotui.changes.actions.requests import ActionRequest
+    from corotui.changes.config.execute.forget import ForgetPlan
+    from corotui.changes.config.model import Plan
+    from corotui.changes.quorum_device.plan import QdevicePlan
+    from corotui.changes.quorum_device.request import DeviceRequest
+    from corotui.changes.reboot.model import RebootPlan, RebootRequest
+    from corotui.engine.approve.recovery_plan import RecoveryPlan
+    from corotui.engine.outcome import Outcome
     from corotui.workflow.fix_plan import FixPlan
 
 
@@ -82,7 +82,7 @@ async def plan_rollout(console: Session, title: str) -> PlanDialog[Plan] | None:
 
 async def plan_restore(console: Session) -> PlanDialog[Plan]:
     """Plan the rollout of the previous generation of corosync.conf."""
-    from corotui.rollout.plan.report import diffs_by_content
+    from corotui.changes.config.plan.report import diffs_by_content
 
     rollout = console.workflow.rollout
     request = rollout.generation(None)

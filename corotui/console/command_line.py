@@ -20,8 +20,8 @@ from corotui.console.render.grid import GridItem
 from corotui.console.search import Entry, search
 from corotui.console.session import Session
 from corotui.console.style import PALETTES
-from corotui.logs.past_times import parse_past
-from corotui.rollout.requests import ServiceRequest
+from corotui.engine.requests import ServiceRequest
+from corotui.stack.logs.past_times import parse_past
 from corotui.workflow.state import STEP_NAMES, Step
 
 if TYPE_CHECKING:
@@ -51,7 +51,7 @@ class CommandScreen(Protocol):
 def all_entries(screen: CommandScreen) -> list[Entry]:
     """Return the palette entries in order: commands, nodes, services, findings, options and glossary terms."""
     from corotui.conf import options
-    from corotui.messages.glossary import load_glossary
+    from corotui.stack.messages.glossary import load_glossary
 
     console = screen.console
     entries = [Entry(name, "command", run) for name, run in commands(screen).items()]

@@ -34,7 +34,7 @@ def _leftovers(console: Session, selected: GridItem) -> dict[str, tuple[str, ...
 
 
 async def _findings(console: Session, selected: GridItem) -> list[Finding]:
-    from corotui.pacemaker.commands import command_remedy  # imported late to speed up the first frame
+    from corotui.stack.pacemaker.commands import command_remedy  # imported late to speed up the first frame
 
     ring = console.state.ring
     if ring is None or ring.pacemaker is None:

@@ -36,8 +36,8 @@ from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, replace_file
 from corotui.errors import CorotuiError
 from corotui.patterns import regex
-from corotui.prerequisites.corosync import conf_environment
-from corotui.source.oldest_release import release_for
+from corotui.setup.prerequisites.corosync import conf_environment
+from corotui.setup.source.oldest_release import release_for
 from corotui.workflow.state import WorkflowState
 
 _SECTION = regex(r"^\s*([A-Za-z0-9_.-]+)\s*\{")

@@ -9,11 +9,11 @@ from corotui.console.gate import PlanDialog, plan_and_confirm
 from corotui.console.keys import KeyBinding
 from corotui.console.recovery import choose_recovery
 from corotui.console.session import Session
-from corotui.rollout.approval import Approved
+from corotui.engine.approve.approval import Approved
 from corotui.workflow.state import FAILOVER_VIEW
 
 if TYPE_CHECKING:  # the console opens sooner without the planner
-    from corotui.failover.model import FailoverPlan, FailoverRequest
+    from corotui.changes.failover_test.model import FailoverPlan, FailoverRequest
 
 
 def failover_key(console: Session, proposal: FailoverRequest | None = None) -> KeyBinding:
@@ -32,8 +32,8 @@ def _refusal(console: Session) -> str:
 
 def open_failover(console: Session, proposal: FailoverRequest | None = None) -> None:
     """Open the form, the running test, or the choices for an interrupted change. `proposal` has the first values."""
+    from corotui.changes.failover_test.model import FailoverRequest
     from corotui.console.dialogs.failover_form import FailoverForm
-    from corotui.failover.model import FailoverRequest
 
     def start(request: FailoverRequest) -> None:
         console.background.start(partial(plan_and_confirm, console, partial(_plan, console, request)))
@@ -49,7 +49,7 @@ def open_failover(console: Session, proposal: FailoverRequest | None = None) -> 
 
 
 async def _plan(console: Session, request: FailoverRequest) -> PlanDialog[FailoverPlan]:
-    from corotui.failover.text import describe_test
+    from corotui.changes.failover_test.text import describe_test
 
     tests = console.workflow.failover
     plan = await tests.plan(request)

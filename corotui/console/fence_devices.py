@@ -5,6 +5,11 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 
+from corotui.changes.fence_devices.advice import LEVEL_ADVICE, SBD_ADVICE, refuse_agent
+from corotui.changes.fence_devices.form import PLUG
+from corotui.changes.fence_devices.layout import family_name
+from corotui.changes.fence_devices.model import FencingPlan, ManualAdvice
+from corotui.changes.fence_devices.requests import FieldKey, InstallAgentRequest, RemoveDevicesRequest, full_agent_name
 from corotui.cluster.phrasing import format_count
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.fence_form import FenceDeviceForm, FenceDraft
@@ -15,17 +20,12 @@ from corotui.console.render.fencing import render_advice
 from corotui.console.search import Entry
 from corotui.console.session import Session
 from corotui.console.widgets import FormFields
+from corotui.engine.approve.approval import Approved, all_overrides, raise_refusals
+from corotui.engine.status import RolloutStatus
 from corotui.errors import RefusedError, UsageError
-from corotui.fencing.matrix import PowerMatrix, PowerReason
-from corotui.fencing.metadata import is_agent_name
-from corotui.pacemaker.cib import FenceDevice
-from corotui.rollout.approval import Approved, all_overrides, raise_refusals
-from corotui.rollout.fencing.advice import LEVEL_ADVICE, SBD_ADVICE, refuse_agent
-from corotui.rollout.fencing.form import PLUG
-from corotui.rollout.fencing.layout import family_name
-from corotui.rollout.fencing.model import FencingPlan, ManualAdvice
-from corotui.rollout.fencing.requests import FieldKey, InstallAgentRequest, RemoveDevicesRequest, full_agent_name
-from corotui.rollout.status import RolloutStatus
+from corotui.stack.pacemaker.cib import FenceDevice
+from corotui.stack.power.matrix import PowerMatrix, PowerReason
+from corotui.stack.power.metadata import is_agent_name
 from corotui.workflow.fencing_stage import fence_devices, monitored_cib
 
 _AGENT_WIDTH = 18

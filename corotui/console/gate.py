@@ -12,9 +12,9 @@ from typing import Generic
 
 from corotui.classes import dataclass
 from corotui.console.session import Session
+from corotui.engine.approve.approval import Approved, P, all_overrides, approve, is_dangerous, raise_refusals
+from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
 from corotui.errors import PlanChangedError
-from corotui.rollout.approval import Approved, P, all_overrides, approve, is_dangerous, raise_refusals
-from corotui.rollout.plan_text import PlanText, command_lines, describe_plan
 
 _NOTHING_TO_DO = "There is nothing to do."
 

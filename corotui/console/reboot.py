@@ -13,7 +13,7 @@ from corotui.console.recovery import choose_recovery, stop_gradually
 from corotui.console.session import Session
 
 if TYPE_CHECKING:
-    from corotui.rollout.reboot.model import RebootRequest
+    from corotui.changes.reboot.model import RebootRequest
 
 
 def reboot_key(console: Session, selected: str) -> KeyBinding:

@@ -23,13 +23,13 @@ from corotui.console.render.ring import Latencies, add_latencies
 from corotui.console.terminal.app import ConsoleApp
 from corotui.console.terminal.clipboard import Clipboard
 from corotui.directory.known_clusters import user_state_folder
+from corotui.engine.approve.plan_text import PlanText
+from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError
-from corotui.pacemaker.replica import ReplicaSource
-from corotui.ring.model import LoggedLine, Ring
-from corotui.ring.overview.model import Overview, OverviewBuilder, are_services_unread
-from corotui.rollout.plan_text import PlanText
-from corotui.rollout.status import RolloutStatus
+from corotui.monitor.model import LoggedLine, Ring
+from corotui.monitor.overview.model import Overview, OverviewBuilder, are_services_unread
 from corotui.ssh.fanout import wait_for_event
+from corotui.stack.pacemaker.replica import ReplicaSource
 from corotui.workflow.state import ProgressKind, Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 

@@ -16,11 +16,11 @@ from corotui.console.main_screen import MainScreen
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint
 from corotui.console.session import READONLY_REASON, Session
 from corotui.console.widgets import RowList
+from corotui.engine.outcome import Outcome
+from corotui.engine.status import RolloutStatus
 from corotui.practice import inject
 from corotui.practice.instances import cluster_name_for_directory
 from corotui.practice.model import name_flag
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.status import RolloutStatus
 from corotui.workflow.state import Step, WorkflowState
 
 FAULT = "host-firewall"

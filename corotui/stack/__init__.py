@@ -1,1 +1,1 @@
-"""The software above corosync that reacts to membership and quorum: Pacemaker, SBD, DLM and Proxmox HA."""
+"""Queries and models of the software on a node: its system, logs, Pacemaker, replication and fence agents."""

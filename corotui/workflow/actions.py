@@ -6,28 +6,28 @@ from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 
-from corotui.classes import dataclass
-from corotui.directory.directory import Directory
-from corotui.rollout.actions.execute import action_intent, execute_action, resume_action
-from corotui.rollout.actions.model import ActionPlan
-from corotui.rollout.actions.planner import plan_action
-from corotui.rollout.actions.record import ActionRecord, read_record
-from corotui.rollout.actions.recovery import describe_abandoned, plan_action_recovery
-from corotui.rollout.actions.requests import (
+from corotui.changes.actions.execute import action_intent, execute_action, resume_action
+from corotui.changes.actions.model import ActionPlan
+from corotui.changes.actions.planner import plan_action
+from corotui.changes.actions.record import ActionRecord, read_record
+from corotui.changes.actions.recovery import describe_abandoned, plan_action_recovery
+from corotui.changes.actions.requests import (
     ActionRequest,
     CleanupRequest,
     MaintenanceRequest,
     MoveRequest,
     StandbyRequest,
 )
-from corotui.rollout.approval import Approved
-from corotui.rollout.change.conflicts import refuse_conflict
-from corotui.rollout.change.engine import run_change
-from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
-from corotui.rollout.change.recovery_plan import RecoveryPlan
-from corotui.rollout.change.unfinished import find_unfinished, read_node_changes
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.plan.situation import Situation, take_situation
+from corotui.classes import dataclass
+from corotui.directory.directory import Directory
+from corotui.engine.approve.approval import Approved
+from corotui.engine.approve.conflicts import refuse_conflict
+from corotui.engine.approve.recovery_plan import RecoveryPlan
+from corotui.engine.change import run_change
+from corotui.engine.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
+from corotui.engine.outcome import Outcome
+from corotui.engine.predict.situation import Situation, take_situation
+from corotui.engine.record.unfinished import find_unfinished, read_node_changes
 from corotui.ssh.batch import QueryBatch
 from corotui.ssh.fanout import Shells
 from corotui.workflow.node_shells import NodeShells

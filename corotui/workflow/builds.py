@@ -13,12 +13,11 @@ from corotui.cluster.events import ProgressState
 from corotui.cluster.model import InstallMethod
 from corotui.directory.directory import Directory
 from corotui.errors import NOTHING_CHANGED, CorotuiError, RefusedError, WorkError
-from corotui.facts.model import NodeFacts
-from corotui.source.archives import UnverifiedArchive, fetch_unverified
-from corotui.source.build_plan import BuildPlan, BuildResult
-from corotui.source.installation import INSTALL, TOOLS
-from corotui.source.package_store import package_store_of
-from corotui.source.pipeline import (
+from corotui.setup.source.archives import UnverifiedArchive, fetch_unverified
+from corotui.setup.source.build_plan import BuildPlan, BuildResult
+from corotui.setup.source.installation import INSTALL, TOOLS
+from corotui.setup.source.package_store import package_store_of
+from corotui.setup.source.pipeline import (
     ARCHIVES,
     build_all,
     download_step,
@@ -27,7 +26,7 @@ from corotui.source.pipeline import (
     remove,
     unbuilt_platforms,
 )
-from corotui.source.releases import (
+from corotui.setup.source.releases import (
     BuildOptions,
     Release,
     options_from_cluster,
@@ -36,6 +35,7 @@ from corotui.source.releases import (
     select_releases,
 )
 from corotui.ssh.fanout import Shells, cancel_on_stop
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations

@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 
 from corotui import __version__
 from corotui.cluster.events import ProgressState
+from corotui.diagnosis.doctor.report import Bundle, PastChange
+from corotui.diagnosis.incidents.model import Incident, LoggedChange
 from corotui.directory.directory import Directory
-from corotui.doctor.report import Bundle, PastChange
-from corotui.incidents.model import Incident, LoggedChange
-from corotui.ring.history.store import latest_events
-from corotui.rollout.history.generations import GenerationStore, describe_changes
-from corotui.rollout.history.journal import Journal
+from corotui.engine.record.generations import GenerationStore, describe_changes
+from corotui.engine.record.journal import Journal
+from corotui.monitor.history.store import latest_events
 from corotui.workflow.state import WorkflowState
 
 _MAX_CHANGES = 50

@@ -8,6 +8,7 @@ from collections.abc import AsyncGenerator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from corotui.changes.config.plan.refusals import format_nodes_by_value
 from corotui.classes import dataclass
 from corotui.cluster.cluster_toml import with_absolute_key
 from corotui.cluster.events import EventSink, Note, ignore_event
@@ -17,12 +18,11 @@ from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, write_atomic
 from corotui.directory.hosts import LOCALHOST
 from corotui.errors import CorotuiError, RefusedError, known_errors
-from corotui.ring.health import HealthState, cluster_health, ring_document
-from corotui.ring.model import Ring, runs_only_default_conf
-from corotui.ring.overview.text import describe_health
-from corotui.ring.ready import Need, ring_need
-from corotui.rollout.plan.refusals import format_nodes_by_value
-from corotui.source.versions import UpgradeOffer, query_upgrade_offer
+from corotui.monitor.health import HealthState, cluster_health, ring_document
+from corotui.monitor.model import Ring, runs_only_default_conf
+from corotui.monitor.overview.text import describe_health
+from corotui.monitor.ready import Need, ring_need
+from corotui.setup.source.versions import UpgradeOffer, query_upgrade_offer
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.prompts import Prompter

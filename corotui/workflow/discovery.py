@@ -15,8 +15,6 @@ from corotui.conf.host import parse_address
 from corotui.conf.size import MAX_CONF_SIZE
 from corotui.directory.hosts import is_cluster_node
 from corotui.errors import CorotuiError, WorkError
-from corotui.facts.gather import complete_conf, gather_identity
-from corotui.facts.model import NodeFacts
 from corotui.ssh.connections import Connections
 from corotui.ssh.openssh import SshTarget
 from corotui.ssh.reachability import (
@@ -28,6 +26,8 @@ from corotui.ssh.reachability import (
     inherited_settings,
     is_own_login,
 )
+from corotui.stack.facts.gather import complete_conf, gather_identity
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.imported_nodes import shared_address_warnings
 from corotui.workflow.peer_hosts import ListedNode, listed_nodes, node_names, shared_settings
 

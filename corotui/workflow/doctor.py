@@ -9,36 +9,36 @@ from contextlib import suppress
 from dataclasses import field
 from functools import partial
 
+from corotui.changes.config.baseline import read_baseline
+from corotui.changes.fix.result import new_symptoms, still_present, unsolved
 from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.diagnose import with_probe
+from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.examine import Examination, examine
+from corotui.diagnosis.doctor.explanations import with_changes
+from corotui.diagnosis.doctor.gather import past_logs
+from corotui.diagnosis.doctor.incident_findings import RECENT, missing_logs, unread_logs, with_incidents
+from corotui.diagnosis.doctor.past_events import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
+from corotui.diagnosis.incidents.coverage_text import unread_text, unreadable_nodes
+from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents
+from corotui.diagnosis.incidents.model import Incident, IncidentReport, LoggedChange
 from corotui.directory.directory import Directory
-from corotui.doctor.diagnose import with_probe
-from corotui.doctor.evidence import NodeEvidence
-from corotui.doctor.examine import Examination, examine
-from corotui.doctor.explanations import with_changes
-from corotui.doctor.gather import past_logs
-from corotui.doctor.incident_findings import RECENT, missing_logs, unread_logs, with_incidents
-from corotui.doctor.past_events import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
+from corotui.engine.record.unfinished import find_unfinished, with_unfinished
 from corotui.errors import CorotuiError, WorkError, is_known_error, known_errors
-from corotui.incidents.coverage_text import unread_text, unreadable_nodes
-from corotui.incidents.live import SlowNodePolicy, find_incidents
-from corotui.incidents.model import Incident, IncidentReport, LoggedChange
-from corotui.logs.gap_text import gap_text
-from corotui.ring import query as ring_query
-from corotui.ring.change_record import damage_findings
-from corotui.ring.expected import names_from_conf
-from corotui.ring.health import Health, cluster_health
-from corotui.ring.history.store import latest_events
-from corotui.ring.resources import with_pacemaker
-from corotui.ring.unfinished import with_unfinished_findings
-from corotui.rollout.baseline import read_baseline
-from corotui.rollout.change.unfinished import find_unfinished, with_unfinished
+from corotui.monitor import query as ring_query
+from corotui.monitor.change_record import damage_findings
+from corotui.monitor.expected import names_from_conf
+from corotui.monitor.health import Health, cluster_health
+from corotui.monitor.history.store import latest_events
+from corotui.monitor.resources import with_pacemaker
+from corotui.monitor.unfinished import with_unfinished_findings
 from corotui.ssh.fanout import Shells
+from corotui.stack.logs.gap_text import gap_text
 from corotui.workflow.access import with_access_last
 from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes, record_failed_fix, without_failed_fixes
-from corotui.workflow.fix_result import new_symptoms, still_present, unsolved
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.missed_changes import missed_change_findings
 from corotui.workflow.node_shells import NodeShells

@@ -7,7 +7,7 @@ from ipaddress import ip_address
 
 from corotui.cluster.node_ranges import is_address
 from corotui.conf.document import ConfNode, Document, conf_nodes, member_addresses, option_value, parse, ring_addresses
-from corotui.network.probing.observations import node_of
+from corotui.setup.network.probing.observations import node_of
 from corotui.workflow.state import WorkflowState
 
 _NAME = "totem.cluster_name"

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from corotui.directory.directory import Directory
 from corotui.directory.files import make_folder, read_file, read_optional, write_atomic
-from corotui.rollout.history.generations import GenerationStore
-from corotui.rollout.history.journal import Journal
+from corotui.engine.record.generations import GenerationStore
+from corotui.engine.record.journal import Journal
 
 Files = tuple[bytes, bytes | None]
 """The contents of cluster.toml and corosync.conf. The second item is None if corosync.conf does not exist."""

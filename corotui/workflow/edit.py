@@ -9,10 +9,10 @@ from corotui.classes import dataclass
 from corotui.cluster.model import Install, Node, Ssh
 from corotui.conf.document import parse
 from corotui.directory.directory import Directory
+from corotui.engine.requests import PlanOptions
 from corotui.errors import RefusedError
-from corotui.facts.model import IpNetwork
-from corotui.ring.make_ready import make_ready
-from corotui.rollout.requests import PlanOptions
+from corotui.monitor.make_ready import make_ready
+from corotui.stack.facts.model import IpNetwork
 from corotui.workflow.link_selection import proposed_conf, require_usable
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.nodes import Nodes

@@ -14,13 +14,13 @@ from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, RollOut
 from corotui.cluster.phrasing import excerpt, format_clock
 from corotui.cluster.text import outgoing_text
+from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, write_atomic
 from corotui.errors import CorotuiError
-from corotui.incidents.model import LoggedChange, LoggedChangeKind
 
 if TYPE_CHECKING:
-    from corotui.rollout.outcome import Outcome
+    from corotui.engine.outcome import Outcome
 
 _FILE = "failed-fixes.json"
 _MAX_AGE = 3600.0  # seconds; the logs do not show every correction

@@ -8,26 +8,26 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from corotui.changes.failover_test.coverage import with_last_tests
+from corotui.changes.failover_test.execute import execute_failover, resume_test
+from corotui.changes.failover_test.inputs import read_inputs
+from corotui.changes.failover_test.model import CaseChoice, CaseStep, FailoverPlan, FailoverRequest
+from corotui.changes.failover_test.planner import plan_failover
+from corotui.changes.failover_test.record import FailoverRecord, past_results, read_failover
+from corotui.changes.failover_test.recovery import check_test_takeover, plan_test_recovery
 from corotui.classes import dataclass
 from corotui.directory.directory import Directory
+from corotui.engine.approve.admission import refuse_unfinished
+from corotui.engine.approve.approval import Approved
+from corotui.engine.approve.recovery_plan import RecoveryPlan
+from corotui.engine.change import run_change
+from corotui.engine.cycle.remote_nodes import describe_untested_remotes
+from corotui.engine.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
+from corotui.engine.observe.probe import configured_probe
+from corotui.engine.outcome import Outcome
+from corotui.engine.predict.situation import take_situation
+from corotui.engine.record.report_file import check_report_path, replacement_warnings
 from corotui.errors import CorotuiError
-from corotui.failover.coverage import with_last_tests
-from corotui.failover.execute import execute_failover, resume_test
-from corotui.failover.inputs import read_inputs
-from corotui.failover.model import CaseChoice, CaseStep, FailoverPlan, FailoverRequest
-from corotui.failover.planner import plan_failover
-from corotui.failover.record import FailoverRecord, past_results, read_failover
-from corotui.failover.recovery import check_test_takeover, plan_test_recovery
-from corotui.rollout.approval import Approved
-from corotui.rollout.change.admission import refuse_unfinished
-from corotui.rollout.change.engine import run_change
-from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
-from corotui.rollout.change.recovery_plan import RecoveryPlan
-from corotui.rollout.cycle.remote_nodes import describe_untested_remotes
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.plan.situation import take_situation
-from corotui.rollout.probe import configured_probe
-from corotui.rollout.report.file import check_report_path, replacement_warnings
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations

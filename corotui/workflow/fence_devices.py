@@ -5,29 +5,29 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
+from corotui.changes.fence_devices.addition import plan_addition, read_family
+from corotui.changes.fence_devices.agents import AgentChoices, find_agents, plan_installation
+from corotui.changes.fence_devices.execute import execute_fencing, resume_fencing
+from corotui.changes.fence_devices.form import FenceForm
+from corotui.changes.fence_devices.inputs import FencingInputs, read_inputs
+from corotui.changes.fence_devices.leftovers import read_fencing_leftovers
+from corotui.changes.fence_devices.model import FencingPlan
+from corotui.changes.fence_devices.record import FencingRecord, read_fencing_record
+from corotui.changes.fence_devices.recovery import plan_fencing_recovery
+from corotui.changes.fence_devices.removal import plan_removal
+from corotui.changes.fence_devices.requests import AddDevicesRequest, FencingRequest, InstallAgentRequest
 from corotui.classes import dataclass
 from corotui.directory.directory import Directory
+from corotui.engine.approve.admission import refuse_unfinished
+from corotui.engine.approve.approval import Approved
+from corotui.engine.approve.recovery_plan import RecoveryPlan
+from corotui.engine.approve.refusal import Refusal
+from corotui.engine.change import run_change
+from corotui.engine.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
+from corotui.engine.outcome import Outcome
+from corotui.engine.predict.situation import take_situation
 from corotui.errors import RefusedError
-from corotui.pacemaker.fence_edit import FenceEdit
-from corotui.rollout.approval import Approved
-from corotui.rollout.change.admission import refuse_unfinished
-from corotui.rollout.change.engine import run_change
-from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
-from corotui.rollout.change.recovery_plan import RecoveryPlan
-from corotui.rollout.fencing.addition import plan_addition, read_family
-from corotui.rollout.fencing.agents import AgentChoices, find_agents, plan_installation
-from corotui.rollout.fencing.execute import execute_fencing, resume_fencing
-from corotui.rollout.fencing.form import FenceForm
-from corotui.rollout.fencing.inputs import FencingInputs, read_inputs
-from corotui.rollout.fencing.leftovers import read_fencing_leftovers
-from corotui.rollout.fencing.model import FencingPlan
-from corotui.rollout.fencing.record import FencingRecord, read_fencing_record
-from corotui.rollout.fencing.recovery import plan_fencing_recovery
-from corotui.rollout.fencing.removal import plan_removal
-from corotui.rollout.fencing.requests import AddDevicesRequest, FencingRequest, InstallAgentRequest
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.plan.situation import take_situation
-from corotui.rollout.refusal import Refusal
+from corotui.stack.pacemaker.fence_edit import FenceEdit
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.rollout import Rollout

@@ -5,11 +5,11 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import TYPE_CHECKING
 
-from corotui.review.model import Component, LastTest, TrialStatus
+from corotui.diagnosis.review.model import Component, LastTest, TrialStatus
 from corotui.workflow.state import WorkflowState
 
 if TYPE_CHECKING:
-    from corotui.pacemaker.cib import Cib, FenceDevice
+    from corotui.stack.pacemaker.cib import Cib, FenceDevice
 
 
 class FencingStage(Enum):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 
+from corotui.changes.config.model import Plan
 from corotui.cluster.finding import (
     NAMES_ALIKE,
     NOT_ROOT,
@@ -20,19 +21,18 @@ from corotui.conf.constants import BASE_PORT
 from corotui.conf.document import conf_nodes, parse, ring_addresses
 from corotui.conf.effects import effective_ip_version, effective_transport
 from corotui.conf.summary import ring_ports, summarize
-from corotui.facts.model import NodeFacts
-from corotui.network import findings as network
-from corotui.network.own_entry import own_entry_findings
-from corotui.network.proposals import propose_links
-from corotui.network.shared_interfaces import shared_interface_findings
-from corotui.prerequisites import checks as prerequisites
-from corotui.prerequisites import other_clusters
-from corotui.prerequisites.bonds import bond_findings
-from corotui.prerequisites.corosync import conf_diagnostics
-from corotui.prerequisites.table import PREREQUISITE_CODES
-from corotui.rollout.model import Plan
-from corotui.rollout.refusal import Override, Refusal
-from corotui.source.oldest_release import release_for
+from corotui.engine.approve.refusal import Override, Refusal
+from corotui.setup.network import findings as network
+from corotui.setup.network.own_entry import own_entry_findings
+from corotui.setup.network.proposals import propose_links
+from corotui.setup.network.shared_interfaces import shared_interface_findings
+from corotui.setup.prerequisites import checks as prerequisites
+from corotui.setup.prerequisites import other_clusters
+from corotui.setup.prerequisites.bonds import bond_findings
+from corotui.setup.prerequisites.corosync import conf_diagnostics
+from corotui.setup.prerequisites.table import PREREQUISITE_CODES
+from corotui.setup.source.oldest_release import release_for
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.draft_conf import is_draft_outdated, lists_other_machines
 from corotui.workflow.link_selection import chosen_link_findings, link_addresses, links_of_conf, old_release_findings
 from corotui.workflow.probe_paths import current_probe, paths_to_probe

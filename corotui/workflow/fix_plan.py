@@ -7,18 +7,26 @@ from dataclasses import field, fields, replace
 from enum import Enum, auto
 from typing import Any
 
+from corotui.changes.config.model import Plan
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceCommand
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, RollOut
 from corotui.cluster.model import InstallMethod
+from corotui.engine.approve.approval import Fingerprint
+from corotui.engine.approve.refusal import Refusal
+from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.engine.predict.impact import (
+    NO_IMPACT,
+    Duration,
+    Impact,
+    QuorumEffect,
+    QuorumImpact,
+    Rollback,
+    worst_impacts,
+)
+from corotui.engine.requests import Repair, ServiceRequest
 from corotui.errors import RefusedError
-from corotui.rollout.approval import Fingerprint
-from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
-from corotui.rollout.impact import NO_IMPACT, Duration, Impact, QuorumEffect, QuorumImpact, Rollback, worst_impacts
-from corotui.rollout.model import Plan
-from corotui.rollout.refusal import Refusal
-from corotui.rollout.requests import Repair, ServiceRequest
-from corotui.source.installation import stop_command
+from corotui.setup.source.installation import stop_command
 from corotui.workflow.setup_errors import other_installations, remedy_commands
 from corotui.workflow.state import WorkflowState
 

@@ -7,12 +7,33 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
+from corotui.changes.config.directory_files import directory_digests, raise_if_directory_changed
+from corotui.changes.config.execute.rollback import UNCHANGED
+from corotui.changes.config.model import Plan, intent_of
+from corotui.changes.fix.impact import (
+    changes_settings,
+    leftover_warnings,
+    predict_remedies,
+    remedy_predictor,
+    scenario_of,
+)
+from corotui.changes.fix.remedies import run_remedies
 from corotui.classes import dataclass
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RollOut
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
 from corotui.conf.summary import summarize
 from corotui.directory.directory import Directory
+from corotui.engine.approve.approval import Approved, raise_refusals, verify
+from corotui.engine.change import guard_without_journal
+from corotui.engine.guard import GuardedStep
+from corotui.engine.nodes.snapshot import take_snapshot
+from corotui.engine.outcome import Outcome
+from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.engine.predict.impact import NO_IMPACT, Impact
+from corotui.engine.predict.situation import take_situation
+from corotui.engine.status import RolloutStatus
+from corotui.engine.step_effect import LiveCluster
 from corotui.errors import (
     NOTHING_CHANGED,
     CorotuiError,
@@ -26,33 +47,12 @@ from corotui.errors import (
     known_errors,
     raise_all,
 )
-from corotui.remedies import run_remedies
-from corotui.rollout.approval import Approved, raise_refusals, verify
-from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
-from corotui.rollout.change.engine import guard_without_journal
-from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
-from corotui.rollout.execute.guard import GuardedStep
-from corotui.rollout.execute.rollback import UNCHANGED
-from corotui.rollout.execute.step_effect import LiveCluster
-from corotui.rollout.impact import NO_IMPACT, Impact
-from corotui.rollout.model import Plan, intent_of
-from corotui.rollout.node.snapshot import take_snapshot
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.plan.situation import take_situation
-from corotui.rollout.status import RolloutStatus
-from corotui.source.releases import chosen_version
+from corotui.setup.source.releases import chosen_version
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
 from corotui.workflow.builds import Builds
 from corotui.workflow.edit import Edit
 from corotui.workflow.failed_fixes import record_failed_fix, record_failed_rollout
-from corotui.workflow.fix_impact import (
-    changes_settings,
-    leftover_warnings,
-    predict_remedies,
-    remedy_predictor,
-    scenario_of,
-)
 from corotui.workflow.fix_plan import (
     FixKind,
     FixPlan,

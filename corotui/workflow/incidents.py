@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.phrasing import format_list
-from corotui.incidents.live import SlowNodePolicy, find_incidents
-from corotui.incidents.model import IncidentReport
-from corotui.incidents.selection import IncidentFocus, recent_and_severe
-from corotui.pacemaker.query import fetch_state_and_cib
-from corotui.ring.expected import names_from_conf
+from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents
+from corotui.diagnosis.incidents.model import IncidentReport
+from corotui.diagnosis.incidents.selection import IncidentFocus, recent_and_severe
+from corotui.monitor.expected import names_from_conf
 from corotui.ssh.fanout import on_nodes
+from corotui.stack.pacemaker.query import fetch_state_and_cib
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 

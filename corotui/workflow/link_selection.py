@@ -15,11 +15,11 @@ from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.summary import summarize
 from corotui.conf.version import Version
 from corotui.errors import RefusedError, UsageError
-from corotui.facts.model import IpAddress, IpNetwork, NodeFacts
-from corotui.network.model import Endpoint, LinkProposal
-from corotui.network.probing.observations import configured_paths, node_of
-from corotui.network.proposals import evaluate_network, propose_links, why_not_redundant, widened
-from corotui.source.oldest_release import release_for
+from corotui.setup.network.model import Endpoint, LinkProposal
+from corotui.setup.network.probing.observations import configured_paths, node_of
+from corotui.setup.network.proposals import evaluate_network, propose_links, why_not_redundant, widened
+from corotui.setup.source.oldest_release import release_for
+from corotui.stack.facts.model import IpAddress, IpNetwork, NodeFacts
 from corotui.workflow.state import WorkflowState
 
 

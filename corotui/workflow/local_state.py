@@ -78,9 +78,9 @@ class LocalState:
     def read_journal(self) -> JournalStatus:
         """Return the journal's status: whether a rollout was interrupted, and whether a generation can be restored."""
         # Imported here because the console's first screen does not need the journal.
-        from corotui.failover.record import has_unfinished_test
-        from corotui.rollout.history.generations import describe_no_earlier_conf
-        from corotui.rollout.history.journal import describe_lost_journal, interrupted_rollout
+        from corotui.changes.failover_test.record import has_unfinished_test
+        from corotui.engine.record.generations import describe_no_earlier_conf
+        from corotui.engine.record.journal import describe_lost_journal, interrupted_rollout
         from corotui.workflow.reboot_status import read_reboot_status
 
         interrupted = interrupted_rollout(self._directory)
@@ -120,8 +120,8 @@ class LocalState:
 
     def _derive(self, state: WorkflowState) -> StateChanges:
         # Imported here because the console's first screen does not need the checks.
-        from corotui.rollout.history.generations import GenerationStore
-        from corotui.rollout.history.journal import Journal
+        from corotui.engine.record.generations import GenerationStore
+        from corotui.engine.record.journal import Journal
         from corotui.workflow.findings import evaluate_state
 
         known_digests: Collection[str] = ()

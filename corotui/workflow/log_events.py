@@ -13,12 +13,12 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, is_known_error
-from corotui.ring.event_kinds import EventCause, EventKind, EventSource
-from corotui.ring.expected import names_from_conf
-from corotui.ring.history.fill import LONGEST
-from corotui.ring.history.store import RingHistory, history_path, read_history
-from corotui.ring.logged_events import LoggedEvents
-from corotui.ring.model import Ring, RingEvent
+from corotui.monitor.event_kinds import EventCause, EventKind, EventSource
+from corotui.monitor.expected import names_from_conf
+from corotui.monitor.history.fill import LONGEST
+from corotui.monitor.history.store import RingHistory, history_path, read_history
+from corotui.monitor.logged_events import LoggedEvents
+from corotui.monitor.model import Ring, RingEvent
 from corotui.ssh.fanout import wait_for_event
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
@@ -49,8 +49,8 @@ class LogEventReader(Operations):
         With `nodes`, only these nodes are read, and only briefly.
         """
         # The overview shows the services sooner without these modules.
-        from corotui.incidents.cluster_events import logged_events
-        from corotui.incidents.live import collect_logs, seconds_ahead
+        from corotui.diagnosis.incidents.cluster_events import logged_events
+        from corotui.diagnosis.incidents.live import collect_logs, seconds_ahead
 
         shells = await self.shells.open(nodes)
         names = names_from_conf(self.state.conf, self.state.cluster.nodes)

@@ -12,6 +12,15 @@ from dataclasses import asdict, replace
 from ipaddress import ip_network
 from itertools import count
 
+from corotui.changes.config.members import (
+    MemberRecord,
+    MemberRegistry,
+    MemberRequest,
+    MemberState,
+    PendingChange,
+    is_same_host,
+)
+from corotui.changes.config.model import Plan
 from corotui.classes import dataclass
 from corotui.cluster.cluster_toml import parse_cluster
 from corotui.cluster.destination import NodeEntry
@@ -28,20 +37,11 @@ from corotui.conf.edit import (
 )
 from corotui.directory.directory import Directory
 from corotui.errors import UsageError
-from corotui.facts.model import IpNetwork, NodeFacts
-from corotui.network.model import LinkProposal
-from corotui.network.shared_interfaces import shared_interface_findings
-from corotui.rollout.members import (
-    MemberRecord,
-    MemberRegistry,
-    MemberRequest,
-    MemberState,
-    PendingChange,
-    is_same_host,
-)
-from corotui.rollout.model import Plan
-from corotui.rollout.outside_changes import CHANGED_ON_NODES
-from corotui.source.installation import baseline_store_of
+from corotui.monitor.outside_changes import CHANGED_ON_NODES
+from corotui.setup.network.model import LinkProposal
+from corotui.setup.network.shared_interfaces import shared_interface_findings
+from corotui.setup.source.installation import baseline_store_of
+from corotui.stack.facts.model import IpNetwork, NodeFacts
 from corotui.workflow.earlier_files import read_files, write_files
 from corotui.workflow.edit import Edit
 from corotui.workflow.link_selection import (

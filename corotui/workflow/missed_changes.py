@@ -6,16 +6,16 @@ import time
 from collections.abc import Sequence
 from dataclasses import replace
 
+from corotui.changes.config.baseline import read_baseline
+from corotui.changes.config.members import MemberRegistry
 from corotui.cluster.finding import Evidence, Finding, Severity, by_severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_age
 from corotui.cluster.text import parse_int
 from corotui.conf.document import nodes_in_map
 from corotui.directory.directory import Directory
-from corotui.ring.model import Ring
-from corotui.rollout.baseline import read_baseline
-from corotui.rollout.members import MemberRegistry
-from corotui.rollout.outside_changes import Nodelist, find_outside_changes
+from corotui.monitor.model import Ring
+from corotui.monitor.outside_changes import Nodelist, find_outside_changes
 
 
 def missed_change_findings(directory: Directory) -> tuple[Finding, ...]:

@@ -6,9 +6,9 @@ from pathlib import Path
 
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
+from corotui.engine.record.generations import GenerationNote, GenerationStore
+from corotui.engine.record.journal import Journal
 from corotui.errors import RefusedError
-from corotui.rollout.history.generations import GenerationNote, GenerationStore
-from corotui.rollout.history.journal import Journal
 from corotui.workflow.discovery import DiscoveredCluster
 
 

@@ -11,7 +11,7 @@ from corotui.cluster.destination import NodeEntry, default_name, is_named_by_add
 from corotui.cluster.model import Cluster, Node, Ssh, name_fault
 from corotui.cluster.node_ranges import is_address
 from corotui.cluster.short_names import comparable_name
-from corotui.facts.model import NodeFacts
+from corotui.stack.facts.model import NodeFacts
 
 
 def host_names(nodes: Sequence[Node], facts: Mapping[str, NodeFacts], taken: Collection[str]) -> dict[str, str]:

@@ -10,12 +10,12 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from corotui.changes.config.members import MemberRegistry
 from corotui.cluster.events import Connection, Event, EventSink, NodeState
 from corotui.cluster.model import Cluster, Node
 from corotui.directory.directory import Directory
+from corotui.engine.site import Site
 from corotui.errors import CorotuiError
-from corotui.rollout.change.site import Site
-from corotui.rollout.members import MemberRegistry
 from corotui.ssh.connections import Connections, OpeningShell, ReconnectingShell
 from corotui.ssh.fanout import Shells, on_each
 from corotui.ssh.prompts import Prompter
@@ -23,7 +23,7 @@ from corotui.ssh.shell import Shell
 from corotui.workflow.state_store import StateStore
 
 if TYPE_CHECKING:
-    from corotui.rollout.change.recorder import Recorder
+    from corotui.engine.record.recorder import Recorder
 
 _ERROR_CACHE_TIME = 10.0
 """Seconds for which a node's connection error is cached."""
@@ -86,7 +86,7 @@ class NodeShells:
         Raises LockedError if another process holds a lock.
         """
         # Imported here because the console's first screen does not need the journal.
-        from corotui.rollout.change.recorder import locked
+        from corotui.engine.record.recorder import locked
 
         shells = await self.open(names)
         async with locked(self.site(shells), step, shells.ok, is_optional=is_optional) as recorder:

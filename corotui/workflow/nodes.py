@@ -13,16 +13,16 @@ from corotui.cluster.events import Connection, Note
 from corotui.conf.document import names_to_resolve, parse
 from corotui.conf.summary import summarize
 from corotui.errors import RefusedError, UsageError
-from corotui.facts.gather import gather_all
-from corotui.facts.model import NodeFacts
-from corotui.network.probe_report import report_probe
-from corotui.network.probing.observations import (
+from corotui.setup.network.probe_report import report_probe
+from corotui.setup.network.probing.observations import (
     Observations,
     ProbePath,
     configured_qnetd,
 )
-from corotui.network.probing.observe import STEPS, TIMEOUT, observe
+from corotui.setup.network.probing.observe import STEPS, TIMEOUT, observe
 from corotui.ssh.fanout import Shells, on_each
+from corotui.stack.facts.gather import gather_all
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.link_selection import proposed_conf
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells

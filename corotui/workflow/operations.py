@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from corotui.classes import dataclass
 from corotui.conf.version import Version
-from corotui.ring.expected import ExpectedRing, expected_ring
-from corotui.source.oldest_release import release_for
+from corotui.monitor.expected import ExpectedRing, expected_ring
+from corotui.setup.source.oldest_release import release_for
 from corotui.workflow.state import WorkflowState
 from corotui.workflow.state_store import StateStore
 

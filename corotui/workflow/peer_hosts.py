@@ -15,7 +15,7 @@ from corotui.cluster.model import Node, Ssh, host_fault, name_fault
 from corotui.conf.document import ConfNode
 from corotui.conf.host import parse_address
 from corotui.conf.summary import is_alone_on_loopback
-from corotui.facts.model import NodeFacts
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.imported_nodes import is_machine_of, management_address
 
 _MAX_HOSTS = 6  # per node

@@ -8,10 +8,10 @@ from collections.abc import Collection
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
 from corotui.errors import CorotuiError, is_known_error, known_errors
-from corotui.fencing.findings import not_queried, power_findings
-from corotui.fencing.live import query_configured_devices
-from corotui.fencing.matrix import PowerMatrix
-from corotui.ring.expected import names_from_conf
+from corotui.monitor.expected import names_from_conf
+from corotui.stack.power.findings import not_queried, power_findings
+from corotui.stack.power.live import query_configured_devices
+from corotui.stack.power.matrix import PowerMatrix
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.state import PowerCheck

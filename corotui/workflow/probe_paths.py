@@ -9,10 +9,10 @@ from dataclasses import replace
 from corotui.conf.document import parse
 from corotui.conf.summary import summarize
 from corotui.errors import RefusedError
-from corotui.network.probe_report import ProbeReport
-from corotui.network.probing.observations import ProbePath, configured_paths, on_free_ports, proposed_paths
-from corotui.network.probing.transport import configured_transport, proposed_transport
-from corotui.source.oldest_release import release_for
+from corotui.setup.network.probe_report import ProbeReport
+from corotui.setup.network.probing.observations import ProbePath, configured_paths, on_free_ports, proposed_paths
+from corotui.setup.network.probing.transport import configured_transport, proposed_transport
+from corotui.setup.source.oldest_release import release_for
 from corotui.workflow.link_selection import conf_with_links
 from corotui.workflow.state import WorkflowState
 

@@ -6,6 +6,8 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from corotui.changes.config.baseline import read_baseline, refuse_revert
+from corotui.changes.config.members import MemberRecord, MemberRegistry, MemberState
 from corotui.classes import dataclass
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_list
@@ -13,15 +15,13 @@ from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import ConfNode
 from corotui.directory.directory import Directory
 from corotui.directory.files import write_atomic
+from corotui.engine.record.generations import GenerationStore
+from corotui.engine.record.journal import Journal
 from corotui.errors import CorotuiError, RefusedError, WorkError, raise_all
-from corotui.facts.gather import complete_conf, gather_facts
-from corotui.facts.model import NodeFacts
-from corotui.rollout.baseline import read_baseline, refuse_revert
-from corotui.rollout.history.generations import GenerationStore
-from corotui.rollout.history.journal import Journal
-from corotui.rollout.members import MemberRecord, MemberRegistry, MemberState
-from corotui.rollout.outside_changes import Nodelist, find_outside_changes, prevailing
+from corotui.monitor.outside_changes import Nodelist, find_outside_changes, prevailing
 from corotui.ssh.file_scripts import sha256_of
+from corotui.stack.facts.gather import complete_conf, gather_facts
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.earlier_files import Files, read_files
 from corotui.workflow.edit import Edit
 from corotui.workflow.imported_nodes import candidate_nodes, find_entry, is_machine_of

@@ -8,34 +8,14 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from functools import partial
 
-from corotui.classes import dataclass
-from corotui.cluster.events import Note, ProgressState
-from corotui.cluster.model import Node
-from corotui.conf.document import cluster_name, parse
-from corotui.conf.effects import QuorumConfig
-from corotui.directory.directory import Directory
-from corotui.directory.lock import LockHolder
-from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
-from corotui.ring.model import Ring
-from corotui.ring.overview.text import describe_votes
-from corotui.ring.qdevice import QdeviceReport
-from corotui.ring.query import query_ring
-from corotui.rollout.approval import Approved, all_overrides, approve, verify
-from corotui.rollout.change.engine import guard_without_journal
-from corotui.rollout.change.recorder import Recorder
-from corotui.rollout.change.steps import JournaledRun
-from corotui.rollout.directory_files import raise_if_directory_changed
-from corotui.rollout.execute.device_vote import query_device
-from corotui.rollout.execute.files import delete_abandoned_files
-from corotui.rollout.history.journal import UNDO, Journal, RunState, RunSubject
-from corotui.rollout.history.qnetd_login import recorded_login
-from corotui.rollout.model import Plan
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.overrides import Overrides
-from corotui.rollout.plan.device import device_host
-from corotui.rollout.qdevice import execute
-from corotui.rollout.qdevice.execute import DeviceChange, close_interrupted, query_host
-from corotui.rollout.qdevice.plan import (
+from corotui.changes.config.directory_files import raise_if_directory_changed
+from corotui.changes.config.execute.device_vote import query_device
+from corotui.changes.config.execute.files import delete_abandoned_files
+from corotui.changes.config.model import Plan
+from corotui.changes.config.plan.device import device_host
+from corotui.changes.quorum_device import execute
+from corotui.changes.quorum_device.execute import DeviceChange, close_interrupted, query_host
+from corotui.changes.quorum_device.plan import (
     CERTIFICATES,
     SERVICE,
     STEPS,
@@ -57,9 +37,29 @@ from corotui.rollout.qdevice.plan import (
     with_device,
     without_device,
 )
-from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
-from corotui.rollout.requests import ConfRequest
-from corotui.rollout.status import RolloutStatus
+from corotui.changes.quorum_device.request import Algorithm, DeviceRequest
+from corotui.classes import dataclass
+from corotui.cluster.events import Note, ProgressState
+from corotui.cluster.model import Node
+from corotui.conf.document import cluster_name, parse
+from corotui.conf.effects import QuorumConfig
+from corotui.directory.directory import Directory
+from corotui.directory.lock import LockHolder
+from corotui.engine.approve.approval import Approved, all_overrides, approve, verify
+from corotui.engine.approve.overrides import Overrides
+from corotui.engine.change import guard_without_journal
+from corotui.engine.outcome import Outcome
+from corotui.engine.record.journal import UNDO, Journal, RunState, RunSubject
+from corotui.engine.record.qnetd_login import recorded_login
+from corotui.engine.record.recorder import Recorder
+from corotui.engine.record.steps import JournaledRun
+from corotui.engine.requests import ConfRequest
+from corotui.engine.status import RolloutStatus
+from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
+from corotui.monitor.model import Ring
+from corotui.monitor.overview.text import describe_votes
+from corotui.monitor.qdevice import QdeviceReport
+from corotui.monitor.query import query_ring
 from corotui.ssh.fanout import Shells, StopRequest, on_nodes
 from corotui.ssh.lock import lock_nodes
 from corotui.ssh.shell import Shell

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 
 from corotui.cluster.events import ProgressState, StepChanged
 from corotui.directory.directory import Directory
-from corotui.rollout.history.journal import Journal, JournalEntry, RunRecord, RunState, is_in_progress
+from corotui.engine.record.journal import Journal, JournalEntry, RunRecord, RunState, is_in_progress
 from corotui.workflow.state import NodeRebootStatus, ProgressCell, RebootStatus
 
 if TYPE_CHECKING:
-    from corotui.rollout.cycle.model import NodeCycle
-    from corotui.rollout.reboot.record import RebootRecord
+    from corotui.changes.reboot.record import RebootRecord
+    from corotui.engine.cycle.model import NodeCycle
 
 _UNEXPLAINED = "corotui ended unexpectedly."
 
@@ -29,8 +29,8 @@ def read_reboot_status(directory: Directory) -> RebootStatus | None:
 def reboot_status(run: RunRecord, entries: Sequence[JournalEntry], *, is_running: bool) -> RebootStatus | None:
     """Return the status of a run with these entries, or None if the run is not a reboot."""
     # Imported here because most commands never find an unfinished change.
-    from corotui.rollout.reboot.model import RebootPlan, RebootStep
-    from corotui.rollout.reboot.record import read_reboot
+    from corotui.changes.reboot.model import RebootPlan, RebootStep
+    from corotui.changes.reboot.record import read_reboot
 
     record = read_reboot(run.plan)
     if record is None:

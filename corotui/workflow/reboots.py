@@ -7,35 +7,35 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
+from corotui.changes.reboot.execute import execute_reboot, resume_reboot
+from corotui.changes.reboot.model import RebootPlan, RebootRequest
+from corotui.changes.reboot.patching import with_last_attempt
+from corotui.changes.reboot.planner import plan_reboot
+from corotui.changes.reboot.record import RebootRecord, read_reboot
+from corotui.changes.reboot.recovery import check_reboot_takeover, plan_reboot_recovery
+from corotui.changes.reboot.result import describe_leftovers
 from corotui.classes import dataclass
 from corotui.cluster.events import Event, StepChanged
 from corotui.cluster.model import Cluster
 from corotui.cluster.short_names import full_name
 from corotui.directory.directory import Directory
+from corotui.engine.approve.admission import refuse_unfinished
+from corotui.engine.approve.approval import Approved
+from corotui.engine.approve.recovery_plan import RecoveryPlan
+from corotui.engine.change import run_change
+from corotui.engine.cycle.remote_nodes import describe_unpatched_remotes
+from corotui.engine.cycle.run import NodeAccess
+from corotui.engine.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
+from corotui.engine.observe.probe import configured_probe
+from corotui.engine.outcome import Outcome
+from corotui.engine.predict.situation import Situation, take_situation
+from corotui.engine.record.report_file import replacement_warnings
+from corotui.engine.requests import PlanOptions
+from corotui.engine.site import Site
 from corotui.errors import CorotuiError, UsageError
-from corotui.pacemaker.query import query_remote_machines
-from corotui.ring.expected import ExpectedRing, expected_ring
-from corotui.rollout.approval import Approved
-from corotui.rollout.change.admission import refuse_unfinished
-from corotui.rollout.change.engine import run_change
-from corotui.rollout.change.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
-from corotui.rollout.change.recovery_plan import RecoveryPlan
-from corotui.rollout.change.site import Site
-from corotui.rollout.cycle.remote_nodes import describe_unpatched_remotes
-from corotui.rollout.cycle.run import NodeAccess
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.plan.situation import Situation, take_situation
-from corotui.rollout.probe import configured_probe
-from corotui.rollout.reboot.execute import execute_reboot, resume_reboot
-from corotui.rollout.reboot.model import RebootPlan, RebootRequest
-from corotui.rollout.reboot.patching import with_last_attempt
-from corotui.rollout.reboot.planner import plan_reboot
-from corotui.rollout.reboot.record import RebootRecord, read_reboot
-from corotui.rollout.reboot.recovery import check_reboot_takeover, plan_reboot_recovery
-from corotui.rollout.reboot.result import describe_leftovers
-from corotui.rollout.report.file import replacement_warnings
-from corotui.rollout.requests import PlanOptions
+from corotui.monitor.expected import ExpectedRing, expected_ring
 from corotui.ssh.fanout import Shells
+from corotui.stack.pacemaker.query import query_remote_machines
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations

@@ -6,26 +6,26 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from corotui.changes.config.execute import forget, recovery
+from corotui.changes.config.execute.forget import ForgetPlan
+from corotui.changes.config.execute.run import rollout_nodes
+from corotui.changes.quorum_device.execute import interrupted_change
+from corotui.changes.quorum_device.request import Algorithm, DeviceRequest
 from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.directory.directory import Directory
+from corotui.engine.approve.approval import Approved
+from corotui.engine.approve.inheritance import with_inheritance
+from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
+from corotui.engine.kind import KindOfChange
+from corotui.engine.outcome import Outcome
+from corotui.engine.record.interrupted import Kinds, Recoverable, next_to_recover, read_foreign, read_own
+from corotui.engine.record.journal import Journal, RunRecord
+from corotui.engine.record.recorder import close_ended_elsewhere
+from corotui.engine.record.takeover import refuse_missing_readiness
+from corotui.engine.record.unfinished import foreign_changes, read_node_changes
 from corotui.errors import RefusedError
-from corotui.ring.change_record import RecordedChange, damage_findings, newest_record
-from corotui.rollout.approval import Approved
-from corotui.rollout.change.inheritance import with_inheritance
-from corotui.rollout.change.interrupted import Kinds, Recoverable, next_to_recover, read_foreign, read_own
-from corotui.rollout.change.kind import KindOfChange
-from corotui.rollout.change.recorder import close_ended_elsewhere
-from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
-from corotui.rollout.change.takeover import refuse_missing_readiness
-from corotui.rollout.change.unfinished import foreign_changes, read_node_changes
-from corotui.rollout.execute import forget, recovery
-from corotui.rollout.execute.forget import ForgetPlan
-from corotui.rollout.execute.run import rollout_nodes
-from corotui.rollout.history.journal import Journal, RunRecord
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.qdevice.execute import interrupted_change
-from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
+from corotui.monitor.change_record import RecordedChange, damage_findings, newest_record
 from corotui.ssh.fanout import Shells
 from corotui.workflow import earlier_files
 from corotui.workflow.local_state import LocalState

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 
+from corotui.changes.failover_test.coverage import with_last_tests
+from corotui.changes.failover_test.record import past_results
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
+from corotui.diagnosis.review.evaluate import make_review
+from corotui.diagnosis.review.gather import gather_review
+from corotui.diagnosis.review.model import Review
 from corotui.directory.directory import Directory
 from corotui.directory.unsaved import UnsavedDirectory
 from corotui.errors import RefusedError
-from corotui.facts.model import NodeFacts
-from corotui.failover.coverage import with_last_tests
-from corotui.failover.record import past_results
-from corotui.review.evaluate import make_review
-from corotui.review.gather import gather_review
-from corotui.review.model import Review
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.findings import collect_findings
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells

@@ -8,32 +8,32 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
 from dataclasses import replace
 
+from corotui.changes.failover_test.record import read_failover
 from corotui.classes import dataclass
 from corotui.cluster.events import StepChanged
 from corotui.directory.directory import Directory
+from corotui.engine.record.journal import STEPS, Journal, JournalEntry, RunRecord, is_in_progress
+from corotui.engine.record.recorder import close_ended_elsewhere
+from corotui.engine.record.unfinished import with_unfinished
 from corotui.errors import CorotuiError, WorkError
-from corotui.failover.record import read_failover
-from corotui.pacemaker.cib_history import OperationResult
-from corotui.pacemaker.inspection import fetch_errors, inspect_pacemaker
-from corotui.pacemaker.resource_config import AgentAction
-from corotui.pacemaker.scheduler_output import Inspection
-from corotui.ring.change_record import newest_record
-from corotui.ring.event_kinds import EventSource
-from corotui.ring.events import ChangeTracker
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.history.fill import fill_last_gap
-from corotui.ring.history.record import longest_pause, recording
-from corotui.ring.history.store import as_inferred, latest_events
-from corotui.ring.log import follow_logs
-from corotui.ring.model import LoggedLine, Ring, RingEvent, runs_only_default_conf
-from corotui.ring.overview.model import are_services_unread
-from corotui.ring.overview.nodes import overview_nodes
-from corotui.ring.service_query import OpenShell
-from corotui.ring.watch import watch as watch_ring
-from corotui.rollout.change.recorder import close_ended_elsewhere
-from corotui.rollout.change.unfinished import with_unfinished
-from corotui.rollout.history.journal import STEPS, Journal, JournalEntry, RunRecord, is_in_progress
+from corotui.monitor.change_record import newest_record
+from corotui.monitor.event_kinds import EventSource
+from corotui.monitor.events import ChangeTracker
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.history.fill import fill_last_gap
+from corotui.monitor.history.record import longest_pause, recording
+from corotui.monitor.history.store import as_inferred, latest_events
+from corotui.monitor.log import follow_logs
+from corotui.monitor.model import LoggedLine, Ring, RingEvent, runs_only_default_conf
+from corotui.monitor.overview.model import are_services_unread
+from corotui.monitor.overview.nodes import overview_nodes
+from corotui.monitor.service_query import OpenShell
+from corotui.monitor.watch import watch as watch_ring
 from corotui.ssh.fanout import wait_for_event
+from corotui.stack.pacemaker.cib_history import OperationResult
+from corotui.stack.pacemaker.inspection import fetch_errors, inspect_pacemaker
+from corotui.stack.pacemaker.resource_config import AgentAction
+from corotui.stack.pacemaker.scheduler_output import Inspection
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.log_events import MAX_RING_EVENTS, SHOWN_PERIOD, LiveLogEvents, LogEventReader
 from corotui.workflow.missed_changes import with_outside_changes

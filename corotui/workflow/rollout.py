@@ -8,33 +8,32 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
+from corotui.changes.config.baseline import read_baseline
+from corotui.changes.config.directory_files import directory_digests, raise_if_directory_changed
+from corotui.changes.config.execute import transaction
+from corotui.changes.config.execute.run import Callbacks, steps_of
+from corotui.changes.config.members import MemberRegistry
+from corotui.changes.config.model import Plan
+from corotui.changes.config.plan.key_rotation import plan_key_rotation
+from corotui.changes.config.plan.planner import plan_rollout
+from corotui.changes.config.plan.services import plan_service_change
+from corotui.changes.config.plan.upgrade import plan_upgrade
+from corotui.changes.config.proxmox.plan import with_ha_resume
+from corotui.changes.config.proxmox.publishing import completed_steps
+from corotui.changes.config.proxmox.refusals import with_outdated_directory
 from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.finding import Finding
 from corotui.cluster.phrasing import format_count
 from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
-from corotui.errors import CorotuiError, PlanChangedError, RefusedError, known_errors
-from corotui.rollout.approval import Approved, approve, raise_if_changed, raise_new_refusals
-from corotui.rollout.baseline import read_baseline
-from corotui.rollout.change.conflicts import ANY_CHANGE, Intent, raise_conflicts
-from corotui.rollout.change.unfinished import find_unfinished, read_node_changes
-from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
-from corotui.rollout.execute import transaction
-from corotui.rollout.execute.run import Callbacks, steps_of
-from corotui.rollout.history.generations import GenerationStore
-from corotui.rollout.history.journal import Journal
-from corotui.rollout.members import MemberRegistry
-from corotui.rollout.model import Plan
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.plan.key_rotation import plan_key_rotation
-from corotui.rollout.plan.planner import plan_rollout
-from corotui.rollout.plan.services import plan_service_change
-from corotui.rollout.plan.upgrade import plan_upgrade
-from corotui.rollout.proxmox.plan import with_ha_resume
-from corotui.rollout.proxmox.publishing import completed_steps
-from corotui.rollout.proxmox.refusals import with_outdated_directory
-from corotui.rollout.requests import (
+from corotui.engine.approve.approval import Approved, approve, raise_if_changed, raise_new_refusals
+from corotui.engine.approve.conflicts import ANY_CHANGE, Intent, raise_conflicts
+from corotui.engine.outcome import Outcome
+from corotui.engine.record.generations import GenerationStore
+from corotui.engine.record.journal import Journal
+from corotui.engine.record.unfinished import find_unfinished, read_node_changes
+from corotui.engine.requests import (
     DEFAULT_OPTIONS,
     ConfRequest,
     KeyRotationRequest,
@@ -43,8 +42,9 @@ from corotui.rollout.requests import (
     ServiceRequest,
     UpgradeRequest,
 )
-from corotui.rollout.status import RolloutStatus
-from corotui.source.pipeline import baselines_recorded
+from corotui.engine.status import RolloutStatus
+from corotui.errors import CorotuiError, PlanChangedError, RefusedError, known_errors
+from corotui.setup.source.pipeline import baselines_recorded
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.workflow import earlier_files
 from corotui.workflow.edit import Edit

@@ -13,7 +13,7 @@ from corotui.cluster.events import EventSink, ignore_event
 from corotui.directory.database import StateDatabase
 from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError, make_folder, read_file, write_atomic
-from corotui.facts.model import IpNetwork, NodeFacts, from_json, to_json
+from corotui.stack.facts.model import IpNetwork, NodeFacts, from_json, to_json
 from corotui.workflow.state import STEP_NAMES, Step
 
 _MAX_SAVED_CONFS = 50  # corosync.conf files kept for undo

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from corotui.cluster.finding import COROSYNC_MISSING, RUNNING_CLUSTER, Finding, Severity
-from corotui.rollout.refusal import Override, Refusal
+from corotui.engine.approve.refusal import Override, Refusal
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import step_status
 

@@ -9,11 +9,11 @@ from corotui.classes import dataclass
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
 from corotui.errors import RefusedError, UsageError
-from corotui.prerequisites.packages import choose_build_node, install_service, is_too_old
-from corotui.source.build_plan import BuildPlan
-from corotui.source.build_user import USER
-from corotui.source.releases import chosen_version, releases_to_build, version_key, version_to_build
-from corotui.source.replacement import is_in_use
+from corotui.setup.prerequisites.packages import choose_build_node, install_service, is_too_old
+from corotui.setup.source.build_plan import BuildPlan
+from corotui.setup.source.build_user import USER
+from corotui.setup.source.releases import chosen_version, releases_to_build, version_key, version_to_build
+from corotui.setup.source.replacement import is_in_use
 from corotui.workflow.state import WorkflowState
 
 

@@ -11,26 +11,26 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Connection, ProgressState, StepAdvanced, StepChanged, Waiting
 from corotui.cluster.finding import COROSYNC_MISSING, RUNNING_CLUSTER, SAMPLE_RUNNING, Severity, by_severity
 from corotui.cluster.model import InstallMethod
-from corotui.rollout.requests import DEFAULT_OPTIONS, PlanOptions
+from corotui.engine.requests import DEFAULT_OPTIONS, PlanOptions
 
 if TYPE_CHECKING:  # these imports would slow down the console's startup
+    from corotui.changes.config.members import MemberRecord, PendingChange
+    from corotui.changes.config.model import Plan
+    from corotui.changes.failover_test.record import FailoverRecord
     from corotui.cluster.finding import Finding
     from corotui.cluster.model import Cluster, Install
-    from corotui.doctor.evidence import NodeEvidence
+    from corotui.diagnosis.doctor.evidence import NodeEvidence
+    from corotui.diagnosis.incidents.model import IncidentReport
+    from corotui.diagnosis.review.model import Review
+    from corotui.engine.cycle.model import ServiceMove
+    from corotui.engine.outcome import Outcome
+    from corotui.engine.record.journal import RunState
     from corotui.errors import CorotuiError
-    from corotui.facts.model import IpNetwork, NodeFacts
-    from corotui.failover.record import FailoverRecord
-    from corotui.fencing.matrix import PowerMatrix
-    from corotui.incidents.model import IncidentReport
-    from corotui.network.model import LinkProposal
-    from corotui.network.probe_report import ProbeReport
-    from corotui.review.model import Review
-    from corotui.ring.model import Ring, RingEvent
-    from corotui.rollout.cycle.model import ServiceMove
-    from corotui.rollout.history.journal import RunState
-    from corotui.rollout.members import MemberRecord, PendingChange
-    from corotui.rollout.model import Plan
-    from corotui.rollout.outcome import Outcome
+    from corotui.monitor.model import Ring, RingEvent
+    from corotui.setup.network.model import LinkProposal
+    from corotui.setup.network.probe_report import ProbeReport
+    from corotui.stack.facts.model import IpNetwork, NodeFacts
+    from corotui.stack.power.matrix import PowerMatrix
     from corotui.workflow.earlier_files import Files
 
 
@@ -444,7 +444,7 @@ class WorkflowState:
         """Names of the nodes on which corosync will be installed or replaced."""
         if self.cluster.install.method is not InstallMethod.SOURCE:
             return self.nodes_without_corosync
-        from corotui.source.replacement import nodes_to_build_for  # the console opens sooner without the manifest
+        from corotui.setup.source.replacement import nodes_to_build_for  # the console opens sooner without the manifest
 
         return nodes_to_build_for(self.facts, self.cluster.install)
 

@@ -7,12 +7,12 @@ from dataclasses import replace
 from corotui.classes import dataclass
 from corotui.cluster.finding import by_severity
 from corotui.directory.directory import Directory
-from corotui.pacemaker.redundancy import with_redundancy
-from corotui.ring import query as ring_query
-from corotui.ring.model import Ring
-from corotui.ring.resources import with_pacemaker
-from corotui.ring.service_query import query_blocked, query_ha, query_replicas
-from corotui.rollout.change.unfinished import with_unfinished
+from corotui.engine.record.unfinished import with_unfinished
+from corotui.monitor import query as ring_query
+from corotui.monitor.model import Ring
+from corotui.monitor.resources import with_pacemaker
+from corotui.monitor.service_query import query_blocked, query_ha, query_replicas
+from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations

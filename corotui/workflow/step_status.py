@@ -112,7 +112,9 @@ def _prerequisites(state: WorkflowState) -> _Result:
         return _Result(StepState.TODO)
     if not all(node.live for node in state.nodes):
         return _Result(StepState.STALE, "not checked now")
-    from corotui.prerequisites.table import PREREQUISITES  # `status` and the console's first screen do not need it
+    from corotui.setup.prerequisites.table import (
+        PREREQUISITES,  # `status` and the console's first screen do not need it
+    )
 
     findings = state.findings_of(Step.PREREQUISITES)
     if warnings := sum(finding.severity is Severity.WARNING for finding in findings):

@@ -22,7 +22,7 @@ from corotui.workflow.state_store import StateStore
 if TYPE_CHECKING:
     from corotui.cluster.finding import Finding
     from corotui.directory.directory import Directory
-    from corotui.rollout.change.interrupted import Kinds
+    from corotui.engine.record.interrupted import Kinds
     from corotui.ssh.fanout import Shells
     from corotui.ssh.prompts import Prompter
     from corotui.workflow.actions import Actions

@@ -33,9 +33,9 @@ from pathlib import Path
 
 from corotui import practice as practice_clusters
 from corotui.cluster.finding import TRANSIENT_CODES, Finding, Severity
+from corotui.diagnosis.doctor.examine import examine
+from corotui.diagnosis.doctor.report import Bundle, write_document
 from corotui.directory.directory import Directory
-from corotui.doctor.examine import examine
-from corotui.doctor.report import Bundle, write_document
 from corotui.errors import CorotuiError
 from corotui.practice import PracticeCluster, Shape, instances
 from corotui.practice.faults import FAULTS, FAULTS_BY_NAME

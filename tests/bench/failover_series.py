@@ -32,8 +32,8 @@ from itertools import cycle, islice, pairwise
 from pathlib import Path
 
 from corotui import practice
+from corotui.changes.failover_test.model import FailoverCase
 from corotui.cluster.commands import command
-from corotui.failover.model import FailoverCase
 from corotui.practice import write_client
 from corotui.practice.lifecycle import load_running
 from corotui.practice.writes import Write

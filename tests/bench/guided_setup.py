@@ -30,7 +30,7 @@ from unittest.mock import patch
 
 from corotui.errors import UsageError
 from corotui.practice import image
-from corotui.source.releases import Release
+from corotui.setup.source.releases import Release
 from tests.support.guided.cases import FACTORS, IMPOSSIBLE, Case, parse_case
 from tests.support.guided.cover import all_pairs_cover
 from tests.support.guided.run import RunResult, run_case

@@ -19,8 +19,8 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from corotui.logs.parser import KEY_PHRASES
-from corotui.messages.dictionary import load_messages
+from corotui.stack.logs.parser import KEY_PHRASES
+from corotui.stack.messages.dictionary import load_messages
 
 NOISE = (
     "sshd[{pid}]: Accepted publickey for deploy from 10.1.{a}.{b} port {pid} ssh2: ED25519 SHA256:{word}{hex}",

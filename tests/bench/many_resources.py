@@ -18,8 +18,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from unittest.mock import patch
 
-from corotui.pacemaker.offline import local_shell
-from corotui.review.from_file import review_file
+from corotui.diagnosis.review.from_file import review_file
+from corotui.stack.pacemaker.offline import local_shell
 from tests.support.cibs import NODES, Tools, cib, primitive
 from tests.support.pacemaker_tools import RELEASES, path_with_tools
 from tests.support.recorders import resource_states

@@ -23,12 +23,12 @@ from dataclasses import dataclass
 from corotui import practice as practice_clusters
 from corotui.cluster.events import Purpose
 from corotui.directory.directory import Directory
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.model import Ring
+from corotui.monitor.query import fetch_report
+from corotui.monitor.watch import watch
 from corotui.practice import PracticeCluster, Shape
 from corotui.practice.lifecycle import load_running
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.model import Ring
-from corotui.ring.query import fetch_report
-from corotui.ring.watch import watch
 from corotui.ssh.connections import Connections
 from corotui.ssh.prompts import NonInteractive
 from tests.support.nodes.ring_setup import form_ring, inside

@@ -33,7 +33,7 @@ from tests.bench.mutants import CHECKS, Mutant, functions, generated_sample, mod
 from tests.support.simulation import memory
 
 ROOT = Path(__file__).parents[2]
-TEST_FOLDERS = ("cli", "failover", "pacemaker", "released", "rollout", "simulation", "stack", "workflow")
+TEST_FOLDERS = ("changes", "cli", "diagnosis/resets", "engine", "released", "simulation", "stack/pacemaker", "workflow")
 """No test in these folders boots a node. Those with the mark `nodes` only run programs from the practice images."""
 
 Json = dict[str, Any]

@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 from corotui import practice
-from corotui.pacemaker.moves import MOVE_PREFIX
+from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from tests.support.nodes.cli_runner import corotui, step
 from tests.support.nodes.failover import bmc_arguments
 from tests.support.nodes.postgresql import Database

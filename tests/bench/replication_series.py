@@ -21,8 +21,8 @@ from functools import partial
 from itertools import count
 
 from corotui import practice
+from corotui.monitor.resource_findings import STANDBY_UNFIT
 from corotui.practice.lifecycle import load_running
-from corotui.ring.resource_findings import STANDBY_UNFIT
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.postgresql import output_of, wait_until
 from tests.support.nodes.reboots import ALLOWED, Event, RebootResult, run_until

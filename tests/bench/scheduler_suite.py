@@ -21,16 +21,16 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from corotui.doctor.from_cib import diagnose_cib
+from corotui.diagnosis.doctor.from_cib import diagnose_cib
 from corotui.errors import CorotuiError
-from corotui.pacemaker.cib_xml import CibCopy, parse_cib
-from corotui.pacemaker.files import CibFile
-from corotui.pacemaker.graph import ActionKind
-from corotui.pacemaker.offline import load_cluster, local_shell
-from corotui.pacemaker.scenario import Scenario
-from corotui.pacemaker.services import ServiceState
-from corotui.pacemaker.simulation import Simulation, simulate
 from corotui.ssh.shell import CommandResult
+from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib
+from corotui.stack.pacemaker.files import CibFile
+from corotui.stack.pacemaker.graph import ActionKind
+from corotui.stack.pacemaker.offline import load_cluster, local_shell
+from corotui.stack.pacemaker.scenario import Scenario
+from corotui.stack.pacemaker.services import ServiceState
+from corotui.stack.pacemaker.simulation import Simulation, simulate
 from tests.support.pacemaker_tools import RELEASES, path_with_tools
 
 _LINE = re.compile(r" *\* (\S+) +(?:\((\w+)\) (\S+).*|(\S+) +\( (.*?) \).*)")

@@ -20,7 +20,7 @@ from pathlib import Path
 from xml.etree import ElementTree as ET
 
 from corotui import practice as practice_clusters
-from corotui.rollout.reboot.job import HOLD_FILE
+from corotui.changes.reboot.job import HOLD_FILE
 from tests.support.nodes.layout_testbed import LayoutTestbed
 from tests.support.nodes.postgresql import output_of
 from tests.support.nodes.reboots import boot_ids

@@ -17,10 +17,10 @@ from corotui.cluster.model import Cluster, Node, Ssh, name_fault
 from corotui.conf.constants import CONF_PATH, MAX_NODES
 from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError, UsageError, WorkError
-from corotui.facts.model import NodeFacts
-from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.ssh.connections import Connections
 from corotui.ssh.prompts import NonInteractive
+from corotui.stack.facts.model import NodeFacts
+from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.workflow.clusters import adopt
 from corotui.workflow.discovery import discover
 from tests.support.assertions import assert_never_raises

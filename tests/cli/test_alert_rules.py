@@ -15,12 +15,12 @@ import pytest
 from corotui.cli import exporter
 from corotui.cli.definitions import COMMANDS
 from corotui.cli.exporter.series import BackgroundResults
-from corotui.pacemaker.replica import ReplicaState
-from corotui.pacemaker.status import PacemakerStatus
-from corotui.ring.event_kinds import EventKind
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.membership import merge_views
-from corotui.ring.model import DeviceView, Ring
+from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import DeviceView, Ring
+from corotui.stack.pacemaker.replica import ReplicaState
+from corotui.stack.pacemaker.status import PacemakerStatus
 from tests.support import changing_rings as rings
 from tests.support import scrapes
 from tests.support.command_line import CommandLine

@@ -13,8 +13,8 @@ import pytest
 
 from corotui.cli.definitions import COMMANDS
 from corotui.cli.outcome import exit_code
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.status import RolloutStatus
+from corotui.engine.outcome import Outcome
+from corotui.engine.status import RolloutStatus
 
 PAGE = Path(__file__).parents[2] / "corotui/guide/ansible.md"
 RESULTS = {

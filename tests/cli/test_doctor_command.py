@@ -1,4 +1,4 @@
-"""Output, fix selection and exit codes of `corotui doctor` and `corotui report`. tests/doctor covers diagnosis."""
+"""Output, fix selection and exit codes of `corotui doctor` and `corotui report`."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import Finding, Remedy, RollOut, Severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_datetime
+from corotui.diagnosis.doctor.examine import Examination
+from corotui.diagnosis.doctor.report import read_document
 from corotui.directory.directory import Directory
-from corotui.doctor.examine import Examination
-from corotui.doctor.report import read_document
+from corotui.engine.record.generations import GenerationStore
+from corotui.engine.record.journal import Journal, RunState
 from corotui.errors import UsageError
-from corotui.ring.history.legacy import legacy_event
-from corotui.ring.history.store import HistoryEntry, RingHistory, Watched
-from corotui.rollout.history.generations import GenerationStore
-from corotui.rollout.history.journal import Journal, RunState
+from corotui.monitor.history.legacy import legacy_event
+from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
 from tests.support.doctor_assertions import in_order, nodes_in, numbers_in
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.fake_shell import FakeShell, always

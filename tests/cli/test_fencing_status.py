@@ -1,4 +1,4 @@
-"""`corotui fencing status`, and the option --fence-devices. tests/fencing covers the queries."""
+"""`corotui fencing status`, and the option --fence-devices. tests/stack/power covers the queries."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from corotui.cli import exit_codes
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
 from corotui.errors import WorkError
-from corotui.pacemaker.cib_xml import parse_cib
+from corotui.stack.pacemaker.cib_xml import parse_cib
 from tests.support.cibs import cib, device
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, use
@@ -28,7 +28,7 @@ def nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> MockNodes:
         directory.add_node(Node(name, f"{name}.invalid"))
     use(connect=FakeConnections(nodes.shells.ok))
     configuration = AsyncMock(return_value=(None, parse_cib(cib("", devices=SWITCH))))
-    monkeypatch.setattr("corotui.fencing.live.fetch_state_and_cib", configuration)
+    monkeypatch.setattr("corotui.stack.power.live.fetch_state_and_cib", configuration)
     monkeypatch.setattr("corotui.workflow.doctor.Doctor.diagnose", AsyncMock())
     monkeypatch.chdir(tmp_path / "db")
     return nodes
@@ -64,7 +64,7 @@ def test_doctor_queries_devices_only_on_request(nodes: MockNodes, run: CommandLi
 
 @pytest.mark.usefixtures("nodes")
 def test_doctor_reports_devices_that_it_cannot_query(run: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("corotui.fencing.live.fetch_state_and_cib", AsyncMock(side_effect=WorkError("No output.")))
+    monkeypatch.setattr("corotui.stack.power.live.fetch_state_and_cib", AsyncMock(side_effect=WorkError("No output.")))
     document = run.json("doctor", "--fence-devices")
     assert [finding["code"] for finding in document["findings"]] == ["fence-not-queried"]
 

@@ -10,12 +10,12 @@ import pytest
 
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Node, Ssh
+from corotui.diagnosis.doctor.examine import Examination
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster, similar_directory
-from corotui.doctor.examine import Examination
 from corotui.errors import NodeUnreachableError
-from corotui.facts.model import NodeFacts
 from corotui.ssh.prompts import NonInteractive
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.unsaved import UnsavedWorkflow
 from tests.support.command_line import CommandLine
 from tests.support.discovery import answering, fake_network, nodelist_conf

@@ -19,7 +19,7 @@ from corotui.cli.diagnosis import print_diagnosis
 from corotui.cli.output import Output
 from corotui.cluster.finding import Finding, Severity
 from corotui.manual import COMMAND_PAGES, FINDING_PAGES, GUIDE, finding_page, page_names, read_topic
-from corotui.messages.glossary import load_finding_codes
+from corotui.stack.messages.glossary import load_finding_codes
 from tests.support.command_line import CommandLine, in_shell
 
 

@@ -10,18 +10,18 @@ from typing import Any
 
 import pytest
 
+from corotui.changes.config.execute.transaction import end_with_ring
+from corotui.changes.config.members import MemberRegistry, MemberState
+from corotui.changes.config.model import Plan
 from corotui.cli.main import main
 from corotui.cluster.destination import NodeEntry
 from corotui.cluster.model import Node
 from corotui.conf.document import conf_nodes, parse
 from corotui.directory.directory import Directory
+from corotui.engine.outcome import Outcome
+from corotui.engine.requests import KeyRotationRequest, PlanOptions, Request
 from corotui.errors import NOTHING_CHANGED, RefusedError
-from corotui.facts.model import Address, Interface, NodeFacts
-from corotui.rollout.execute.transaction import end_with_ring
-from corotui.rollout.members import MemberRegistry, MemberState
-from corotui.rollout.model import Plan
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.requests import KeyRotationRequest, PlanOptions, Request
+from corotui.stack.facts.model import Address, Interface, NodeFacts
 from corotui.workflow.rollout import Rollout
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
@@ -157,7 +157,7 @@ def test_signal_during_node_removal_skips_the_authkey_rotation(
 
     real_plan_request = Rollout.plan_request
     if moment == "removal":
-        monkeypatch.setattr("corotui.rollout.execute.transaction.end_with_ring", interrupt_removal)
+        monkeypatch.setattr("corotui.changes.config.execute.transaction.end_with_ring", interrupt_removal)
     monkeypatch.setattr(Rollout, "plan_request", plan_request)
     monkeypatch.setattr(Rollout, "_change_services", change_services)
     words = ["--dead", "--new-key", "--allow-quorum-loss", "--yes"]

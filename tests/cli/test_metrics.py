@@ -13,13 +13,13 @@ from prometheus_client.parser import text_string_to_metric_families
 from corotui.cli.commands.metrics import _metrics_server
 from corotui.cli.exporter.series import MAX_AGE, BackgroundResults, ring_metrics
 from corotui.cluster.finding import Finding, Severity
+from corotui.diagnosis.review.model import Review
 from corotui.directory.directory import Directory
-from corotui.pacemaker.status import PacemakerStatus, QueryProblem
-from corotui.review.model import Review
-from corotui.ring.event_kinds import EventKind
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.membership import merge_views
-from corotui.ring.model import DeviceView, ErrorReason, Ring
+from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import DeviceView, ErrorReason, Ring
+from corotui.stack.pacemaker.status import PacemakerStatus, QueryProblem
 from tests.support import scrapes
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, use

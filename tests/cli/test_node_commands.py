@@ -17,8 +17,8 @@ from corotui.cli.commands.nodes import facts_lines
 from corotui.cli.main import main
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
-from corotui.facts.model import Corosync, Firewall, NodeFacts
-from corotui.network.probing.observations import Observations, ProbePath
+from corotui.setup.network.probing.observations import Observations, ProbePath
+from corotui.stack.facts.model import Corosync, Firewall, NodeFacts
 from corotui.workflow.saved_session import SavedSession
 from tests.support.command_line import CommandLine
 from tests.support.facts_builder import facts as built_facts

@@ -15,12 +15,13 @@ import pytest
 from corotui.cli import gate, prompts, terminal_input
 from corotui.cli.output import Output
 from corotui.cluster.finding import Severity
-from corotui.errors import RefusedError
-from corotui.pacemaker.data_loss import DataEffect, DataImpact
-from corotui.pacemaker.graph import Action, ActionKind
-from corotui.rollout.approval import approve, required_flags
-from corotui.rollout.harms import Harm, HarmKind
-from corotui.rollout.impact import (
+from corotui.diagnosis.resets.consequences import IMPACT_UNKNOWN, Reset, ResetReason, StackRisk
+from corotui.engine.approve.approval import approve, required_flags
+from corotui.engine.approve.harms import Harm, HarmKind
+from corotui.engine.approve.overrides import NO_OVERRIDES, Overrides
+from corotui.engine.approve.plan_text import describe_plan
+from corotui.engine.approve.refusal import Override
+from corotui.engine.predict.impact import (
     Impact,
     QuorumEffect,
     QuorumImpact,
@@ -29,10 +30,9 @@ from corotui.rollout.impact import (
     ServiceEffect,
     ServiceImpact,
 )
-from corotui.rollout.overrides import NO_OVERRIDES, Overrides
-from corotui.rollout.plan_text import describe_plan
-from corotui.rollout.refusal import Override
-from corotui.stack.consequences import IMPACT_UNKNOWN, Reset, ResetReason, StackRisk
+from corotui.errors import RefusedError
+from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
+from corotui.stack.pacemaker.graph import Action, ActionKind
 
 RUNNING = ServiceImpact("shop", ServiceEffect.KEEPS_RUNNING)
 HARMLESS = Impact(actions=(Action(ActionKind.STOP, "shop", "node2"),), services=(RUNNING,), is_simulated=True)

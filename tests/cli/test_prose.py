@@ -12,7 +12,7 @@ from corotui.cli.output import Output
 from corotui.cli.plan_output import print_text
 from corotui.cli.prose import Prose, wrap_prose
 from corotui.cluster.suggestions import Target
-from corotui.rollout.plan_text import PlanText
+from corotui.engine.approve.plan_text import PlanText
 
 RISK = "! " + "node1 will be reset. " * 3 + "Run `corotui failover-test --case fence` first."
 

@@ -9,9 +9,9 @@ import pytest
 
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.membership import merge_views
-from corotui.ring.model import Ring
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import Ring
 from corotui.ssh.fanout import Shells
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, use
@@ -48,7 +48,7 @@ def test_ready_command_reports_what_the_cluster_needs_before_an_upgrade(
         views = [replace(node_view(name, PAIR), corosync_version=version, settings=settings) for name in PAIR]
         return merge_views(views, expected)
 
-    monkeypatch.setattr("corotui.ring.query.query_ring", query)
+    monkeypatch.setattr("corotui.monitor.query.query_ring", query)
     (overview,) = run.json("ready", tmp_path / "db", code=code)["clusters"]
     assert overview["need"] == need
     assert overview["summary"] in run("ready", tmp_path / "db", code=code).out

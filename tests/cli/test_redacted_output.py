@@ -13,11 +13,11 @@ from corotui.cluster.model import Node
 from corotui.console.panes.ring import render_logs
 from corotui.console.render.layout import RenderContext, plain_text
 from corotui.directory.directory import Directory
-from corotui.pacemaker.cib_secrets import remember_secrets
-from corotui.ring.event_kinds import EventFields, EventKind
-from corotui.ring.history.store import HistoryEntry, RingHistory, Watched
-from corotui.ring.hooks import message
-from corotui.ring.model import LoggedLine, RingEvent
+from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
+from corotui.monitor.hooks import message
+from corotui.monitor.model import LoggedLine, RingEvent
+from corotui.stack.pacemaker.cib_secrets import remember_secrets
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, use
 from tests.support.recorded_evidence import CLUSTER, conf_of, recorded_nodes

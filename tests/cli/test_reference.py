@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from corotui.changes.config.members import REMOVED_SUFFIX
 from corotui.cli import exit_codes
 from corotui.cli.commands.reference import manual_page, manual_pages
 from corotui.cli.completion import DIRECTORY, SHELLS, candidates, shell_script
@@ -25,10 +26,9 @@ from corotui.cluster.toml_input import MAX_TOML_SIZE
 from corotui.conf.host import HOST_KEYS
 from corotui.console.help_topics import help_topic
 from corotui.directory.directory import Directory
-from corotui.messages.glossary import load_glossary
 from corotui.practice.faults import FAULTS
-from corotui.rollout.members import REMOVED_SUFFIX
 from corotui.ssh.file_scripts import PREVIOUS_SUFFIX
+from corotui.stack.messages.glossary import load_glossary
 from corotui.workflow.state import Step
 from tests.support.command_line import CommandLine, in_shell
 from tests.support.described_documents import assert_described

@@ -8,11 +8,14 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from corotui.changes.config.model import Plan
 from corotui.cli import gate, prompts
 from corotui.cluster.finding import Finding, Remedy, Risk, RollOut, Severity
-from corotui.doctor.examine import Examination
-from corotui.rollout.approval import required_flags
-from corotui.rollout.impact import (
+from corotui.diagnosis.doctor.examine import Examination
+from corotui.diagnosis.resets.consequences import Reset, ResetReason
+from corotui.engine.approve.approval import required_flags
+from corotui.engine.outcome import Outcome
+from corotui.engine.predict.impact import (
     Impact,
     QuorumEffect,
     QuorumImpact,
@@ -21,11 +24,8 @@ from corotui.rollout.impact import (
     ServiceEffect,
     ServiceImpact,
 )
-from corotui.rollout.model import Plan
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.plan.prediction import Prediction, Predictor
-from corotui.rollout.status import RolloutStatus
-from corotui.stack.consequences import Reset, ResetReason
+from corotui.engine.predict.prediction import Prediction, Predictor
+from corotui.engine.status import RolloutStatus
 from corotui.workflow.fixes import Fixes
 from corotui.workflow.rollout import Rollout
 from tests.support.command_line import CommandLine

@@ -13,6 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from corotui.changes.config.model import Plan
+from corotui.changes.quorum_device.plan import QdevicePlan, QdeviceStep
 from corotui.cli import plan_output
 from corotui.cli.commands.qdevice import print_plan, print_status
 from corotui.cli.main import main
@@ -22,17 +24,15 @@ from corotui.cli.session import stop_on_signals
 from corotui.cluster.events import Note
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.membership import merge_views
-from corotui.ring.model import Ring
-from corotui.ring.qdevice import find_qdevice_faults
-from corotui.rollout.history.journal import Journal, interrupted_rollout
-from corotui.rollout.model import Plan
-from corotui.rollout.node.node_plan import NodePlan
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.qdevice.plan import QdevicePlan, QdeviceStep
-from corotui.rollout.refusal import Refusal
-from corotui.rollout.status import RolloutStatus
+from corotui.engine.approve.refusal import Refusal
+from corotui.engine.nodes.node_plan import NodePlan
+from corotui.engine.outcome import Outcome
+from corotui.engine.record.journal import Journal, interrupted_rollout
+from corotui.engine.status import RolloutStatus
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import Ring
+from corotui.monitor.qdevice import find_qdevice_faults
 from corotui.ssh.lock import RECORD_FOLDER
 from corotui.workflow import earlier_files
 from corotui.workflow.fix_plan import FixPlan

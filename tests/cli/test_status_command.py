@@ -14,10 +14,10 @@ from corotui.cli.output import Output
 from corotui.cli.ring_output import print_ring
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.membership import merge_views
-from corotui.ring.model import ErrorReason, NodeView, Ring
-from corotui.ring.node_report import ERROR_TEXTS
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import ErrorReason, NodeView, Ring
+from corotui.monitor.node_report import ERROR_TEXTS
 from corotui.ssh.fanout import Shells
 from tests.support.command_line import CommandLine, in_shell
 from tests.support.fake_dependencies import FakeConnections, use
@@ -162,7 +162,7 @@ def clusters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
             return merge_views([node_view(name, (name,), quorate=False) for name in PAIR], expected)
         return merge_views([node_view(name, PAIR) for name in PAIR], expected)
 
-    monkeypatch.setattr("corotui.ring.query.query_ring", query)
+    monkeypatch.setattr("corotui.monitor.query.query_ring", query)
     return tmp_path
 
 

@@ -8,11 +8,11 @@ import shlex
 
 import pytest
 
+from corotui.changes.reboot.plan_text import quoted_command
 from corotui.cli.definitions import COMMANDS
 from corotui.cluster.suggestions import Target
 from corotui.directory.directory import Directory
 from corotui.errors import UsageError
-from corotui.rollout.reboot.plan_text import quoted_command
 from tests.support.code_structure import CHECKOUT
 
 PLACE = "my clusters/db"

@@ -11,8 +11,8 @@ from corotui.cli import exit_codes
 from corotui.cli.main import main
 from corotui.cli.output import Output
 from corotui.directory.directory import Directory
-from corotui.ring.history.legacy import legacy_event
-from corotui.ring.model import LoggedLine, RingEvent
+from corotui.monitor.history.legacy import legacy_event
+from corotui.monitor.model import LoggedLine, RingEvent
 from corotui.workflow.ring import WatchedRing
 from tests.support.command_line import CommandLine
 

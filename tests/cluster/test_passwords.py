@@ -13,8 +13,8 @@ from corotui.cluster.redaction import REDACTED, redact
 from corotui.cluster.text import one_line
 from corotui.console.render.layout import StyledLine
 from corotui.errors import CommandError
-from corotui.pacemaker.cib_xml import parse_cib
 from corotui.ssh.shell import CommandResult
+from corotui.stack.pacemaker.cib_xml import parse_cib
 from tests.support.secrets.spellings import ORDINARY, SPELLINGS
 
 PASSWORD = "Zq7xWv9k"

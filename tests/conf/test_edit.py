@@ -11,6 +11,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from corotui.changes.quorum_device.plan import with_device, without_device
+from corotui.changes.quorum_device.request import Algorithm
 from corotui.conf import edit
 from corotui.conf.check import check
 from corotui.conf.convert import convert
@@ -18,8 +20,6 @@ from corotui.conf.document import Document, conf_nodes, config_version, option_v
 from corotui.conf.edit import EditResult
 from corotui.conf.generate import TWO_NODE_COMMENT, ClusterSpec, NodeSpec, generate_conf
 from corotui.errors import UsageError
-from corotui.rollout.qdevice.plan import with_device, without_device
-from corotui.rollout.qdevice.request import Algorithm
 from tests.support.conf_examples import VALID
 from tests.support.conf_strategies import ANY_BYTES
 

@@ -8,7 +8,7 @@ from corotui.conf.document import parse
 from corotui.conf.semantic_diff import ChangeKind, diff_documents, diff_running
 from corotui.conf.summary import summarize
 from corotui.conf.version import parse_version
-from corotui.rollout.plan.inputs import unapplied_settings
+from corotui.engine.predict.inputs import unapplied_settings
 from tests.support.conf_examples import NODES, TWO_NODE, VALID, conf, node
 
 LINKS = tuple(node(n, ring1=True) for n in (1, 2, 3))

@@ -13,8 +13,8 @@ from corotui.conf.effects import compute_effects
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.summary import file_mode, has_inline_key
 from corotui.conf.version import parse_version
-from corotui.rollout.node.key_file import KeyFile
-from corotui.rollout.node.snapshot import parse_snapshot
+from corotui.engine.nodes.key_file import KeyFile
+from corotui.engine.nodes.snapshot import parse_snapshot
 from corotui.ssh.remote_script import split_sections
 from tests.support.assertions import assert_never_raises
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from corotui.changes.actions.requests import StandbyRequest
 from corotui.cluster.finding import PacemakerChange
 from corotui.console.keymap.reader import read_keymap
 from corotui.console.keys import KeyScope
 from corotui.console.render.grid import GridItem
-from corotui.rollout.actions.requests import StandbyRequest
 from tests.support import overviews
 from tests.support.fake_workflow import FakeFixes
 from tests.support.open_console import console

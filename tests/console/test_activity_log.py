@@ -8,7 +8,7 @@ from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, 
 from corotui.console.activity_log import CAPACITY, ActivityLog, render_log, summarize_command
 from corotui.console.render.layout import RenderContext
 from corotui.console.style import StyleContext
-from corotui.messages import explain_with_codes
+from corotui.stack.messages import explain_with_codes
 from corotui.workflow.state import Step
 from tests.support import console_states, states
 from tests.support.open_console import console

@@ -12,8 +12,8 @@ from corotui.console.dialogs.base import Sheet
 from corotui.console.widgets import MessageBar
 from corotui.directory.directory import Directory
 from corotui.errors import WorkError
-from corotui.facts.model import NodeFacts
 from corotui.ssh.prompts import Prompter, Secret
+from corotui.stack.facts.model import NodeFacts
 from tests.support.console_states import CONF
 from tests.support.discovery import fake_network
 from tests.support.open_console import cluster_list

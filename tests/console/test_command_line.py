@@ -11,7 +11,7 @@ from corotui.console.command_line import EXAMPLE_COMMANDS, all_entries, commands
 from corotui.console.dialogs.help import HelpDialog
 from corotui.console.keys import parse_key
 from corotui.console.terminal.clipboard import osc52_sequence
-from corotui.rollout.requests import ServiceRequest
+from corotui.engine.requests import ServiceRequest
 from corotui.workflow.state import Step
 from tests.support import console_states
 from tests.support.open_console import console

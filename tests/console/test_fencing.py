@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.changes.fence_devices.form import FenceForm
+from corotui.changes.fence_devices.requests import AddDevicesRequest, InstallAgentRequest, RemoveDevicesRequest
 from corotui.cluster.model import Install
 from corotui.console.dialogs.fence_form import FenceDeviceForm
 from corotui.console.session import READONLY_REASON
-from corotui.review.model import TrialStatus
-from corotui.rollout.fencing.form import FenceForm
-from corotui.rollout.fencing.requests import AddDevicesRequest, InstallAgentRequest, RemoveDevicesRequest
+from corotui.diagnosis.review.model import TrialStatus
 from corotui.workflow.next_action import NextActionKind, main_action
 from corotui.workflow.state import Step, StepState, WorkflowState
 from tests.support import console_states, fencing_states

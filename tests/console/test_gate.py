@@ -11,8 +11,8 @@ from corotui.cluster.finding import Finding, Remedy, RollOut, Severity
 from corotui.console import changes
 from corotui.console.background import BackgroundTasks
 from corotui.console.gate import plan_and_confirm
-from corotui.doctor.remedies import reload_remedy
-from corotui.rollout.requests import KeyRotationRequest, ServiceRequest
+from corotui.diagnosis.doctor.remedies import reload_remedy
+from corotui.engine.requests import KeyRotationRequest, ServiceRequest
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import gatherer
 from tests.support.open_workflow import applied, opened

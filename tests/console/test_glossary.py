@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from corotui.messages.glossary import load_glossary
+from corotui.stack.messages.glossary import load_glossary
 from tests.support import console_states
 from tests.support.open_console import console
 

@@ -11,10 +11,10 @@ from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.ring import Run, render_history
 from corotui.directory.directory import Directory
-from corotui.pacemaker.resource import Resource
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.ring.history.legacy import legacy_event
-from corotui.rollout.history.journal import Journal, RunState
+from corotui.engine.record.journal import Journal, RunState
+from corotui.monitor.history.legacy import legacy_event
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.workflow.state import Progress, ProgressKind
 from tests.support import console_states
 from tests.support.open_console import console

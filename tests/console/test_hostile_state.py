@@ -24,7 +24,7 @@ from corotui.console.render.overview import render_nodes, render_problems
 from corotui.console.render.ring import render_events, render_ring
 from corotui.console.style import DARK, StyleContext
 from corotui.console.terminal.clipboard import Clipboard
-from corotui.ring.overview.model import make_overview
+from corotui.monitor.overview.model import make_overview
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
 from tests.support.console_scenes import SCENES

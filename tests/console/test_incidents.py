@@ -10,7 +10,7 @@ import pytest
 
 from corotui.console.render.incidents import render_incident, timeline_heading
 from corotui.console.render.layout import RenderContext
-from corotui.incidents.text import summary
+from corotui.diagnosis.incidents.text import summary
 from tests.support import console_states as states
 from tests.support import incident_samples as samples
 from tests.support.console_scenes import with_incidents

@@ -10,21 +10,21 @@ from pathlib import Path
 import pytest
 from textual import events
 
+from corotui.changes.config.model import Plan
 from corotui.cluster.model import InstallMethod
 from corotui.console import background
 from corotui.console.editor import Editor
 from corotui.console.keys import MAX_HINTS, KeyBinding, choose_hints, do_nothing
 from corotui.console.widgets import FormFields, MessageBar
+from corotui.engine.approve.refusal import Override, Refusal
+from corotui.engine.nodes.node_plan import KeyAction
+from corotui.engine.outcome import Outcome
+from corotui.engine.predict.impact import Duration, Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact
+from corotui.engine.record.journal import RunState
+from corotui.engine.requests import KeyChoice, KeyRotationRequest, PlanOptions, Request, ServiceRequest, UpgradeRequest
+from corotui.engine.status import RolloutStatus
 from corotui.errors import FileError, RefusedError, WorkError
-from corotui.rollout.history.journal import RunState
-from corotui.rollout.impact import Duration, Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact
-from corotui.rollout.model import Plan
-from corotui.rollout.node.node_plan import KeyAction
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.refusal import Override, Refusal
-from corotui.rollout.requests import KeyChoice, KeyRotationRequest, PlanOptions, Request, ServiceRequest, UpgradeRequest
-from corotui.rollout.status import RolloutStatus
-from corotui.source.releases import known_vulnerabilities, releases_to_build
+from corotui.setup.source.releases import known_vulnerabilities, releases_to_build
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
 from tests.support.console_states import CONF

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from corotui.changes.actions.requests import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
 from corotui.console.app import load_workflow
 from corotui.console.keymap.reader import read_keymap
 from corotui.console.keys import default_key
@@ -14,14 +15,13 @@ from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
 from corotui.console.render.header import known_fencing, render_header
 from corotui.console.render.layout import RenderContext
 from corotui.directory.directory import Directory
-from corotui.pacemaker.cib import FenceDevice
-from corotui.pacemaker.cib_history import AgentOperation, OperationResult
-from corotui.pacemaker.scheduler_output import Inspection
-from corotui.pacemaker.status import Failure
-from corotui.ring.overview.grid import GridCell
-from corotui.ring.overview.model import make_overview
-from corotui.rollout.actions.requests import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
-from corotui.rollout.requests import ClientProbe
+from corotui.engine.requests import ClientProbe
+from corotui.monitor.overview.grid import GridCell
+from corotui.monitor.overview.model import make_overview
+from corotui.stack.pacemaker.cib import FenceDevice
+from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
+from corotui.stack.pacemaker.scheduler_output import Inspection
+from corotui.stack.pacemaker.status import Failure
 from corotui.workflow.fencing_stage import FencingStage
 from corotui.workflow.state import Step
 from tests.support import console_states, fencing_states, overviews

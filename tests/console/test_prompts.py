@@ -13,8 +13,8 @@ from textual import events
 from corotui.console.dialogs import base as dialogs
 from corotui.console.dialogs.confirm import DangerDialog
 from corotui.console.dialogs.prompter import ConsolePrompter
-from corotui.rollout.impact import Impact, ServiceEffect, ServiceImpact
-from corotui.rollout.plan_text import describe_plan
+from corotui.engine.approve.plan_text import describe_plan
+from corotui.engine.predict.impact import Impact, ServiceEffect, ServiceImpact
 from tests.support import console_states, states
 from tests.support.console_scenes import FINGERPRINT
 from tests.support.open_console import console

@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 from textual import events
 
+from corotui.changes.reboot.model import RebootRequest, RebootStep
+from corotui.changes.reboot.record import NodeProgress
 from corotui.cluster.events import ProgressState
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.reboot_form import RebootForm
@@ -15,11 +17,9 @@ from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext, plain_text
 from corotui.console.render.reboot import render_reboot
 from corotui.console.session import READONLY_REASON
-from corotui.rollout.cycle.model import NodeCycle
-from corotui.rollout.cycle.remote_nodes import describe_unpatched_remotes
-from corotui.rollout.reboot.model import RebootRequest, RebootStep
-from corotui.rollout.reboot.record import NodeProgress
-from corotui.rollout.requests import ClientProbe, ServiceRequest
+from corotui.engine.cycle.model import NodeCycle
+from corotui.engine.cycle.remote_nodes import describe_unpatched_remotes
+from corotui.engine.requests import ClientProbe, ServiceRequest
 from corotui.workflow.state import WorkflowState
 from tests.support import console_states, overviews, reboot_states
 from tests.support.open_console import console

@@ -8,7 +8,7 @@ import pytest
 
 from corotui.console.dialogs.confirm import ConfirmDialog
 from corotui.console.widgets import RowList
-from corotui.rollout.plan_text import PlanText
+from corotui.engine.approve.plan_text import PlanText
 from corotui.workflow.state import Step
 from tests.support import console_states
 from tests.support.recording_driver import RecordedConsole, full_render, run_recorded

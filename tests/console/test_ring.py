@@ -15,13 +15,13 @@ from corotui.cluster.phrasing import format_clock
 from corotui.console.render.ring import render_matrix, render_ring
 from corotui.console.style import DARK, StyleContext
 from corotui.directory.directory import Directory
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.history.legacy import legacy_event
-from corotui.ring.history.store import CELLS, HistoryEntry, RingHistory, Watched, load_moment, make_sample
-from corotui.ring.log import MAX_LOG_LINES, MergedLog
-from corotui.ring.membership import merge_views
-from corotui.ring.model import LinkView, LoggedLine, NodeView, Ring
-from corotui.ring.ready import Need
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.history.legacy import legacy_event
+from corotui.monitor.history.store import CELLS, HistoryEntry, RingHistory, Watched, load_moment, make_sample
+from corotui.monitor.log import MAX_LOG_LINES, MergedLog
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import LinkView, LoggedLine, NodeView, Ring
+from corotui.monitor.ready import Need
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
 from tests.support.open_console import Console, console

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from corotui.ring.history.legacy import legacy_event
-from corotui.ring.model import RingEvent
+from corotui.monitor.history.legacy import legacy_event
+from corotui.monitor.model import RingEvent
 from tests.support import console_states
 from tests.support.open_console import console
 from tests.support.states import NOW

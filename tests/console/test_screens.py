@@ -12,10 +12,10 @@ from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
 from corotui.cluster.model import Install
 from corotui.console.panes.rollout import describe_changes, render_plan
 from corotui.console.render.layout import RenderContext
+from corotui.engine.approve.plan_text import describe_plan
+from corotui.engine.approve.refusal import Override, Refusal
+from corotui.engine.record.journal import COMMIT, STEPS, UNDO
 from corotui.errors import WorkError
-from corotui.rollout.history.journal import COMMIT, STEPS, UNDO
-from corotui.rollout.plan_text import describe_plan
-from corotui.rollout.refusal import Override, Refusal
 from corotui.workflow.state import InstallFailure, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states
 from tests.support.open_console import console

@@ -10,7 +10,7 @@ from textual import events
 
 from corotui.cluster.events import CommandOutput
 from corotui.cluster.model import Archive, Install, InstallMethod
-from corotui.facts.model import Os
+from corotui.stack.facts.model import Os
 from tests.support import console_states as states
 from tests.support.open_console import Console, console
 from tests.support.states import NOW

@@ -18,8 +18,8 @@ from corotui.console.terminal.clipboard import Clipboard
 from corotui.directory.directory import Directory
 from corotui.directory.files import make_folder, open_file, write_private
 from corotui.errors import CorotuiError, RefusedError, UntrustedFileError
-from corotui.source.installation import BaselineStore
-from corotui.source.package_store import Package, PackageStore
+from corotui.setup.source.installation import BaselineStore
+from corotui.setup.source.package_store import Package, PackageStore
 from corotui.ssh.openssh import SshTarget, known_keys
 
 OTHER = 12345

@@ -14,16 +14,16 @@ import pytest
 
 from corotui.cluster.events import ProgressState
 from corotui.directory.directory import Directory
+from corotui.engine.record.journal import Journal, RunState, interrupted_rollout
 from corotui.errors import WorkError
-from corotui.ring.history.store import RingHistory, read_history
-from corotui.rollout.history.journal import Journal, RunState, interrupted_rollout
+from corotui.monitor.history.store import RingHistory, read_history
 from tests.support.code_structure import CHECKOUT
 from tests.support.unwritable import contents, set_writable
 
 KILLED = """
 import os, sys
 from corotui.directory.directory import Directory
-from corotui.rollout.history.journal import Journal
+from corotui.engine.record.journal import Journal
 
 journal = Journal(Directory.open(sys.argv[1]))
 journal.begin("Killed", {})
@@ -35,7 +35,7 @@ import json, sys
 from corotui.cluster.events import ProgressState
 from corotui.directory.directory import Directory
 from corotui.errors import WorkError
-from corotui.rollout.history.journal import Journal, interrupted_rollout
+from corotui.engine.record.journal import Journal, interrupted_rollout
 from tests.support.unwritable import set_writable
 
 directory = Directory.open(sys.argv[1])

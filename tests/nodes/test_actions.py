@@ -1,4 +1,4 @@
-"""Everyday actions and reboots on a running Pacemaker. tests/pacemaker/ has the cases that need no daemon."""
+"""Everyday actions and reboots on a running Pacemaker. tests/stack/pacemaker/ has the cases that need no daemon."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from corotui.pacemaker.moves import MOVE_PREFIX
 from corotui.practice import PracticeCluster, Shape
+from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from tests.support.nodes.cli_runner import corotui, directory, document, interrupt, refusal_codes, step
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.practice_factory import shared_cluster

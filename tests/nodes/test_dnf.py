@@ -12,8 +12,8 @@ import pytest
 from corotui import practice as practice_clusters
 from corotui.errors import WorkError
 from corotui.practice import PracticeCluster, Shape
-from corotui.prerequisites.packages import install_packages
-from corotui.source.versions import UpgradeOffer, query_upgrade_offer, query_versions
+from corotui.setup.prerequisites.packages import install_packages
+from corotui.setup.source.versions import UpgradeOffer, query_upgrade_offer, query_versions
 from tests.support.nodes.cli_runner import corotui, directory, document, healthy, printed_plan
 from tests.support.nodes.dnf_repositories import FAILING, NEW, OLD, configure_repositories, set_up_dnf
 from tests.support.nodes.ring_setup import conf_text, inside

@@ -17,13 +17,13 @@ import pytest
 
 from corotui import practice as practice_clusters
 from corotui.cluster.finding import TOOL_HUNG, TRANSIENT_CODES, Remedy, Severity
+from corotui.diagnosis.doctor.causes.daemon import SLOW_NODE
+from corotui.diagnosis.doctor.causes.quorum import RECENTLY_LOST
+from corotui.diagnosis.doctor.examine import examine
 from corotui.directory.directory import Directory
-from corotui.doctor.causes.daemon import SLOW_NODE
-from corotui.doctor.causes.quorum import RECENTLY_LOST
-from corotui.doctor.examine import examine
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.query import query_ring
 from corotui.practice import PracticeCluster, instances, network, nspawn
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.query import query_ring
 from corotui.ssh.fanout import Shells
 from tests.support.nodes.doctor import diagnosed, fix, opened
 from tests.support.nodes.ring_setup import AUTHKEY, CONF, inside, members, picture, wait_for_members

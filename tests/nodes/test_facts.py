@@ -8,11 +8,11 @@ import pytest
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Install
-from corotui.network.findings import findings as network_findings
-from corotui.network.proposals import propose_links
 from corotui.practice import PracticeCluster
-from corotui.prerequisites import checks as prerequisites
-from corotui.prerequisites.corosync import is_installed
+from corotui.setup.network.findings import findings as network_findings
+from corotui.setup.network.proposals import propose_links
+from corotui.setup.prerequisites import checks as prerequisites
+from corotui.setup.prerequisites.corosync import is_installed
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.practice_factory import PracticeFactory
 from tests.support.nodes.ring_setup import form_ring, inside

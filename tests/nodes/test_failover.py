@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from corotui import practice as practice_clusters
-from corotui.failover.faults import firewall_rules
-from corotui.failover.model import BlockedPorts
+from corotui.changes.failover_test.faults import firewall_rules
+from corotui.changes.failover_test.model import BlockedPorts
 from corotui.practice import PracticeCluster, Shape
 from tests.support.fault_causes import BMC_CAUSES
 from tests.support.nodes.cli_runner import corotui

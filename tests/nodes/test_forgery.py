@@ -13,13 +13,13 @@ from typing import Any
 import pytest
 
 from corotui.cluster.model import Cluster
+from corotui.diagnosis.doctor.causes.quorum import RECENTLY_LOST
+from corotui.diagnosis.doctor.examine import examine
+from corotui.diagnosis.doctor.gather import gather
 from corotui.directory.directory import Directory
-from corotui.doctor.causes.quorum import RECENTLY_LOST
-from corotui.doctor.examine import examine
-from corotui.doctor.gather import gather
+from corotui.engine.nodes.snapshot import take_snapshot
 from corotui.practice import PracticeCluster
-from corotui.prerequisites.checks import findings
-from corotui.rollout.node.snapshot import take_snapshot
+from corotui.setup.prerequisites.checks import findings
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
 from tests.support.nodes.cli_runner import corotui, directory

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from corotui.network.findings import findings
-from corotui.network.model import LinkProposal
-from corotui.network.proposals import propose_links
 from corotui.practice import PracticeCluster
+from corotui.setup.network.findings import findings
+from corotui.setup.network.model import LinkProposal
+from corotui.setup.network.proposals import propose_links
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.ring_setup import inside
 from tests.support.nodes.shells import facts_of, run_remedies_twice, shells_to

@@ -13,8 +13,8 @@ import pytest
 
 from corotui import practice as practice_clusters
 from corotui.directory.directory import Directory
+from corotui.engine.record.journal import interrupted_rollout
 from corotui.practice import PracticeCluster
-from corotui.rollout.history.journal import interrupted_rollout
 from corotui.ssh.lock import LEASE
 from tests.support.nodes.cli_runner import corotui, hinder, on_all, rolled_out, step
 from tests.support.nodes.overlap import Operator, check_overlap, overlap, seconds_locked_out

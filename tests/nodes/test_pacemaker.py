@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from corotui import practice as practice_clusters
-from corotui.pacemaker.query import fetch_cib
-from corotui.pacemaker.scenario import Scenario
-from corotui.pacemaker.simulation import simulate
+from corotui.engine.observe import settling
 from corotui.practice import PracticeCluster, Shape
-from corotui.rollout.execute import settling
+from corotui.stack.pacemaker.query import fetch_cib
+from corotui.stack.pacemaker.scenario import Scenario
+from corotui.stack.pacemaker.simulation import simulate
 from tests.support.nodes.cli_runner import (
     assert_rolled_back,
     at_terminal,

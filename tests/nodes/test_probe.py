@@ -10,13 +10,13 @@ import pytest
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import parse
 from corotui.conf.summary import summarize
-from corotui.network.probe_report import ProbeReport, report_probe
-from corotui.network.probing.observations import configured_paths, on_free_ports, proposed_paths
-from corotui.network.probing.observe import observe
-from corotui.network.probing.transport import KNET, LinkTransport
-from corotui.network.proposals import propose_links
 from corotui.practice import PracticeCluster
-from corotui.prerequisites.firewalls import chain_remedy
+from corotui.setup.network.probe_report import ProbeReport, report_probe
+from corotui.setup.network.probing.observations import configured_paths, on_free_ports, proposed_paths
+from corotui.setup.network.probing.observe import observe
+from corotui.setup.network.probing.transport import KNET, LinkTransport
+from corotui.setup.network.proposals import propose_links
+from corotui.setup.prerequisites.firewalls import chain_remedy
 from corotui.ssh.fanout import Shells
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.ring_setup import conf_text, form_ring, inside

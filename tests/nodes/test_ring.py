@@ -13,16 +13,16 @@ from pathlib import Path
 import pytest
 
 from corotui import practice as practice_clusters
+from corotui.diagnosis.doctor.examine import examine
 from corotui.directory.directory import Directory
-from corotui.doctor.examine import examine
+from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.history.fill import fetch_journals
+from corotui.monitor.history.replay import replay
+from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.query import query_ring
+from corotui.monitor.watch import watch
 from corotui.practice import PracticeCluster
-from corotui.ring.event_kinds import EventKind
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.history.fill import fetch_journals
-from corotui.ring.history.replay import replay
-from corotui.ring.model import Ring, RingEvent
-from corotui.ring.query import query_ring
-from corotui.ring.watch import watch
 from corotui.ssh.fanout import Shells
 from tests.support.changing_rings import outline, outlines
 from tests.support.nodes.cli_runner import on_all

@@ -18,8 +18,8 @@ import pytest
 
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
-from corotui.source.builder import DISK_FULL
-from corotui.source.installation import ROLLED_BACK
+from corotui.setup.source.builder import DISK_FULL
+from corotui.setup.source.installation import ROLLED_BACK
 from tests.support.nodes.cli_runner import corotui, directory, document, healthy, on_all
 from tests.support.nodes.console_driver import press_enter_until_ring
 from tests.support.nodes.gates import Gated, gate

@@ -47,14 +47,14 @@ WITHOUT_INPUT = {
             *("fence-not-testable", "fence-parameters", "fence-plug", "fence-plug-shared", "fence-query-failed"),
             *("fence-reports-off", "fence-single-node", "fence-timeout", "fence-tls", "fencing-no-quorum"),
         ),
-        "It comes from a query or a plan of fence devices. See tests/fencing/ and tests/simulation/.",
+        "It comes from a query or a plan of fence devices. See tests/stack/power/ and tests/simulation/.",
     ),
     **dict.fromkeys(
         (
             *("moves-back", "needs-registration", "needs-repair", "pacemaker-untested", "replication-address-stops"),
             *("service-not-found", "shutdown-blocked"),
         ),
-        "It comes from a plan that needs Pacemaker's tools. See tests/pacemaker/ and tests/simulation/.",
+        "It comes from a plan that needs Pacemaker's tools. See tests/stack/pacemaker/ and tests/simulation/.",
     ),
     **dict.fromkeys(
         ("fence-attempt-failed", "link-failed", "logged-error", "problems-ended", "unit-down"),
@@ -62,15 +62,15 @@ WITHOUT_INPUT = {
     ),
     **dict.fromkeys(
         ("change-interrupted", "change-record-damaged", "change-running"),
-        "It needs a journal or the nodes' record of a change. See tests/rollout/test_change_record.py.",
+        "It needs a journal or the nodes' record of a change. See tests/engine/test_change_record.py.",
     ),
-    "changed-on-nodes": "It needs a cluster directory with the last rolled-out nodelist. See tests/doctor/.",
+    "changed-on-nodes": "It needs a cluster directory with the last rolled-out nodelist. See tests/diagnosis/doctor/.",
     "incident": "Its inputs are the reports and incidents in test_stored_data.py.",
-    "logs-missing": "It needs the collection of logs from nodes. See tests/doctor/.",
+    "logs-missing": "It needs the collection of logs from nodes. See tests/diagnosis/doctor/.",
     "link-unusable": "It needs links that were chosen in a session.",
-    "not-answered-yet": "It needs a node that answers late, during a diagnosis. See tests/doctor/.",
+    "not-answered-yet": "It needs a node that answers late, during a diagnosis. See tests/diagnosis/doctor/.",
     "not-up-to-date": "It needs a cluster directory with a node that missed a change. See tests/workflow/.",
-    "ring-changed": "It needs a history or an archive of logs, which a report does not hold. See tests/doctor/.",
+    "ring-changed": "It needs a history or an archive of logs, which a report lacks. See tests/diagnosis/doctor/.",
 }
 """Finding codes without a recorded input, with the reason."""
 

@@ -17,16 +17,16 @@ import pytest
 
 from corotui.cli.main import main
 from corotui.console.editor import read_draft
+from corotui.diagnosis.doctor.incident_findings import incident_finding
+from corotui.diagnosis.doctor.report import read_document
 from corotui.directory.directory import Directory
-from corotui.doctor.incident_findings import incident_finding
-from corotui.doctor.report import read_document
+from corotui.engine.record.generations import GenerationStore
+from corotui.engine.record.journal import Journal, describe_interrupted
+from corotui.engine.status import RolloutStatus
 from corotui.errors import RefusedError
-from corotui.ring import query as ring_query
-from corotui.ring.history.store import RingHistory, ring_of
-from corotui.ring.model import Ring
-from corotui.rollout.history.generations import GenerationStore
-from corotui.rollout.history.journal import Journal, describe_interrupted
-from corotui.rollout.status import RolloutStatus
+from corotui.monitor import query as ring_query
+from corotui.monitor.history.store import RingHistory, ring_of
+from corotui.monitor.model import Ring
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.state import Step, StepState
 from corotui.workflow.workflow import Workflow

@@ -9,18 +9,18 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from corotui.changes.actions import run as action_run
+from corotui.changes.actions.model import CHANGE
+from corotui.changes.actions.requests import MoveRequest
+from corotui.changes.config.baseline import read_baseline
 from corotui.cli import gate
 from corotui.cluster.events import ProgressState
+from corotui.engine import step_effect
+from corotui.engine.approve.approval import all_overrides, approve
+from corotui.engine.record.journal import RESOURCES, Journal, RunState
+from corotui.engine.status import RolloutStatus
 from corotui.errors import PlanChangedError
-from corotui.pacemaker.moves import MOVE_PREFIX
-from corotui.rollout.actions import run as action_run
-from corotui.rollout.actions.model import CHANGE
-from corotui.rollout.actions.requests import MoveRequest
-from corotui.rollout.approval import all_overrides, approve
-from corotui.rollout.baseline import read_baseline
-from corotui.rollout.execute import step_effect
-from corotui.rollout.history.journal import RESOURCES, Journal, RunState
-from corotui.rollout.status import RolloutStatus
+from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from tests.support.cibs import edited
 from tests.support.described_documents import _described_documents
 from tests.support.pacemaker_tools import RELEASES

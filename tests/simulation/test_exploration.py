@@ -8,14 +8,14 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from corotui.rollout import overrides
-from corotui.rollout.actions import planner, run
-from corotui.rollout.execute.guard import Guard
-from corotui.rollout.execute.step_effect import LiveCluster
-from corotui.rollout.execute.write_watch import WriteWatch
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.reboot.drain import StandbyDrain
-from corotui.rollout.status import RolloutStatus
+from corotui.changes.actions import planner, run
+from corotui.changes.reboot.drain import StandbyDrain
+from corotui.engine.approve import overrides
+from corotui.engine.guard import Guard
+from corotui.engine.observe.write_watch import WriteWatch
+from corotui.engine.outcome import Outcome
+from corotui.engine.status import RolloutStatus
+from corotui.engine.step_effect import LiveCluster
 from corotui.ssh import file_scripts
 from tests.support.simulation.exploration import all_changes, scenario_of
 from tests.support.simulation.scenarios import Scenario, run_safely, run_scenario

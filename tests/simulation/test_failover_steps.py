@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from corotui.rollout.history.journal import RunState
-from corotui.rollout.probe import Prober
+from corotui.engine.observe.probe import Prober
+from corotui.engine.record.journal import RunState
 from tests.support.simulation.driver import KILLED, Start
 from tests.support.simulation.leftovers import find_leftovers
 
@@ -104,7 +104,7 @@ def test_error_of_an_unfit_standby_is_shown_once_during_the_wait(start: Start, m
         monkeypatch.setattr("tests.support.simulation.agents._set_paf_scores", lambda *_: None)
         driver.cluster.cib.nodes["node1"].permanent["master-db"] = "-1"
 
-    monkeypatch.setattr("corotui.failover.observer.fetch_errors", fetch_errors)
+    monkeypatch.setattr("corotui.changes.failover_test.observer.fetch_errors", fetch_errors)
     driver = start("promotable")
     driver.at(diverge, step="restore")
     driver.accept("failover-test --case switchover --check-timeout 70s", code=1)

@@ -11,11 +11,11 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from corotui.fencing import query
-from corotui.fencing.runner import AgentReply
-from corotui.pacemaker.fence_edit import DeviceDefinition, FenceEdit, read_device, with_fence_edit
-from corotui.rollout.fencing import agents
-from corotui.rollout.node.fence_secrets import SECRET_DIRECTORY
+from corotui.changes.fence_devices import agents
+from corotui.engine.nodes.fence_secrets import SECRET_DIRECTORY
+from corotui.stack.pacemaker.fence_edit import DeviceDefinition, FenceEdit, read_device, with_fence_edit
+from corotui.stack.power import query
+from corotui.stack.power.runner import AgentReply
 from tests.support.cibs import cib, device, element, primitive
 from tests.support.described_documents import _described_documents
 from tests.support.fence_metadata import BMC

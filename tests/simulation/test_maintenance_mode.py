@@ -7,10 +7,10 @@ from functools import partial
 
 import pytest
 
-from corotui.pacemaker.status import MAINTENANCE_OFF
-from corotui.rollout.execute import settling, waits
-from corotui.rollout.execute.run import Callbacks
-from corotui.rollout.history.journal import RESOURCES, START
+from corotui.changes.config.execute.run import Callbacks
+from corotui.engine.observe import settling, waits
+from corotui.engine.record.journal import RESOURCES, START
+from corotui.stack.pacemaker.status import MAINTENANCE_OFF
 from corotui.workflow import rollout
 from tests.support.simulation.agents import AgentFault
 from tests.support.simulation.driver import SINGLE, Driver, Start

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from corotui.rollout.outages import ServiceObserver
+from corotui.engine.observe.outages import ServiceObserver
 from tests.support.simulation.scenarios import run_safely
 
 pytestmark = pytest.mark.nodes

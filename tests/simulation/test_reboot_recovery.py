@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.rollout.cycle.model import NodeCycle, ServiceMove
-from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.reboot.cycle import NodeReboot
-from corotui.rollout.reboot.record import NodeProgress
+from corotui.changes.reboot.cycle import NodeReboot
+from corotui.changes.reboot.record import NodeProgress
+from corotui.engine.cycle.model import NodeCycle, ServiceMove
+from corotui.engine.record.journal import Journal, RunState
 from tests.support.rollout.reboot_runs import record_of
 from tests.support.simulation.driver import KILLED, Driver, Start
 from tests.support.simulation.layouts import LAYOUTS

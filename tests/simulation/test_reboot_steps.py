@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from corotui.rollout.history.journal import RunState
+from corotui.engine.record.journal import RunState
 from tests.support.fake_shell import Reply
 from tests.support.simulation.driver import KILLED, Driver, Start
 from tests.support.simulation.leftovers import find_leftovers

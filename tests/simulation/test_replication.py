@@ -4,7 +4,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from corotui.rollout.probe import Prober
+from corotui.engine.observe.probe import Prober
 from tests.support.simulation.driver import Driver, Start
 
 pytestmark = pytest.mark.nodes

@@ -8,9 +8,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from corotui.engine.nodes import service
+from corotui.engine.observe.probe import Prober
 from corotui.errors import WorkError
-from corotui.rollout.node import service
-from corotui.rollout.probe import Prober
 from tests.support.described_documents import _described_documents
 from tests.support.fake_shell import Reply
 from tests.support.simulation.driver import KILLED, Driver, Start

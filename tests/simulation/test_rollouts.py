@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from corotui.rollout.plan.prediction import Predictor
+from corotui.engine.predict.prediction import Predictor
 from tests.support.simulation.cluster import QUORUM_LOSS
 from tests.support.simulation.layouts import LAYOUTS, start_cluster
 from tests.support.simulation.node import COROSYNC, PACEMAKER
@@ -73,7 +73,7 @@ def test_rollback_of_a_quorum_device_deletes_the_staged_file() -> None:
 
 def test_recovery_of_a_removal_counts_the_vote_of_the_removed_node(monkeypatch: pytest.MonkeyPatch) -> None:
     predictor = Mock(wraps=Predictor)
-    monkeypatch.setattr("corotui.rollout.execute.recovery.Predictor", predictor)
+    monkeypatch.setattr("corotui.changes.config.execute.recovery.Predictor", predictor)
     run = run_safely("promotable/member-remove/killed@after-stop-pacemaker#1,colleague-stops:node2@between")
     assert run.workstation.invocations[1].code == 4  # node2 cannot reload
     impact = predictor.call_args_list[0].args[0]

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.rollout.change.progress import SavedProgress
+from corotui.engine.record.progress import SavedProgress
 from tests.support.simulation.changes import changes_of
 from tests.support.simulation.driver import KILLED, Start
 from tests.support.simulation.scenarios import run_safely

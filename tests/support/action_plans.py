@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from functools import partial
 
-from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.pacemaker.offline import local_shell
-from corotui.pacemaker.simulation import simulate
-from corotui.rollout.actions.model import ActionPlan
-from corotui.rollout.actions.planner import forecast_action, with_impact
-from corotui.rollout.actions.requests import (
+from corotui.changes.actions.model import ActionPlan
+from corotui.changes.actions.planner import forecast_action, with_impact
+from corotui.changes.actions.requests import (
     ActionRequest,
 )
-from corotui.rollout.impact import Impact
-from corotui.rollout.plan.prediction import Predictor
-from corotui.rollout.plan.resets import ChangeContext
-from corotui.rollout.sample import Sample
+from corotui.conf.constants import DEFAULT_RELEASE
+from corotui.engine.predict.impact import Impact
+from corotui.engine.predict.prediction import Predictor
+from corotui.engine.predict.resets import ChangeContext
+from corotui.engine.predict.sample import Sample
+from corotui.stack.pacemaker.offline import local_shell
+from corotui.stack.pacemaker.simulation import simulate
 from tests.support.cibs import (
     Tools,
     pairs,

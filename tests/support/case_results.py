@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from corotui.failover.model import CaseChoice, CasePlan, CaseResult, CaseVerdict, FailoverCase
+from corotui.changes.failover_test.model import CaseChoice, CasePlan, CaseResult, CaseVerdict, FailoverCase
 
 NODES = ("node1", "node2", "node3")
 NOON = 1_797_681_600.0

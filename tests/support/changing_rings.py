@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from corotui.ring.events import ChangeTracker
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.membership import merge_views
-from corotui.ring.model import LinkView, NodeView, Ring, RingEvent
+from corotui.monitor.events import ChangeTracker
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
 from tests.support.ring_outputs import node_view
 
 EXPECTED = ("node1", "node2", "node3")

@@ -11,19 +11,19 @@ from xml.etree import ElementTree as ET
 
 from corotui.cluster.events import ignore_event
 from corotui.cluster.finding import Finding, Severity
-from corotui.doctor.causes.services import find_outages
-from corotui.doctor.from_cib import diagnose_cib
-from corotui.doctor.pacemaker.analysis import analyze
-from corotui.doctor.pacemaker.obstacles import ObstacleKind
-from corotui.doctor.pacemaker.view import PacemakerView
-from corotui.pacemaker.cib_xml import CibCopy
-from corotui.pacemaker.files import CibFile
-from corotui.pacemaker.offline import OfflineCluster, load_cluster, local_shell
-from corotui.pacemaker.scenario import Scenario
-from corotui.pacemaker.services import ServiceState
-from corotui.pacemaker.simulation import Simulation, simulate
-from corotui.review.from_file import review_file
-from corotui.review.model import Review
+from corotui.diagnosis.doctor.causes.services import find_outages
+from corotui.diagnosis.doctor.from_cib import diagnose_cib
+from corotui.diagnosis.doctor.pacemaker.analysis import analyze
+from corotui.diagnosis.doctor.pacemaker.obstacles import ObstacleKind
+from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
+from corotui.diagnosis.review.from_file import review_file
+from corotui.diagnosis.review.model import Review
+from corotui.stack.pacemaker.cib_xml import CibCopy
+from corotui.stack.pacemaker.files import CibFile
+from corotui.stack.pacemaker.offline import OfflineCluster, load_cluster, local_shell
+from corotui.stack.pacemaker.scenario import Scenario
+from corotui.stack.pacemaker.services import ServiceState
+from corotui.stack.pacemaker.simulation import Simulation, simulate
 from tests.support.pacemaker_tools import for_release, tools_folder
 
 NODES = ("node1", "node2", "node3")

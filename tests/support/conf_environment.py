@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ipaddress import ip_address
 
-from corotui.facts.model import Address, Cloud, Interface, NodeFacts
+from corotui.stack.facts.model import Address, Cloud, Interface, NodeFacts
 
 CONF = b"""totem {
     version: 2

@@ -10,10 +10,10 @@ from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, 
 from corotui.cluster.finding import Severity
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.navigation import ExtraPane
+from corotui.engine.approve.refusal import Override, Refusal
 from corotui.errors import WorkError
-from corotui.ring.history.legacy import legacy_event
-from corotui.ring.model import Ring
-from corotui.rollout.refusal import Override, Refusal
+from corotui.monitor.history.legacy import legacy_event
+from corotui.monitor.model import Ring
 from corotui.workflow.state import InstallFailure, NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states as states
 from tests.support import failover_states, fencing_states, overviews, reboot_states, reviews

@@ -5,19 +5,19 @@ from __future__ import annotations
 import hashlib
 from dataclasses import replace
 
+from corotui.changes.config.model import Plan, PlanReport, PlanStep
 from corotui.cluster.events import Connection, ProgressState, StepAdvanced
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
 from corotui.cluster.model import Cluster, Install, InstallMethod
 from corotui.conf.document import parse
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
+from corotui.engine.nodes.node_plan import ConfAction, KeyAction, NodePlan, ServiceAction
+from corotui.engine.predict.impact import Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.errors import WorkError
-from corotui.facts.model import Firewall
-from corotui.network.probe_report import report_probe
-from corotui.network.probing.observe import STEPS
-from corotui.ring.model import DeviceView, LinkView, NodeView, Ring
-from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, Rollback
-from corotui.rollout.model import Plan, PlanReport, PlanStep
-from corotui.rollout.node.node_plan import ConfAction, KeyAction, NodePlan, ServiceAction
+from corotui.monitor.model import DeviceView, LinkView, NodeView, Ring
+from corotui.setup.network.probe_report import report_probe
+from corotui.setup.network.probing.observe import STEPS
+from corotui.stack.facts.model import Firewall
 from corotui.workflow.state import (
     InstallFailure,
     NodeStatus,

@@ -9,10 +9,10 @@ import pytest
 
 from corotui.cluster.model import Node, Ssh
 from corotui.conf.host import parse_address
-from corotui.facts.model import NodeFacts
 from corotui.ssh.connections import Connections
 from corotui.ssh.openssh import resolve_target
 from corotui.ssh.reachability import SshRoute
+from corotui.stack.facts.model import NodeFacts
 
 Query = Callable[[Node, Any], Awaitable[NodeFacts]]
 """Returns the facts of the seed. The second argument is the prompter."""

@@ -12,11 +12,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-from corotui.pacemaker.resource import Resource
-from corotui.pacemaker.status import Failure, Origin, Pacemaker, PacemakerStatus
-from corotui.ring.events import ChangeTracker
-from corotui.ring.history.store import changes_in_gap
-from corotui.ring.model import DeviceView, Ring, RingEvent
+from corotui.monitor.events import ChangeTracker
+from corotui.monitor.history.store import changes_in_gap
+from corotui.monitor.model import DeviceView, Ring, RingEvent
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.status import Failure, Origin, Pacemaker, PacemakerStatus
 from tests.support.changing_rings import (
     EXPECTED,
     GONE,

@@ -7,8 +7,8 @@ from ipaddress import ip_address, ip_interface
 from typing import Any
 
 from corotui.cluster.commands import ServiceManager
-from corotui.facts.machine import parse_routes
-from corotui.facts.model import Address, Clock, Corosync, Disk, Interface, IpAddress, NodeFacts, Os
+from corotui.stack.facts.machine import parse_routes
+from corotui.stack.facts.model import Address, Clock, Corosync, Disk, Interface, IpAddress, NodeFacts, Os
 
 GIB = 1 << 30
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from corotui.cluster.events import ProgressState
-from corotui.failover.model import (
+from corotui.changes.failover_test.model import (
     CaseChoice,
     CasePlan,
     CaseProblem,
@@ -17,10 +16,11 @@ from corotui.failover.model import (
     FailoverCase,
     NodeBoots,
 )
-from corotui.failover.record import FailoverRecord
-from corotui.review.model import TrialStatus
-from corotui.ring.expected import ExpectedRing
-from corotui.rollout.cycle.model import NodeCycle
+from corotui.changes.failover_test.record import FailoverRecord
+from corotui.cluster.events import ProgressState
+from corotui.diagnosis.review.model import TrialStatus
+from corotui.engine.cycle.model import NodeCycle
+from corotui.monitor.expected import ExpectedRing
 from corotui.workflow.state import FAILOVER_VIEW, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import fencing_states
 from tests.support.states import NAMES, NOW

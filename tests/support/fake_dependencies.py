@@ -10,11 +10,11 @@ import pytest
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.model import Cluster, Node
 from corotui.errors import NodeUnreachableError
-from corotui.facts.model import NodeFacts
-from corotui.network.probing.observations import EndObservation, EndState, Observations, ProbePath
+from corotui.setup.network.probing.observations import EndObservation, EndState, Observations, ProbePath
 from corotui.ssh.fanout import NodeResults, Shells
 from corotui.ssh.prompts import Prompter
 from corotui.ssh.shell import Shell
+from corotui.stack.facts.model import NodeFacts
 from tests.support.fake_shell import FakeShell, Reply
 
 

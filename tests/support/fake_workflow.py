@@ -8,40 +8,40 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from corotui.changes.actions.model import CHANGE, ActionPlan, ActionStep
+from corotui.changes.actions.requests import ActionRequest
+from corotui.changes.config.execute.forget import ForgetPlan
+from corotui.changes.config.model import Plan
+from corotui.changes.failover_test.model import FailoverPlan, FailoverRequest
+from corotui.changes.fence_devices.addition import power_refusals
+from corotui.changes.fence_devices.agents import AgentChoices
+from corotui.changes.fence_devices.form import FenceForm
+from corotui.changes.fence_devices.model import DEVICES, FencingPlan, FencingStep
+from corotui.changes.fence_devices.requests import FencingRequest, InstallAgentRequest
+from corotui.changes.quorum_device.plan import QdevicePlan, QdeviceStep
+from corotui.changes.quorum_device.request import DeviceRequest
+from corotui.changes.reboot.model import RebootPlan, RebootRequest
+from corotui.changes.reboot.plan_text import plan_sentences
 from corotui.cluster.destination import NodeEntry
 from corotui.cluster.events import Connection, Event
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import Install, Node
 from corotui.console.panes.rollout import nodes_by_conf
 from corotui.directory.directory import Directory
+from corotui.engine.approve.approval import Approved
+from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
+from corotui.engine.outcome import Outcome
+from corotui.engine.requests import DEFAULT_OPTIONS, ConfRequest, PlanOptions, Request
+from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, RefusedError
-from corotui.facts.model import IpNetwork
-from corotui.failover.model import FailoverPlan, FailoverRequest
-from corotui.fencing.matrix import PowerMatrix
-from corotui.pacemaker.fence_edit import FenceEdit
-from corotui.pacemaker.resource_config import AgentAction
-from corotui.pacemaker.scenario import Scenario
-from corotui.pacemaker.scheduler_output import Inspection
-from corotui.ring.model import LoggedLine
-from corotui.rollout.actions.model import CHANGE, ActionPlan, ActionStep
-from corotui.rollout.actions.requests import ActionRequest
-from corotui.rollout.approval import Approved
-from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
-from corotui.rollout.execute.forget import ForgetPlan
-from corotui.rollout.fencing.addition import power_refusals
-from corotui.rollout.fencing.agents import AgentChoices
-from corotui.rollout.fencing.form import FenceForm
-from corotui.rollout.fencing.model import DEVICES, FencingPlan, FencingStep
-from corotui.rollout.fencing.requests import FencingRequest, InstallAgentRequest
-from corotui.rollout.model import Plan
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.qdevice.plan import QdevicePlan, QdeviceStep
-from corotui.rollout.qdevice.request import DeviceRequest
-from corotui.rollout.reboot.model import RebootPlan, RebootRequest
-from corotui.rollout.reboot.plan_text import plan_sentences
-from corotui.rollout.requests import DEFAULT_OPTIONS, ConfRequest, PlanOptions, Request
-from corotui.rollout.status import RolloutStatus
+from corotui.monitor.model import LoggedLine
 from corotui.ssh.prompts import NonInteractive
+from corotui.stack.facts.model import IpNetwork
+from corotui.stack.pacemaker.fence_edit import FenceEdit
+from corotui.stack.pacemaker.resource_config import AgentAction
+from corotui.stack.pacemaker.scenario import Scenario
+from corotui.stack.pacemaker.scheduler_output import Inspection
+from corotui.stack.power.matrix import PowerMatrix
 from corotui.workflow.earlier_files import Files
 from corotui.workflow.edit import Edit
 from corotui.workflow.fix_plan import FixPlan, installation_plan

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from corotui.fencing.devices import configured_devices
-from corotui.fencing.matrix import PowerMatrix
-from corotui.fencing.query import query_power
-from corotui.pacemaker.cib_xml import parse_cib
 from corotui.ssh.fanout import Shells
+from corotui.stack.pacemaker.cib_xml import parse_cib
+from corotui.stack.power.devices import configured_devices
+from corotui.stack.power.matrix import PowerMatrix
+from corotui.stack.power.query import query_power
 from tests.support.fake_shell import FakeShell, Reply, Request, local_processes
 
 AGENT = "fence_mock"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from corotui.fencing.metadata import AgentMetadata, AgentParameter
+from corotui.stack.power.metadata import AgentMetadata, AgentParameter
 
 _ACTIONS = ("on", "off", "reboot", "status", "monitor")
 _COMMON = (

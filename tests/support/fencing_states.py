@@ -6,10 +6,10 @@ from dataclasses import replace
 from itertools import permutations
 
 from corotui.cluster.finding import Severity
-from corotui.fencing.matrix import PowerCell, PowerMatrix, PowerProblem, PowerReason, PowerState
-from corotui.pacemaker.cib import Cib, FenceDevice
-from corotui.pacemaker.resource import Resource
-from corotui.review.model import LastTest, TrialStatus
+from corotui.diagnosis.review.model import LastTest, TrialStatus
+from corotui.stack.pacemaker.cib import Cib, FenceDevice
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.power.matrix import PowerCell, PowerMatrix, PowerProblem, PowerReason, PowerState
 from corotui.workflow.state import PowerCheck, Step, WorkflowState
 from corotui.workflow.step_status import step_statuses
 from tests.support import overviews, reviews

@@ -4,10 +4,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from corotui.incidents import model
-from corotui.incidents.model import EntryRole, Incident, IncidentKind, IncidentReport, TimelineEntry, TriggerKind
-from corotui.logs.model import GapKind, LogGap, LogLine, LogSource, NodeLogs
-from corotui.logs.parser import parse_event
+from corotui.diagnosis.incidents import model
+from corotui.diagnosis.incidents.model import (
+    EntryRole,
+    Incident,
+    IncidentKind,
+    IncidentReport,
+    TimelineEntry,
+    TriggerKind,
+)
+from corotui.stack.logs.model import GapKind, LogGap, LogLine, LogSource, NodeLogs
+from corotui.stack.logs.parser import parse_event
 from tests.support.states import NAMES, NOW
 
 START = NOW - 3600

@@ -25,9 +25,9 @@ from corotui.conf.codes import CODES
 from corotui.console.keymap.actions import ACTIONS, key_table
 from corotui.console.keymap.entries import OLD_KEYS
 from corotui.directory.directory import Directory
-from corotui.messages.glossary import load_finding_codes
-from corotui.ring.hooks import message, read_hooks
-from corotui.ring.model import DeviceView, RingEvent
+from corotui.monitor.hooks import message, read_hooks
+from corotui.monitor.model import DeviceView, RingEvent
+from corotui.stack.messages.glossary import load_finding_codes
 from corotui.workflow.state import STEP_NAMES, Step
 from tests.support import changing_rings as rings
 from tests.support.console_scenes import PANES

@@ -17,7 +17,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from ipaddress import ip_address, ip_interface, ip_network
 
-from corotui.facts.model import Address, Interface, NodeFacts, Route
+from corotui.stack.facts.model import Address, Interface, NodeFacts, Route
 from tests.support.facts_builder import facts, ips
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from corotui.conf.version import Version, parse_version
-from corotui.facts import machine
+from corotui.stack.facts import machine
 
 FOLDER = Path("tests/fixtures/next")
 BUILDS = ("3.1.9", "next-default", "next-unencrypted")

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from corotui.changes.quorum_device.request import DeviceRequest
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.qdevice.request import DeviceRequest
-from corotui.rollout.refusal import Override
+from corotui.engine.approve.refusal import Override
+from corotui.engine.outcome import Outcome
 from corotui.ssh.prompts import NonInteractive
 from corotui.ssh.shell import Shell
 from corotui.workflow.fix_plan import FixPlan

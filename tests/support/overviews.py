@@ -6,17 +6,17 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster, Node
-from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
-from corotui.pacemaker.cib import Cib, FenceDevice, FencingLevel
-from corotui.pacemaker.redundancy import with_redundancy
-from corotui.pacemaker.resource import PendingAction, Resource
-from corotui.pacemaker.resource_config import AgentAction, Dependency, DependencyKind, Location, LocationRule
-from corotui.pacemaker.status import Ban, Failure, Pacemaker, PacemakerNode, PacemakerStatus
-from corotui.pacemaker.values import INFINITY
-from corotui.ring.event_kinds import EventFields, EventKind
-from corotui.ring.model import LinkView, NodeView, Ring, RingEvent
-from corotui.ring.proxmox_ha import HaGuest, HaStatus
-from corotui.ring.resources import with_pacemaker
+from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
+from corotui.monitor.proxmox_ha import HaGuest, HaStatus
+from corotui.monitor.resources import with_pacemaker
+from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
+from corotui.stack.pacemaker.cib import Cib, FenceDevice, FencingLevel
+from corotui.stack.pacemaker.redundancy import with_redundancy
+from corotui.stack.pacemaker.resource import PendingAction, Resource
+from corotui.stack.pacemaker.resource_config import AgentAction, Dependency, DependencyKind, Location, LocationRule
+from corotui.stack.pacemaker.status import Ban, Failure, Pacemaker, PacemakerNode, PacemakerStatus
+from corotui.stack.pacemaker.values import INFINITY
 from corotui.workflow.state import NodeStatus, WorkflowState
 from tests.support import console_states
 from tests.support.states import NAMES, NOW

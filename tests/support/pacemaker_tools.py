@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from corotui.pacemaker.releases import TESTED_RELEASES
 from corotui.practice import host_requirements, instances
 from corotui.practice.image import Image, ensure_image, spec_of_this_machine
+from corotui.stack.pacemaker.releases import TESTED_RELEASES
 
 RELEASES = {"2.0": "bullseye", "2.1": "bookworm", "3.0": "trixie", "3.0.3": "unstable"}
 PINNED = dict(zip(RELEASES, TESTED_RELEASES, strict=True))

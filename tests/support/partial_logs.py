@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
-from corotui.incidents.analysis import analyse
-from corotui.incidents.model import (
+from corotui.diagnosis.incidents.analysis import analyse
+from corotui.diagnosis.incidents.model import (
     Confidence,
     Downtime,
     DowntimeEnding,
@@ -21,11 +21,11 @@ from corotui.incidents.model import (
     Trigger,
     TriggerKind,
 )
-from corotui.logs.assemble import assemble, scan_text
-from corotui.logs.dating import LogClock
-from corotui.logs.kinds import LogKind
-from corotui.logs.model import LogEvent, LogSet
-from corotui.logs.parser import KEY_PHRASES, PROGRAMS, parse_events
+from corotui.stack.logs.assemble import assemble, scan_text
+from corotui.stack.logs.dating import LogClock
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.model import LogEvent, LogSet
+from corotui.stack.logs.parser import KEY_PHRASES, PROGRAMS, parse_events
 
 Logs = Mapping[str, Sequence[str]]
 DAMAGES = ("remove-log", "cut-end", "cut-start", "excerpt", "drop-lines")

@@ -11,8 +11,8 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from corotui.cluster.model import Node
-from corotui.network.model import Endpoint
-from corotui.network.probing.observations import Observations, PairObservation, ProbePath
+from corotui.setup.network.model import Endpoint
+from corotui.setup.network.probing.observations import Observations, PairObservation, ProbePath
 from corotui.ssh.commands import CommandSession
 from corotui.ssh.local import LocalShell
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from corotui.changes.reboot.model import RebootRequest, RebootStep
+from corotui.changes.reboot.record import NodeProgress, RebootRecord
 from corotui.cluster.events import ProgressState, Waiting
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
-from corotui.ring.unfinished import UnfinishedChange, with_unfinished_findings
-from corotui.rollout.cycle.model import NodeCycle, ServiceMove
-from corotui.rollout.history.journal import JournalEntry, RunRecord, RunState
-from corotui.rollout.reboot.model import RebootRequest, RebootStep
-from corotui.rollout.reboot.record import NodeProgress, RebootRecord
+from corotui.engine.cycle.model import NodeCycle, ServiceMove
+from corotui.engine.record.journal import JournalEntry, RunRecord, RunState
+from corotui.monitor.unfinished import UnfinishedChange, with_unfinished_findings
 from corotui.workflow.reboot_status import reboot_status
 from corotui.workflow.state import Progress, ProgressKind, WorkflowState
 from tests.support import console_states, overviews

@@ -11,8 +11,8 @@ from typing import Any
 
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import Cluster, Node
-from corotui.doctor.examine import examine
-from corotui.doctor.remedies import WAIT_FOR_QUORUM
+from corotui.diagnosis.doctor.examine import examine
+from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
 from corotui.errors import CommandTimeoutError, CorotuiError
 from corotui.ssh.fanout import Shells
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of

@@ -19,43 +19,43 @@ from types import NoneType, UnionType
 from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 from unittest.mock import AsyncMock, patch
 
+from corotui.changes.config.members import MemberRequest
+from corotui.changes.config.plan import key_rotation, planner
+from corotui.changes.config.plan.link_refusals import find_link_refusals
+from corotui.changes.config.plan.members import MemberPlanner
+from corotui.changes.config.plan.new_nodes import plan_additions
+from corotui.changes.config.plan.services import make_service_plan
+from corotui.changes.config.plan.upgrade import make_upgrade_plan
 from corotui.cli.main import main
 from corotui.conf.document import Document, parse
+from corotui.diagnosis.resets.model import NodeStack, StackQuery
+from corotui.diagnosis.resets.risks import transition_risks
+from corotui.diagnosis.resets.unknowns import stack_unknowns
+from corotui.diagnosis.review.evaluate import make_review
+from corotui.diagnosis.review.evidence import ReviewEvidence
+from corotui.diagnosis.review.model import SingleFailure
+from corotui.engine.approve.overrides import impact_refusals
+from corotui.engine.nodes.snapshot import NodeSnapshot
+from corotui.engine.predict.inputs import PlanInputs
+from corotui.engine.predict.situation import Situation
 from corotui.errors import NodeUnreachableError
-from corotui.facts.model import NodeFacts, from_json
-from corotui.network import findings as network
-from corotui.network.probe_report import report_probe
-from corotui.network.probing.observations import Observations, PairObservation
-from corotui.pacemaker.cib import Cib
-from corotui.pacemaker.scheduler_output import SchedulerOutput
-from corotui.pacemaker.simulation import Simulation
-from corotui.prerequisites import checks as prerequisites
-from corotui.prerequisites.bonds import bond_findings
-from corotui.review.evaluate import make_review
-from corotui.review.evidence import ReviewEvidence
-from corotui.review.model import SingleFailure
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.history.legacy import with_error_reason
-from corotui.ring.membership import merge_views
-from corotui.ring.model import NodeView
-from corotui.ring.proxmox_ha import HaStatus
-from corotui.ring.qdevice import find_qdevice_faults
-from corotui.ring.resources import with_pacemaker
-from corotui.rollout.members import MemberRequest
-from corotui.rollout.node.snapshot import NodeSnapshot
-from corotui.rollout.overrides import impact_refusals
-from corotui.rollout.plan import key_rotation, planner
-from corotui.rollout.plan.inputs import PlanInputs
-from corotui.rollout.plan.link_refusals import find_link_refusals
-from corotui.rollout.plan.members import MemberPlanner
-from corotui.rollout.plan.new_nodes import plan_additions
-from corotui.rollout.plan.services import make_service_plan
-from corotui.rollout.plan.situation import Situation
-from corotui.rollout.plan.upgrade import make_upgrade_plan
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.history.legacy import with_error_reason
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import NodeView
+from corotui.monitor.proxmox_ha import HaStatus
+from corotui.monitor.qdevice import find_qdevice_faults
+from corotui.monitor.resources import with_pacemaker
+from corotui.setup.network import findings as network
+from corotui.setup.network.probe_report import report_probe
+from corotui.setup.network.probing.observations import Observations, PairObservation
+from corotui.setup.prerequisites import checks as prerequisites
+from corotui.setup.prerequisites.bonds import bond_findings
 from corotui.ssh.fanout import NodeResults, Shells
-from corotui.stack.model import NodeStack, StackQuery
-from corotui.stack.risks import transition_risks
-from corotui.stack.unknowns import stack_unknowns
+from corotui.stack.facts.model import NodeFacts, from_json
+from corotui.stack.pacemaker.cib import Cib
+from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
+from corotui.stack.pacemaker.simulation import Simulation
 
 Json = dict[str, Any]
 

@@ -6,7 +6,7 @@ import json
 import re
 from pathlib import Path
 
-from corotui.replication.client import Reply
+from corotui.stack.replication.client import Reply
 
 _FOLDER = Path(__file__).parent.parent / "fixtures" / "replication"
 

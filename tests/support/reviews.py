@@ -5,18 +5,18 @@ from __future__ import annotations
 from dataclasses import replace
 from ipaddress import ip_address, ip_network
 
-from corotui.facts.model import Address, Interface, NodeFacts, Route
-from corotui.pacemaker.cib import FenceDevice
-from corotui.pacemaker.cib_xml import CibCopy
-from corotui.pacemaker.resource import Resource
-from corotui.pacemaker.simulation import Simulation
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.review.evaluate import make_review
-from corotui.review.evidence import ReviewEvidence
-from corotui.review.failures import list_failures
-from corotui.ring.model import DeviceView, NodeView, Ring
-from corotui.stack.model import NodeStack, Stack
-from corotui.stack.transition import CorosyncSettings
+from corotui.diagnosis.resets.model import NodeStack, Stack
+from corotui.diagnosis.resets.transition import CorosyncSettings
+from corotui.diagnosis.review.evaluate import make_review
+from corotui.diagnosis.review.evidence import ReviewEvidence
+from corotui.diagnosis.review.failures import list_failures
+from corotui.monitor.model import DeviceView, NodeView, Ring
+from corotui.stack.facts.model import Address, Interface, NodeFacts, Route
+from corotui.stack.pacemaker.cib import FenceDevice
+from corotui.stack.pacemaker.cib_xml import CibCopy
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.simulation import Simulation
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from tests.support.stacks import POWER
 
 DB = Resource("db", "ocf:heartbeat:pgsql", ("node1",))

@@ -6,8 +6,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from corotui.errors import CorotuiError
-from corotui.ring.model import LinkView, NodeView
-from corotui.ring.node_report import ERROR_TEXTS
+from corotui.monitor.model import LinkView, NodeView
+from corotui.monitor.node_report import ERROR_TEXTS
 from corotui.ssh.remote_script import OutputSection
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of
 

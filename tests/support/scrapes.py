@@ -12,16 +12,16 @@ from prometheus_client.registry import Collector
 
 from corotui.cli.exporter.series import BackgroundResults, ring_metrics
 from corotui.cluster.finding import Finding, Severity
-from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
-from corotui.pacemaker.cib_xml import parse_cib
-from corotui.pacemaker.redundancy import with_redundancy
-from corotui.pacemaker.replica import Replica, ReplicaSource, ReplicaState
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.pacemaker.status_xml import parse_status
-from corotui.review.model import Review
-from corotui.ring.model import Ring
-from corotui.ring.proxmox_ha import HaGuest, HaStatus
-from corotui.ring.resources import with_pacemaker
+from corotui.diagnosis.review.model import Review
+from corotui.monitor.model import Ring
+from corotui.monitor.proxmox_ha import HaGuest, HaStatus
+from corotui.monitor.resources import with_pacemaker
+from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
+from corotui.stack.pacemaker.cib_xml import parse_cib
+from corotui.stack.pacemaker.redundancy import with_redundancy
+from corotui.stack.pacemaker.replica import Replica, ReplicaSource, ReplicaState
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.stack.pacemaker.status_xml import parse_status
 from tests.support import changing_rings as rings
 from tests.support.recorders.resource_states import CIBS, RECORDINGS
 

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import ip_address
 
-from corotui.network.model import Endpoint
-from corotui.network.probing.observations import (
+from corotui.setup.network.model import Endpoint
+from corotui.setup.network.probing.observations import (
     EndObservation,
     EndState,
     Observations,

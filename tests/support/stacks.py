@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from corotui.pacemaker.cib import Cib, FenceDevice
-from corotui.pacemaker.resource import Resource
-from corotui.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus
-from corotui.ring.model import NodeView, Ring
-from corotui.rollout.node.service import PacemakerState
-from corotui.rollout.node.snapshot import NodeSnapshot
-from corotui.rollout.plan.services import make_service_plan
-from corotui.rollout.plan.situation import Situation
-from corotui.rollout.requests import ServiceRequest
-from corotui.stack.model import NodeStack
+from corotui.changes.config.plan.services import make_service_plan
+from corotui.diagnosis.resets.model import NodeStack
+from corotui.engine.nodes.service import PacemakerState
+from corotui.engine.nodes.snapshot import NodeSnapshot
+from corotui.engine.predict.situation import Situation
+from corotui.engine.requests import ServiceRequest
+from corotui.monitor.model import NodeView, Ring
+from corotui.stack.pacemaker.cib import Cib, FenceDevice
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus
 from tests.support.rollout.plan_builder import CONF, inputs_of, on_node, ring_conf
 
 PAIR = ring_conf(2)

@@ -6,16 +6,16 @@ from dataclasses import replace
 from ipaddress import ip_address, ip_network
 from typing import Any
 
+from corotui.changes.config.model import Plan
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.events import Connection
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Cluster, Node, Ssh
 from corotui.conf.constants import CONF_PATH
-from corotui.facts.model import Address, Clock, Corosync, Disk, File, Interface, NodeFacts, Os
-from corotui.network.model import Endpoint, LinkProposal
-from corotui.rollout.model import Plan
-from corotui.rollout.node.node_plan import ConfAction, NodePlan
-from corotui.rollout.refusal import Refusal
+from corotui.engine.approve.refusal import Refusal
+from corotui.engine.nodes.node_plan import ConfAction, NodePlan
+from corotui.setup.network.model import Endpoint, LinkProposal
+from corotui.stack.facts.model import Address, Clock, Corosync, Disk, File, Interface, NodeFacts, Os
 from corotui.workflow.state import NodeStatus, Step, StepState, WorkflowState
 from corotui.workflow.step_status import step_statuses
 

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 
 import pytest
 
-from corotui.pacemaker.replica import ReplicaState
-from corotui.ring.resource_findings import STANDBY_UNFIT
+from corotui.monitor.resource_findings import STANDBY_UNFIT
+from corotui.stack.pacemaker.replica import ReplicaState
 from tests.support.nodes.cli_runner import printed_plan
 from tests.support.vms.actions import Lab, run_corotui
 from tests.support.vms.drbd import PORT, form_drbd, primary_and_standby, query_replica, verified_writes

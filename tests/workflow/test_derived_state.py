@@ -9,9 +9,9 @@ import pytest
 from corotui.cluster.events import Connection
 from corotui.cluster.finding import COROSYNC_MISSING, Severity
 from corotui.cluster.model import Install, InstallMethod
-from corotui.facts.model import Cloud, NodeFacts
-from corotui.ring.model import Ring
-from corotui.rollout.refusal import Override, Refusal
+from corotui.engine.approve.refusal import Override, Refusal
+from corotui.monitor.model import Ring
+from corotui.stack.facts.model import Cloud, NodeFacts
 from corotui.workflow.findings import collect_findings
 from corotui.workflow.fix_plan import installation_plan
 from corotui.workflow.next_action import NextActionKind, main_action

@@ -18,10 +18,10 @@ from corotui.cluster.model import Node, Ssh
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import user_known_hosts
 from corotui.errors import AuthenticationError, CorotuiError, NodeUnreachableError, WorkError
-from corotui.facts.model import NodeFacts
 from corotui.ssh.openssh import SshTarget, known_keys, remember_key
 from corotui.ssh.prompts import NonInteractive, Secret
 from corotui.ssh.reachability import SshRoute, first_open
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.access import with_access_last
 from corotui.workflow.members import with_ssh_defaults
 from corotui.workflow.unsaved import UnsavedWorkflow

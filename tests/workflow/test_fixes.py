@@ -8,18 +8,16 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from corotui.changes.fix import impact as fix_impact
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, Severity
+from corotui.diagnosis.doctor.remedies import reload_remedy
+from corotui.diagnosis.resets.consequences import Layer, Reset, ResetReason, StackRisk
+from corotui.diagnosis.resets.model import StackQuery
+from corotui.diagnosis.resets.sbd import Sbd
 from corotui.directory.directory import Directory
-from corotui.doctor.remedies import reload_remedy
-from corotui.errors import NodeUnreachableError, PlanChangedError, RefusedError, WorkError
-from corotui.pacemaker.cib_xml import CibCopy
-from corotui.pacemaker.data_loss import DataEffect, DataImpact
-from corotui.pacemaker.graph import Action, ActionKind
-from corotui.pacemaker.simulation import Simulation
-from corotui.ring import query as ring_query
-from corotui.ring.model import Ring
-from corotui.rollout.approval import all_overrides, approve, refusals_of, required_flags
-from corotui.rollout.impact import (
+from corotui.engine.approve.approval import all_overrides, approve, refusals_of, required_flags
+from corotui.engine.nodes import service, snapshot
+from corotui.engine.predict.impact import (
     BlockedShutdown,
     Duration,
     Impact,
@@ -31,14 +29,16 @@ from corotui.rollout.impact import (
     ServiceEffect,
     ServiceImpact,
 )
-from corotui.rollout.node import service, snapshot
-from corotui.rollout.plan.prediction import Prediction, Predictor
-from corotui.rollout.requests import ServiceRequest
-from corotui.rollout.status import RolloutStatus
-from corotui.stack.consequences import Layer, Reset, ResetReason, StackRisk
-from corotui.stack.model import StackQuery
-from corotui.stack.sbd import Sbd
-from corotui.workflow import fix_impact
+from corotui.engine.predict.prediction import Prediction, Predictor
+from corotui.engine.requests import ServiceRequest
+from corotui.engine.status import RolloutStatus
+from corotui.errors import NodeUnreachableError, PlanChangedError, RefusedError, WorkError
+from corotui.monitor import query as ring_query
+from corotui.monitor.model import Ring
+from corotui.stack.pacemaker.cib_xml import CibCopy
+from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
+from corotui.stack.pacemaker.graph import Action, ActionKind
+from corotui.stack.pacemaker.simulation import Simulation
 from corotui.workflow.failed_fixes import read_failed_fixes
 from corotui.workflow.fix_plan import FixPlan, combined_impact
 from corotui.workflow.workflow import Workflow

@@ -7,10 +7,10 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
+from corotui.changes.reboot.model import RebootStep
 from corotui.cluster.events import ProgressState
 from corotui.directory.directory import Directory
-from corotui.rollout.history.journal import RESOURCES, Journal, JournalEntry, RunState, interrupted_rollout
-from corotui.rollout.reboot.model import RebootStep
+from corotui.engine.record.journal import RESOURCES, Journal, JournalEntry, RunState, interrupted_rollout
 from corotui.workflow.state import WorkflowState
 from corotui.workflow.workflow import Workflow
 from tests.support import reboot_states

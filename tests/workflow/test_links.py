@@ -13,8 +13,8 @@ from corotui.cluster.model import Cluster, Node
 from corotui.conf.document import conf_nodes, parse
 from corotui.directory.directory import Directory
 from corotui.errors import RefusedError, UsageError
-from corotui.facts.model import Cloud, Corosync, NodeFacts
-from corotui.network.proposals import propose_links
+from corotui.setup.network.proposals import propose_links
+from corotui.stack.facts.model import Cloud, Corosync, NodeFacts
 from corotui.workflow.link_selection import address_on_link, conf_from_links
 from corotui.workflow.next_action import NextActionKind, main_action
 from corotui.workflow.state import Step

@@ -9,12 +9,12 @@ from contextlib import aclosing
 from dataclasses import replace
 
 from corotui.cluster.finding import Severity
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.ring.event_kinds import EventCause, EventFields, EventKind, EventSource
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.logged_events import FencedDeparture, LoggedEvents
-from corotui.ring.membership import merge_views
-from corotui.ring.model import Ring, RingEvent
+from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, EventSource
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.logged_events import FencedDeparture, LoggedEvents
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import Ring, RingEvent
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.workflow.log_events import LiveLogEvents
 from tests.support.ring_outputs import node_view
 

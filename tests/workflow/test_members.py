@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
+from corotui.changes.config.members import MemberRegistry, MemberState
 from corotui.cluster.destination import NodeEntry
 from corotui.cluster.model import Node
 from corotui.conf.document import conf_nodes, parse
 from corotui.conf.edit import remove_listed_node
 from corotui.directory.directory import Directory
+from corotui.engine.approve.refusal import Override
+from corotui.engine.nodes.new_nodes import ManualStepKind
+from corotui.engine.record.journal import Journal
+from corotui.engine.status import RolloutStatus
 from corotui.errors import PlanChangedError, UsageError
-from corotui.rollout.history.journal import Journal
-from corotui.rollout.members import MemberRegistry, MemberState
-from corotui.rollout.new_nodes import ManualStepKind
-from corotui.rollout.refusal import Override
-from corotui.rollout.status import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.workflow import earlier_files
 from corotui.workflow.earlier_files import read_files

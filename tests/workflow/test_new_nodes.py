@@ -13,7 +13,7 @@ from corotui.cluster.node_list import parse_node_list
 from corotui.conf.document import conf_nodes, parse
 from corotui.directory.directory import Directory
 from corotui.errors import UsageError
-from corotui.facts.model import NodeFacts
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.new_nodes import host_names
 from corotui.workflow.next_action import NextAction, NextActionKind, run_action
 from corotui.workflow.state import Step

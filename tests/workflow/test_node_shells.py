@@ -9,10 +9,10 @@ from corotui.cluster.events import Connection
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError
-from corotui.facts.model import NodeFacts
-from corotui.network.probing.observations import Observations
+from corotui.setup.network.probing.observations import Observations
 from corotui.ssh.fanout import NodeResults, Shells
 from corotui.ssh.shell import Shell
+from corotui.stack.facts.model import NodeFacts
 from tests.support.fake_dependencies import FakeConnections
 from tests.support.open_workflow import opened
 

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from corotui.changes.config.baseline import read_baseline
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
-from corotui.facts.model import Corosync, File, NodeFacts
-from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
-from corotui.rollout.baseline import read_baseline
-from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes
+from corotui.monitor.outside_changes import Baseline, Nodelist, find_outside_changes
+from corotui.stack.facts.model import Corosync, File, NodeFacts
+from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.workflow.earlier_files import read_files
 from corotui.workflow.imported_nodes import candidate_nodes
 from corotui.workflow.new_directory import record_found_conf

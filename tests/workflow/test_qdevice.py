@@ -6,17 +6,17 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
+from corotui.changes.quorum_device import execute
+from corotui.changes.quorum_device.execute import QnetdHost
+from corotui.changes.quorum_device.plan import CERTIFICATES, QdevicePlan, kept_algorithm
+from corotui.changes.quorum_device.request import Algorithm, DeviceRequest
 from corotui.cluster.events import Event, Note, ProgressState
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
+from corotui.engine.record.steps import JournaledRun
+from corotui.engine.requests import ConfRequest
 from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
-from corotui.facts.model import NodeFacts
-from corotui.rollout.change.steps import JournaledRun
-from corotui.rollout.qdevice import execute
-from corotui.rollout.qdevice.execute import QnetdHost
-from corotui.rollout.qdevice.plan import CERTIFICATES, QdevicePlan, kept_algorithm
-from corotui.rollout.qdevice.request import Algorithm, DeviceRequest
-from corotui.rollout.requests import ConfRequest
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow import qdevice
 from corotui.workflow.workflow import Workflow
 from tests.support.open_workflow import changed_device, opened, rolled_out

@@ -12,6 +12,8 @@ from ipaddress import ip_address
 
 import pytest
 
+from corotui.changes.quorum_device.execute import DeviceChange
+from corotui.changes.quorum_device.request import DeviceRequest
 from corotui.cli.gate import overrides_from
 from corotui.cluster.events import Event, Note, ProgressState
 from corotui.cluster.finding import CopyConf, Remedy, Risk, RollOut, Severity
@@ -19,20 +21,18 @@ from corotui.cluster.model import Install, InstallMethod
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.version import Version
+from corotui.diagnosis.doctor.examine import Examination
 from corotui.directory.directory import Directory
-from corotui.doctor.examine import Examination
+from corotui.engine.approve.approval import approve
+from corotui.engine.approve.overrides import Overrides
+from corotui.engine.outcome import Outcome
+from corotui.engine.record.journal import Journal, RunState, RunSubject
+from corotui.engine.requests import KeyChoice, PlanOptions, ServiceRequest
+from corotui.engine.status import RolloutStatus
 from corotui.errors import LockedError, NodeUnreachableError, PlanChangedError, RefusedError, UsageError, WorkError
-from corotui.facts.model import Address, Corosync, Interface, NodeFacts
-from corotui.rollout.approval import approve
-from corotui.rollout.history.journal import Journal, RunState, RunSubject
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.overrides import Overrides
-from corotui.rollout.qdevice.execute import DeviceChange
-from corotui.rollout.qdevice.request import DeviceRequest
-from corotui.rollout.requests import KeyChoice, PlanOptions, ServiceRequest
-from corotui.rollout.status import RolloutStatus
-from corotui.source.oldest_release import release_for
+from corotui.setup.source.oldest_release import release_for
 from corotui.ssh.fanout import Shells
+from corotui.stack.facts.model import Address, Corosync, Interface, NodeFacts
 from corotui.workflow.findings import conf_findings
 from corotui.workflow.next_action import NextActionKind, main_action, run_action
 from corotui.workflow.state import Step, StepState, WorkflowState

@@ -13,9 +13,9 @@ import pytest
 from corotui.cluster.events import Event, Note
 from corotui.directory.database import STATE_TABLES, connect
 from corotui.directory.directory import Directory
+from corotui.engine.record.journal import Journal
 from corotui.errors import FileError, LockedError
-from corotui.facts.model import Corosync
-from corotui.rollout.history.journal import Journal
+from corotui.stack.facts.model import Corosync
 from corotui.workflow import earlier_files, saved_session
 from corotui.workflow.earlier_files import read_files
 from corotui.workflow.saved_session import SavedSession

@@ -15,15 +15,15 @@ from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.console.render.layout import RenderContext, plain_text
 from corotui.console.render.prerequisites import check_result, render_checks
 from corotui.directory.directory import Directory
+from corotui.engine.approve.approval import approve
+from corotui.engine.approve.refusal import Override
+from corotui.engine.requests import ConfRequest
 from corotui.errors import RefusedError
-from corotui.facts.model import Corosync, Disk, Firewall, PortUse, Service
-from corotui.network.probe_report import report_probe
-from corotui.network.probing.observations import EndState
-from corotui.prerequisites.table import PREREQUISITES
-from corotui.rollout.approval import approve
-from corotui.rollout.outside_changes import Baseline, Nodelist, find_outside_changes
-from corotui.rollout.refusal import Override
-from corotui.rollout.requests import ConfRequest
+from corotui.monitor.outside_changes import Baseline, Nodelist, find_outside_changes
+from corotui.setup.network.probe_report import report_probe
+from corotui.setup.network.probing.observations import EndState
+from corotui.setup.prerequisites.table import PREREQUISITES
+from corotui.stack.facts.model import Corosync, Disk, Firewall, PortUse, Service
 from corotui.workflow.findings import evaluate_state
 from corotui.workflow.next_action import NextActionKind, main_action
 from corotui.workflow.probe_paths import paths_to_probe

@@ -11,13 +11,13 @@ from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.events import ProgressState
 from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
-from corotui.pacemaker.status_xml import parse_status
-from corotui.ring.change_record import KnownChanges
-from corotui.ring.health import HealthState, cluster_health, ring_document
-from corotui.ring.model import NodeView, Ring
-from corotui.ring.resources import with_pacemaker
-from corotui.rollout.change.unfinished import with_unfinished
-from corotui.rollout.history.journal import RESOURCES, Journal, RunState, RunSubject
+from corotui.engine.record.journal import RESOURCES, Journal, RunState, RunSubject
+from corotui.engine.record.unfinished import with_unfinished
+from corotui.monitor.change_record import KnownChanges
+from corotui.monitor.health import HealthState, cluster_health, ring_document
+from corotui.monitor.model import NodeView, Ring
+from corotui.monitor.resources import with_pacemaker
+from corotui.stack.pacemaker.status_xml import parse_status
 
 NAMES = ("node1", "node2", "node3")
 FIXTURES = Path(__file__).parent.parent / "fixtures" / "pacemaker"

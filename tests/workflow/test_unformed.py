@@ -11,11 +11,11 @@ from corotui.cluster.model import Node
 from corotui.conf.document import conf_nodes, option_value, parse
 from corotui.conf.edit import set_option
 from corotui.errors import AuthenticationError, UsageError
-from corotui.ring.events import ChangeTracker
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.membership import merge_views
-from corotui.ring.model import NodeView
-from corotui.ring.query import unreachable_view
+from corotui.monitor.events import ChangeTracker
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import NodeView
+from corotui.monitor.query import unreachable_view
 from corotui.workflow.clusters import ClusterOverview
 from corotui.workflow.draft_conf import is_draft, is_draft_outdated
 from corotui.workflow.draft_update import updated_draft

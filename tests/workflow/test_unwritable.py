@@ -6,8 +6,8 @@ import pytest
 
 from corotui.cluster.events import Event, StepChanged
 from corotui.directory.directory import Directory
+from corotui.engine.record.journal import COMMIT
 from corotui.errors import CorotuiError, known_errors
-from corotui.rollout.history.journal import COMMIT
 from corotui.workflow.workflow import Workflow
 from tests.support.open_workflow import opened, planned_setup, recovered, rolled_out
 from tests.support.rollout.machines import Machine

@@ -11,15 +11,15 @@ import pytest
 from corotui.cluster.events import Connection, Event, Note
 from corotui.cluster.model import Install, InstallMethod, Node
 from corotui.console.activity_log import ActivityLog
+from corotui.diagnosis.doctor.examine import examine
 from corotui.directory.directory import Directory
-from corotui.doctor.examine import examine
 from corotui.errors import FileError, NodeUnreachableError, RefusedError, UsageError, WorkError
-from corotui.facts.model import NodeFacts
-from corotui.ring.expected import ExpectedRing
-from corotui.ring.model import Ring
-from corotui.ring.watch import watch
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.model import Ring
+from corotui.monitor.watch import watch
 from corotui.ssh.fanout import NodeResults, Shells
 from corotui.ssh.shell import Shell
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.state import Step, StepState, WorkflowState
 from corotui.workflow.workflow import Workflow

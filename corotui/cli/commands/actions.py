@@ -7,22 +7,22 @@ import asyncio
 from dataclasses import replace
 from functools import partial
 
-from corotui.cli.gate import PROCEED, Change, run_command
-from corotui.cli.output import Output
-from corotui.cli.plan_output import print_text
-from corotui.cli.session import take_directory
-from corotui.cluster.model import Cluster
-from corotui.errors import UsageError
-from corotui.rollout.actions.model import ActionPlan
-from corotui.rollout.actions.requests import (
+from corotui.changes.actions.model import ActionPlan
+from corotui.changes.actions.requests import (
     ActionRequest,
     CleanupRequest,
     MaintenanceRequest,
     MoveRequest,
     StandbyRequest,
 )
-from corotui.rollout.plan_text import PlanText, command_lines, describe_plan
-from corotui.rollout.probe import probe_of
+from corotui.cli.gate import PROCEED, Change, run_command
+from corotui.cli.output import Output
+from corotui.cli.plan_output import print_text
+from corotui.cli.session import take_directory
+from corotui.cluster.model import Cluster
+from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
+from corotui.engine.observe.probe import probe_of
+from corotui.errors import UsageError
 from corotui.workflow.workflow import Workflow
 
 

@@ -11,7 +11,7 @@ from corotui.cli.output import Output
 from corotui.cli.session import open_workflow, report_steps, stop_on_signals
 from corotui.cluster.model import Cluster
 from corotui.errors import CorotuiError, UsageError
-from corotui.source.releases import BuildOptions, options_from_cluster, own_release, read_manifest
+from corotui.setup.source.releases import BuildOptions, options_from_cluster, own_release, read_manifest
 from corotui.workflow.workflow import Workflow
 
 

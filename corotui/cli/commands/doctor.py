@@ -11,7 +11,7 @@ from corotui.cli.host import open_cluster
 from corotui.cli.output import Output
 from corotui.cli.session import attempt_work
 from corotui.cluster.phrasing import format_datetime
-from corotui.logs.past_times import parse_past
+from corotui.stack.logs.past_times import parse_past
 
 
 async def doctor(args: argparse.Namespace, out: Output) -> int:

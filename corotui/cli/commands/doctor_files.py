@@ -7,7 +7,7 @@ import time
 
 from corotui.cli.diagnosis import check_options, diagnosis_exit_code, print_diagnosis
 from corotui.cli.output import Output
-from corotui.doctor.from_files import diagnose_files
+from corotui.diagnosis.doctor.from_files import diagnose_files
 
 
 async def doctor(args: argparse.Namespace, out: Output) -> int:

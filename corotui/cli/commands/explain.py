@@ -8,7 +8,6 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from corotui import messages
 from corotui.cli import exit_codes
 from corotui.cli.option_help import explain_name
 from corotui.cli.output import Output, finding_lines
@@ -16,18 +15,19 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_count
 from corotui.conf import options
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.doctor.conclusions import IncidentResults, PartResults, conclude, logged_errors
+from corotui.diagnosis.doctor.conclusions import IncidentResults, PartResults, conclude, logged_errors
 from corotui.errors import CorotuiError, FileError
-from corotui.logs.gap_text import gap_text
-from corotui.logs.material import Material
-from corotui.logs.sequence import as_outage
-from corotui.logs.summary import LoggedMessage, explain_log_line
 from corotui.manual import manual_hint
-from corotui.messages import ExplainedMessage
-from corotui.messages.glossary import find_other_code, find_word, load_finding_codes
+from corotui.monitor.json_form import to_json_form
 from corotui.patterns import regex
-from corotui.ring.json_form import to_json_form
-from corotui.source.releases import read_manifest
+from corotui.setup.source.releases import read_manifest
+from corotui.stack import messages
+from corotui.stack.logs.gap_text import gap_text
+from corotui.stack.logs.material import Material
+from corotui.stack.logs.sequence import as_outage
+from corotui.stack.logs.summary import LoggedMessage, explain_log_line
+from corotui.stack.messages import ExplainedMessage
+from corotui.stack.messages.glossary import find_other_code, find_word, load_finding_codes
 
 _FILE_NAME = regex(r"\.{0,2}/\S*|\S+\.(?:log|txt|gz|bz2|xz|zip|tar|tgz|csv|json)")
 _INCIDENT_HINT = "These messages can be part of an incident. Run `corotui why --from FILE...` on all nodes' logs."
@@ -114,7 +114,7 @@ def _explain_material(material: Material, everything: bool, out: Output) -> int:
     summary = material.summarize()
     parts = PartResults()
     if material.parts:
-        from corotui.doctor.part_findings import check_parts  # slow to import
+        from corotui.diagnosis.doctor.part_findings import check_parts  # slow to import
 
         parts = check_parts(material.parts)
     logged = summary.messages if everything else summary.problems

@@ -6,14 +6,14 @@ import argparse
 from functools import partial
 from pathlib import Path
 
+from corotui.changes.failover_test.model import FailoverCase, FailoverPlan, FailoverRequest
+from corotui.changes.failover_test.text import describe_test
 from corotui.cli.gate import Change, run_command
 from corotui.cli.output import Output
 from corotui.cli.plan_output import print_text
-from corotui.failover.model import FailoverCase, FailoverPlan, FailoverRequest
-from corotui.failover.text import describe_test
-from corotui.rollout.approval import Approved
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.probe import probe_of
+from corotui.engine.approve.approval import Approved
+from corotui.engine.observe.probe import probe_of
+from corotui.engine.outcome import Outcome
 from corotui.workflow.workflow import Workflow
 
 

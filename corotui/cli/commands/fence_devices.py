@@ -5,6 +5,16 @@ from __future__ import annotations
 import argparse
 from functools import partial
 
+from corotui.changes.fence_devices.advice import SBD_ADVICE, refuse_agent
+from corotui.changes.fence_devices.form import FormProblemKind, form_error
+from corotui.changes.fence_devices.model import FencingPlan
+from corotui.changes.fence_devices.requests import (
+    AddDevicesRequest,
+    FencingRequest,
+    InstallAgentRequest,
+    RemoveDevicesRequest,
+    full_agent_name,
+)
 from corotui.cli import exit_codes
 from corotui.cli.fence_form import FormPrompter, parameter_lines, parse_key, parse_values, read_secrets
 from corotui.cli.gate import PROCEED, Change, Gate, run_command
@@ -13,19 +23,9 @@ from corotui.cli.plan_output import print_text
 from corotui.cli.session import open_workflow, take_directory
 from corotui.cluster.short_names import full_name
 from corotui.cluster.suggestions import Target
+from corotui.engine.outcome import Outcome
+from corotui.engine.status import RolloutStatus
 from corotui.errors import UsageError
-from corotui.rollout.fencing.advice import SBD_ADVICE, refuse_agent
-from corotui.rollout.fencing.form import FormProblemKind, form_error
-from corotui.rollout.fencing.model import FencingPlan
-from corotui.rollout.fencing.requests import (
-    AddDevicesRequest,
-    FencingRequest,
-    InstallAgentRequest,
-    RemoveDevicesRequest,
-    full_agent_name,
-)
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.status import RolloutStatus
 from corotui.workflow.workflow import Workflow
 
 

@@ -8,8 +8,8 @@ from corotui.cli import exit_codes
 from corotui.cli.host import open_cluster
 from corotui.cli.output import Output
 from corotui.cluster.dataclass_json import encode
-from corotui.fencing.findings import power_findings
-from corotui.fencing.table import matrix_lines
+from corotui.stack.power.findings import power_findings
+from corotui.stack.power.table import matrix_lines
 
 
 async def show_power(args: argparse.Namespace, out: Output) -> int:

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
+from corotui.changes.config.members import MemberRegistry
 from corotui.cli import exit_codes
 from corotui.cli.commands.rollout import prepare_setup
 from corotui.cli.commands.services import prepare_request
@@ -18,12 +19,11 @@ from corotui.cli.session import open_directory
 from corotui.cluster.destination import DESTINATION_ADVICE, NodeEntry
 from corotui.cluster.node_list import NodeList
 from corotui.cluster.phrasing import format_datetime
+from corotui.engine.approve.refusal import Override
+from corotui.engine.outcome import Outcome
+from corotui.engine.requests import KeyRotationRequest
+from corotui.engine.status import RolloutStatus
 from corotui.errors import NOTHING_CHANGED, CorotuiError, UsageError, leaves
-from corotui.rollout.members import MemberRegistry
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.refusal import Override
-from corotui.rollout.requests import KeyRotationRequest
-from corotui.rollout.status import RolloutStatus
 from corotui.workflow.fix_plan import FixPlan
 from corotui.workflow.workflow import Workflow
 

@@ -22,8 +22,8 @@ from corotui.cli.exporter.series import ring_metrics
 from corotui.cli.output import Output, print_note
 from corotui.cli.session import open_workflow
 from corotui.errors import WorkError
-from corotui.ring.event_kinds import EventKind
-from corotui.ring.model import Ring
+from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.model import Ring
 
 
 async def serve_metrics(args: argparse.Namespace, out: Output) -> int:

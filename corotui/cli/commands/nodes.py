@@ -19,8 +19,8 @@ from corotui.console.render.findings import system_summary
 from corotui.console.render.network import render_network
 from corotui.console.render.prerequisites import render_checks
 from corotui.errors import CorotuiError, UsageError
-from corotui.facts.interface_stack import InterfaceStack, format_speed, stack_of
-from corotui.facts.model import Interface, IpNetwork, NodeFacts, describe_state, to_json
+from corotui.stack.facts.interface_stack import InterfaceStack, format_speed, stack_of
+from corotui.stack.facts.model import Interface, IpNetwork, NodeFacts, describe_state, to_json
 from corotui.workflow.setup_errors import fixable_errors
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.workflow import Workflow

@@ -6,6 +6,9 @@ import argparse
 from collections.abc import Sequence
 from functools import partial
 
+from corotui.changes.quorum_device.execute import DeviceChange, interrupted_change
+from corotui.changes.quorum_device.plan import QdevicePlan
+from corotui.changes.quorum_device.request import Algorithm, DeviceRequest, require_outside
 from corotui.cli import exit_codes
 from corotui.cli.commands.clusters import parse_node
 from corotui.cli.gate import PROCEED, Change, run_command
@@ -15,13 +18,10 @@ from corotui.cli.plan_output import print_text, step_lines
 from corotui.cli.session import open_workflow
 from corotui.cluster.finding import Finding
 from corotui.conf.document import cluster_name, parse
-from corotui.ring.model import Ring
-from corotui.ring.overview.text import describe_votes, voting_view
-from corotui.ring.qdevice import QdeviceReport, day, find_qdevice_faults
-from corotui.rollout.plan_text import describe_plan
-from corotui.rollout.qdevice.execute import DeviceChange, interrupted_change
-from corotui.rollout.qdevice.plan import QdevicePlan
-from corotui.rollout.qdevice.request import Algorithm, DeviceRequest, require_outside
+from corotui.engine.approve.plan_text import describe_plan
+from corotui.monitor.model import Ring
+from corotui.monitor.overview.text import describe_votes, voting_view
+from corotui.monitor.qdevice import QdeviceReport, day, find_qdevice_faults
 from corotui.workflow.members import with_ssh_defaults
 from corotui.workflow.qdevice import describe_device
 from corotui.workflow.workflow import Workflow

@@ -6,6 +6,7 @@ import argparse
 from functools import partial
 from pathlib import Path
 
+from corotui.changes.config.model import Plan
 from corotui.cli import exit_codes
 from corotui.cli.commands.rollout import prepare_conf
 from corotui.cli.commands.status_all import print_overview
@@ -15,10 +16,9 @@ from corotui.cli.prompts import TerminalPrompter
 from corotui.cluster.commands import command
 from corotui.cluster.suggestions import Target
 from corotui.directory.known_clusters import known_clusters
+from corotui.engine.requests import ConfRequest
 from corotui.errors import UsageError
-from corotui.ring.ready import Need
-from corotui.rollout.model import Plan
-from corotui.rollout.requests import ConfRequest
+from corotui.monitor.ready import Need
 from corotui.workflow.clusters import survey
 from corotui.workflow.workflow import Workflow
 

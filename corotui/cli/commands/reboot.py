@@ -6,15 +6,15 @@ import argparse
 from functools import partial
 from pathlib import Path
 
+from corotui.changes.reboot.model import RebootPlan, RebootRequest
 from corotui.cli.gate import PROCEED, Change, run_command
 from corotui.cli.output import Output, has_terminal
 from corotui.cli.plan_output import print_text
 from corotui.cli.session import take_directory
+from corotui.engine.approve.plan_text import PlanText, describe_plan
+from corotui.engine.observe.probe import probe_of
+from corotui.engine.record.report_file import check_report_path
 from corotui.errors import UsageError
-from corotui.rollout.plan_text import PlanText, describe_plan
-from corotui.rollout.probe import probe_of
-from corotui.rollout.reboot.model import RebootPlan, RebootRequest
-from corotui.rollout.report.file import check_report_path
 from corotui.workflow.workflow import Workflow
 
 

@@ -6,16 +6,16 @@ import argparse
 from dataclasses import replace
 from functools import partial
 
+from corotui.changes.config.execute.forget import ForgetPlan
+from corotui.changes.quorum_device.plan import QdevicePlan
+from corotui.changes.quorum_device.request import DeviceRequest
 from corotui.cli.commands.qdevice import prepare_device
 from corotui.cli.gate import PROCEED, Change, Gate, run_command
 from corotui.cli.output import Output
 from corotui.cli.plan_output import print_text
-from corotui.rollout.change.recovery_plan import RecoveryAction, RecoveryPlan
-from corotui.rollout.execute.forget import ForgetPlan
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.plan_text import describe_plan
-from corotui.rollout.qdevice.plan import QdevicePlan
-from corotui.rollout.qdevice.request import DeviceRequest
+from corotui.engine.approve.plan_text import describe_plan
+from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
+from corotui.engine.outcome import Outcome
 from corotui.workflow.workflow import Workflow
 
 

@@ -10,10 +10,10 @@ from corotui.cli import exit_codes
 from corotui.cli.host import open_cluster
 from corotui.cli.output import Output
 from corotui.cluster.phrasing import format_count
+from corotui.diagnosis.doctor.report import render_page, write_document
+from corotui.diagnosis.incidents.selection import DEFAULT_PERIOD
 from corotui.directory.files import write_private
-from corotui.doctor.report import render_page, write_document
 from corotui.errors import CorotuiError, is_known_error, known_errors
-from corotui.incidents.selection import DEFAULT_PERIOD
 from corotui.workflow.bundle import make_bundle
 from corotui.workflow.workflow import Workflow
 

@@ -9,11 +9,11 @@ from functools import partial
 
 from corotui.cli.output import Output, print_note
 from corotui.cli.review_output import print_review
+from corotui.diagnosis.review.from_file import review_file
+from corotui.diagnosis.review.model import Review
 from corotui.errors import FileError, UsageError
-from corotui.pacemaker.files import find_cib, open_input
-from corotui.pacemaker.offline import load_cluster, local_shell, with_planned_actions
-from corotui.review.from_file import review_file
-from corotui.review.model import Review
+from corotui.stack.pacemaker.files import find_cib, open_input
+from corotui.stack.pacemaker.offline import load_cluster, local_shell, with_planned_actions
 
 
 async def review(args: argparse.Namespace, out: Output) -> int:

@@ -23,14 +23,14 @@ from corotui.cluster.phrasing import format_age, format_clock, format_datetime
 from corotui.cluster.redaction import redact, redact_json
 from corotui.cluster.text import lines_of
 from corotui.directory.directory import Directory
+from corotui.engine.record.journal import Journal
 from corotui.errors import UsageError, WorkError
-from corotui.logs.past_times import parse_past
-from corotui.ring.event_kinds import EventFields, EventKind
-from corotui.ring.health import cluster_health, ring_document
-from corotui.ring.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history
-from corotui.ring.hooks import hooked, read_hooks
-from corotui.ring.model import Ring, RingEvent
-from corotui.rollout.history.journal import Journal
+from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.health import cluster_health, ring_document
+from corotui.monitor.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history
+from corotui.monitor.hooks import hooked, read_hooks
+from corotui.monitor.model import Ring, RingEvent
+from corotui.stack.logs.past_times import parse_past
 from corotui.workflow.workflow import Workflow
 
 

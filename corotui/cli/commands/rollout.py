@@ -8,6 +8,7 @@ import re
 from collections.abc import Sequence
 from functools import partial
 
+from corotui.changes.config.model import Plan
 from corotui.cli import exit_codes
 from corotui.cli.gate import PROCEED, Change, Gate, options_from, run_command
 from corotui.cli.output import Output, has_terminal
@@ -18,14 +19,13 @@ from corotui.cluster.phrasing import format_datetime
 from corotui.conf.document import parse
 from corotui.conf.semantic_diff import diff_documents
 from corotui.directory.directory import Directory
+from corotui.engine.approve.approval import refusals_of
+from corotui.engine.approve.overrides import QUORUM_LOSS
+from corotui.engine.outcome import Outcome
+from corotui.engine.record.generations import GenerationStore, describe_changes
+from corotui.engine.record.journal import Journal, describe_interrupted
+from corotui.engine.requests import ConfRequest
 from corotui.errors import UsageError
-from corotui.rollout.approval import refusals_of
-from corotui.rollout.history.generations import GenerationStore, describe_changes
-from corotui.rollout.history.journal import Journal, describe_interrupted
-from corotui.rollout.model import Plan
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.overrides import QUORUM_LOSS
-from corotui.rollout.requests import ConfRequest
 from corotui.workflow.fix_plan import FixPlan
 from corotui.workflow.pull import UNSAVED_EDIT
 from corotui.workflow.workflow import Workflow

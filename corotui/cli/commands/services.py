@@ -6,13 +6,13 @@ import argparse
 from dataclasses import replace
 from functools import partial
 
+from corotui.changes.config.model import Plan
 from corotui.cli.gate import PROCEED, Change, run_command
 from corotui.cli.output import Output
 from corotui.cli.plan_output import print_text
 from corotui.cli.session import take_directory
-from corotui.rollout.model import Plan
-from corotui.rollout.plan_text import PlanText, describe_plan
-from corotui.rollout.requests import KeyRotationRequest, Request, ServiceRequest, StartOrder, UpgradeRequest
+from corotui.engine.approve.plan_text import PlanText, describe_plan
+from corotui.engine.requests import KeyRotationRequest, Request, ServiceRequest, StartOrder, UpgradeRequest
 from corotui.workflow.workflow import Workflow
 
 

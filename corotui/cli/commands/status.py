@@ -11,9 +11,9 @@ from corotui.cli.host import open_cluster
 from corotui.cli.output import Output
 from corotui.cli.ring_output import print_ring, ring_exit_code, ring_summary
 from corotui.cluster.phrasing import excerpt, format_count
-from corotui.ring.health import HealthKind, HealthState, cluster_health, ring_document
-from corotui.ring.model import Ring
-from corotui.ring.overview.text import voting_view
+from corotui.monitor.health import HealthKind, HealthState, cluster_health, ring_document
+from corotui.monitor.model import Ring
+from corotui.monitor.overview.text import voting_view
 
 
 async def status(args: argparse.Namespace, out: Output) -> int:

@@ -15,10 +15,10 @@ from corotui.cli.incident_output import (
 )
 from corotui.cli.output import Output
 from corotui.cluster.short_names import full_name
+from corotui.diagnosis.incidents.report_file import check_report_path
+from corotui.diagnosis.incidents.selection import DEFAULT_PERIOD, NEAR
 from corotui.errors import UsageError
-from corotui.incidents.report_file import check_report_path
-from corotui.incidents.selection import DEFAULT_PERIOD, NEAR
-from corotui.pacemaker.query import query_remote_machines
+from corotui.stack.pacemaker.query import query_remote_machines
 
 
 async def why(args: argparse.Namespace, out: Output) -> int:

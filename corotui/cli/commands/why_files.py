@@ -16,19 +16,19 @@ from corotui.cli.incident_output import (
     select_incident,
 )
 from corotui.cli.output import Output
+from corotui.diagnosis.incidents.analysis import analyse_index
+from corotui.diagnosis.incidents.file_errors import with_errors_in_files
+from corotui.diagnosis.incidents.index import EventIndex
+from corotui.diagnosis.incidents.model import Incident
+from corotui.diagnosis.incidents.report_file import check_report_path
+from corotui.diagnosis.incidents.selection import NEAR
 from corotui.errors import UsageError
-from corotui.incidents.analysis import analyse_index
-from corotui.incidents.file_errors import with_errors_in_files
-from corotui.incidents.index import EventIndex
-from corotui.incidents.model import Incident
-from corotui.incidents.report_file import check_report_path
-from corotui.incidents.selection import NEAR
-from corotui.logs.error_lines import ErrorCollector
-from corotui.logs.error_ranking import best_first, read_errors, related_errors
-from corotui.logs.files import read_logs
-from corotui.logs.model import LogSet
-from corotui.logs.past_times import PastPeriod, parse_period
-from corotui.logs.timestamps import parse_zone
+from corotui.stack.logs.error_lines import ErrorCollector
+from corotui.stack.logs.error_ranking import best_first, read_errors, related_errors
+from corotui.stack.logs.files import read_logs
+from corotui.stack.logs.model import LogSet
+from corotui.stack.logs.past_times import PastPeriod, parse_period
+from corotui.stack.logs.timestamps import parse_zone
 
 _MAX_ERRORS = 3
 
@@ -48,7 +48,7 @@ def why(args: argparse.Namespace, out: Output) -> int:
     paths = [path for path in args.files if Path(path).is_file() or Path(path).is_dir()]  # a pipe can be read only once
     incidents = with_errors_in_files(errors, index, examined_incidents(report, at, args, out), report.changes)
     if any(decision.input for incident in incidents for decision in incident.decisions):
-        from corotui.incidents.verification import verify_in_files  # slow to import
+        from corotui.diagnosis.incidents.verification import verify_in_files  # slow to import
 
         incidents = verify_in_files(paths, index, incidents)
     if not report.incidents and since is None and not out.json:

@@ -10,8 +10,8 @@ from math import inf
 from corotui.cli.exporter.series import BackgroundResults
 from corotui.cluster.events import EventSink, Note
 from corotui.errors import CorotuiError, is_known_error, known_errors
-from corotui.ring.event_kinds import FROM_LOGS
-from corotui.ring.model import Ring, RingEvent
+from corotui.monitor.event_kinds import FROM_LOGS
+from corotui.monitor.model import Ring, RingEvent
 from corotui.workflow.workflow import Workflow
 
 SETTLED = 20.0  # seconds for which the cluster must be unchanged before a review

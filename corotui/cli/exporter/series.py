@@ -11,19 +11,19 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 
 from corotui.classes import dataclass
 from corotui.cluster.text import outgoing_line
-from corotui.facts.pmxcfs import PmxcfsState
-from corotui.pacemaker.replica import ReplicaState
-from corotui.pacemaker.resource import Resource
-from corotui.pacemaker.services import ServiceState
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.review.model import Review
-from corotui.ring.event_kinds import FROM_LOGS, EventKind
-from corotui.ring.health import HealthState, cluster_health
-from corotui.ring.model import NodeView, Ring
-from corotui.ring.overview.grid import guest_rows
-from corotui.ring.overview.nodes import overview_nodes
-from corotui.ring.quorum import critical_members
-from corotui.ring.tools import ring_sequence
+from corotui.diagnosis.review.model import Review
+from corotui.monitor.event_kinds import FROM_LOGS, EventKind
+from corotui.monitor.health import HealthState, cluster_health
+from corotui.monitor.model import NodeView, Ring
+from corotui.monitor.overview.grid import guest_rows
+from corotui.monitor.overview.nodes import overview_nodes
+from corotui.monitor.quorum import critical_members
+from corotui.monitor.tools import ring_sequence
+from corotui.stack.facts.pmxcfs import PmxcfsState
+from corotui.stack.pacemaker.replica import ReplicaState
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.services import ServiceState
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 
 MAX_AGE: Final = 120.0
 """Seconds after which the last response of corosync, Pacemaker or Proxmox HA no longer counts as readable."""

@@ -16,7 +16,7 @@ from corotui.console.render.layout import (
     StyledLine,
 )
 from corotui.console.widgets import Buttons, FormFields
-from corotui.rollout.plan_text import PlanText
+from corotui.engine.approve.plan_text import PlanText
 
 
 class ConfirmDialog(Dialog[str]):

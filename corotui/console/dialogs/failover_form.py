@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, MutableMapping
 
+from corotui.changes.failover_test.model import FailoverCase, FailoverRequest
 from corotui.cluster.option_values import parse_seconds, parse_ticket
 from corotui.cluster.phrasing import format_list
 from corotui.console.dialogs.run_form import PROBE_HINTS, REPORT_HINTS, RunForm
 from corotui.console.widgets import FormFields
-from corotui.failover.model import FailoverCase, FailoverRequest
-from corotui.rollout.cycle.remote_nodes import describe_untested_remotes
+from corotui.engine.cycle.remote_nodes import describe_untested_remotes
 from corotui.workflow.state import WorkflowState
 
 _ALL_CASES = "all cases"

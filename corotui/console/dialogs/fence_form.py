@@ -8,12 +8,12 @@ from typing import ClassVar
 
 from textual.binding import Binding, BindingType
 
+from corotui.changes.fence_devices.form import FenceForm, FormField, FormProblem, FormProblemKind
+from corotui.changes.fence_devices.requests import AddDevicesRequest, FieldKey
 from corotui.classes import dataclass
 from corotui.console.dialogs.forms import Form
 from corotui.console.render.layout import BLANK_ROW, RenderContext, Row
 from corotui.console.widgets import SECRET_ENTERED, FormFields
-from corotui.rollout.fencing.form import FenceForm, FormField, FormProblem, FormProblemKind
-from corotui.rollout.fencing.requests import AddDevicesRequest, FieldKey
 from corotui.ssh.prompts import Secret
 
 NAME, SURVIVOR = "device name", "surviving node"

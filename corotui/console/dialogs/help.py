@@ -17,7 +17,7 @@ from corotui.console.render.layout import (
     mark,
     sections,
 )
-from corotui.messages.glossary import load_glossary
+from corotui.stack.messages.glossary import load_glossary
 
 _COLUMN = 7  # width of the label column, in cells
 _GRID_GAP = 2  # cells between two keys of a row

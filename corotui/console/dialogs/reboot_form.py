@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, MutableMapping
 from typing import Final
 
+from corotui.changes.reboot.model import RebootRequest
 from corotui.cluster.option_values import parse_seconds, parse_ticket
 from corotui.console.dialogs.run_form import PROBE_HINTS, REPORT_HINTS, RunForm
 from corotui.console.widgets import YES_OR_NO, FormFields
-from corotui.rollout.cycle.remote_nodes import describe_unpatched_remotes
-from corotui.rollout.reboot.model import RebootRequest
+from corotui.engine.cycle.remote_nodes import describe_unpatched_remotes
 from corotui.workflow.state import WorkflowState
 
 ALL_NODES: Final = "all nodes"

@@ -9,10 +9,10 @@ from typing import TypeVar
 from corotui.cluster.commands import operator_command_fault
 from corotui.cluster.short_names import full_name
 from corotui.console.dialogs.forms import Form, typed_directory
+from corotui.engine.observe.probe import probe_of
+from corotui.engine.record.report_file import check_report_path
+from corotui.engine.requests import ClientProbe
 from corotui.errors import UsageError
-from corotui.rollout.probe import probe_of
-from corotui.rollout.report.file import check_report_path
-from corotui.rollout.requests import ClientProbe
 from corotui.workflow.fencing_stage import monitored_cib
 from corotui.workflow.reboots import chosen_nodes
 from corotui.workflow.state import WorkflowState

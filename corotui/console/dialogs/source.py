@@ -15,8 +15,8 @@ from corotui.console.dialogs.forms import Form
 from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.widgets import FormFields, RowList
 from corotui.errors import UsageError
-from corotui.source.archives import UnverifiedArchive
-from corotui.source.releases import (
+from corotui.setup.source.archives import UnverifiedArchive
+from corotui.setup.source.releases import (
     Release,
     named_release,
     read_manifest,
@@ -24,7 +24,7 @@ from corotui.source.releases import (
     selectable_releases,
     version_to_build,
 )
-from corotui.source.settings import own_corosync, parse_location, with_archive, without_archive
+from corotui.setup.source.settings import own_corosync, parse_location, with_archive, without_archive
 
 _DETAIL_LINES = 7
 

@@ -22,9 +22,9 @@ from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, 
 from corotui.console.session import Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList, StatusLine
+from corotui.engine.approve.approval import P
+from corotui.engine.approve.plan_text import PlanText
 from corotui.errors import UsageError
-from corotui.rollout.approval import P
-from corotui.rollout.plan_text import PlanText
 from corotui.workflow.next_action import NextAction, NextActionKind, main_action, run_action
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import open_step_before, step_status

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
+from corotui.changes.quorum_device.request import DeviceRequest, require_outside
 from corotui.cluster.model import Node
 from corotui.console.changes import plan_device, plan_request, plan_start
 from corotui.console.dialogs.node_form import NodeForm
 from corotui.console.keys import KeyBinding, KeyScope, selection_scope
 from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import RenderContext, Row, mark
-from corotui.rollout.qdevice.request import DeviceRequest, require_outside
-from corotui.rollout.requests import KeyRotationRequest, Request, ServiceRequest, UpgradeRequest
+from corotui.engine.requests import KeyRotationRequest, Request, ServiceRequest, UpgradeRequest
 from corotui.workflow.state import Step, WorkflowState
 
 

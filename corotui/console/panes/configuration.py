@@ -12,6 +12,7 @@ from textual.app import ComposeResult
 from textual.containers import Container, Horizontal, Vertical
 from textual.widgets import Input
 
+from corotui.changes.config.plan.report import diff
 from corotui.cluster.phrasing import format_count
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import lines_of
@@ -47,7 +48,6 @@ from corotui.console.render.layout import (
 from corotui.console.session import Session
 from corotui.console.widgets import RowList, StatusLine, group_rows
 from corotui.errors import CorotuiError
-from corotui.rollout.plan.report import diff
 from corotui.workflow.link_selection import conf_from_links
 from corotui.workflow.next_action import main_action, run_action
 from corotui.workflow.state import Step, WorkflowState

@@ -14,9 +14,9 @@ from corotui.console.render.grid import GridItem
 from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.session import Session
 from corotui.errors import CorotuiError
-from corotui.pacemaker.resource_config import AgentAction
-from corotui.pacemaker.scheduler_output import Inspection
-from corotui.ring.overview.model import Overview
+from corotui.monitor.overview.model import Overview
+from corotui.stack.pacemaker.resource_config import AgentAction
+from corotui.stack.pacemaker.scheduler_output import Inspection
 from corotui.workflow.state import WorkflowState
 
 _PAUSE = 2.0  # seconds between two queries, because each one runs Pacemaker's scheduler

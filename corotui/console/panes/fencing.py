@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
+from corotui.changes.failover_test.model import FailoverCase, FailoverRequest
 from corotui.console.failover import failover_key, open_failover
 from corotui.console.fence_devices import FenceDeviceChanges
 from corotui.console.keys import KeyBinding
@@ -15,8 +16,7 @@ from corotui.console.render.fencing import DeviceItem, render_devices, render_po
 from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.render.progress import render_progress
 from corotui.console.session import Session
-from corotui.failover.model import FailoverCase, FailoverRequest
-from corotui.pacemaker.cib import FenceDevice
+from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.workflow.fencing_stage import (
     FencingStage,
     fence_devices,

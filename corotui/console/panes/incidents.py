@@ -19,13 +19,13 @@ from corotui.console.render.incidents import render_coverage, render_incident, r
 from corotui.console.render.layout import RenderContext, Row, StyledLine, sections
 from corotui.console.session import Session
 from corotui.console.widgets import FormFields, StatusLine
+from corotui.diagnosis.incidents import text
+from corotui.diagnosis.incidents.model import Incident, IncidentReport, TimelineEntry
+from corotui.diagnosis.incidents.presentation import silence_notes
+from corotui.diagnosis.incidents.report_file import write_report
+from corotui.diagnosis.incidents.selection import gravest
 from corotui.errors import UsageError
-from corotui.incidents import text
-from corotui.incidents.model import Incident, IncidentReport, TimelineEntry
-from corotui.incidents.presentation import silence_notes
-from corotui.incidents.report_file import write_report
-from corotui.incidents.selection import gravest
-from corotui.logs.model import LogEvent
+from corotui.stack.logs.model import LogEvent
 from corotui.workflow.state import WorkflowState
 
 _PERIODS = (7, 30)  # days

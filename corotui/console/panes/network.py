@@ -16,7 +16,7 @@ from corotui.console.render.layout import RenderContext, Row
 from corotui.console.render.network import name_warnings, render_network
 from corotui.console.widgets import FormFields
 from corotui.errors import UsageError
-from corotui.facts.model import IpNetwork
+from corotui.stack.facts.model import IpNetwork
 from corotui.workflow.link_selection import validate_link_input
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import needs_probe, step_status

@@ -203,7 +203,7 @@ class NodesPane(StepPane):
 
     def _names_to_confirm(self) -> Mapping[str, str]:
         """Return suggestions for the unnamed nodes, unless all of them get their host names automatically."""
-        from corotui.source.installation import baseline_store_of
+        from corotui.setup.source.installation import baseline_store_of
         from corotui.workflow.new_nodes import host_names, is_unnamed, suggested_names
 
         state = self.state

@@ -29,11 +29,11 @@ from corotui.console.render.reboot import is_explained, planned_condition, rende
 from corotui.console.render.ring import as_planned, render_corosync, render_events
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
-from corotui.ring.health import HealthKind
-from corotui.ring.model import Ring
-from corotui.ring.overview.grid import GridRow
-from corotui.ring.overview.model import Overview
-from corotui.ring.overview.nodes import OverviewNode
+from corotui.monitor.health import HealthKind
+from corotui.monitor.model import Ring
+from corotui.monitor.overview.grid import GridRow
+from corotui.monitor.overview.model import Overview
+from corotui.monitor.overview.nodes import OverviewNode
 from corotui.workflow.state import RebootStatus, WorkflowState
 
 _MAX_UNFOLDED_ROWS = 12  # with more services and resources, only the services that need attention start unfolded

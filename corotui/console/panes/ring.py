@@ -41,10 +41,8 @@ from corotui.console.render.ring import (
 from corotui.console.render.table import Column, render_table
 from corotui.console.session import Session
 from corotui.directory.directory import Directory
-from corotui.messages import explain_line
-from corotui.pacemaker.status import Pacemaker
-from corotui.patterns import regex
-from corotui.ring.history.store import (
+from corotui.engine.record.journal import Journal
+from corotui.monitor.history.store import (
     CELLS,
     METRIC_STEPS,
     LinkMetrics,
@@ -53,10 +51,12 @@ from corotui.ring.history.store import (
     load_link_metrics,
     load_moment,
 )
-from corotui.ring.log import MergedLog
-from corotui.ring.model import LinkView, LoggedLine, NodeView, RingEvent
-from corotui.ring.ready import Need
-from corotui.rollout.history.journal import Journal
+from corotui.monitor.log import MergedLog
+from corotui.monitor.model import LinkView, LoggedLine, NodeView, RingEvent
+from corotui.monitor.ready import Need
+from corotui.patterns import regex
+from corotui.stack.messages import explain_line
+from corotui.stack.pacemaker.status import Pacemaker
 from corotui.workflow.state import Step, WorkflowState
 
 _SPANS = {"10 min": 600.0, "hour": 3600.0, "day": 86400.0, "week": 7 * 86400.0}

@@ -8,6 +8,8 @@ from functools import partial
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
+from corotui.changes.config.model import Plan
+from corotui.changes.config.plan.report import diffs_by_content
 from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import lines_of
@@ -20,12 +22,10 @@ from corotui.console.render.impact import render_plan_text
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.progress import render_progress
 from corotui.console.render.reboot import render_interruption, render_reboot
-from corotui.rollout.history.journal import COMMIT, LEAVE, TEST, UNDO, RunState
-from corotui.rollout.model import Plan
-from corotui.rollout.new_nodes import ManualStep
-from corotui.rollout.node.node_plan import ABSENT, KeyAction, NodePlan
-from corotui.rollout.plan.report import diffs_by_content
-from corotui.rollout.plan_text import PlanText, describe_plan
+from corotui.engine.approve.plan_text import PlanText, describe_plan
+from corotui.engine.nodes.new_nodes import ManualStep
+from corotui.engine.nodes.node_plan import ABSENT, KeyAction, NodePlan
+from corotui.engine.record.journal import COMMIT, LEAVE, TEST, UNDO, RunState
 from corotui.workflow.state import Progress, RebootStatus, Step, StepStatus, WorkflowState
 from corotui.workflow.step_status import open_step_before
 

@@ -19,8 +19,8 @@ from corotui.console.render.layout import BLANK_ROW, LazyRow, RenderContext, Row
 from corotui.console.render.software import render_software, running_work, shown_findings
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
-from corotui.source.releases import Release, named_release, read_manifest, version_to_build
-from corotui.source.settings import with_archive
+from corotui.setup.source.releases import Release, named_release, read_manifest, version_to_build
+from corotui.setup.source.settings import with_archive
 from corotui.workflow.next_action import NextActionKind
 from corotui.workflow.software import InstallChoice, install_obstacle
 from corotui.workflow.state import Progress, Step, WorkflowState

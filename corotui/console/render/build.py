@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from corotui.cluster.events import ProgressState, StepAdvanced
 from corotui.cluster.phrasing import format_count, format_size, format_span
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, spread
-from corotui.source.installation import DRY_RUN, INSTALL, SEND, TOOLS, VERIFY
-from corotui.source.pipeline import ARCHIVES
-from corotui.source.releases import COMPONENTS
+from corotui.setup.source.installation import DRY_RUN, INSTALL, SEND, TOOLS, VERIFY
+from corotui.setup.source.pipeline import ARCHIVES
+from corotui.setup.source.releases import COMPONENTS
 from corotui.workflow.state import Progress, ProgressCell
 
 _LABELS = {ARCHIVES: "download", TOOLS: "build tools"}

@@ -10,16 +10,16 @@ from corotui.console.render.grid import render_cell, render_notes, render_state,
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections
 from corotui.console.render.overview import render_condition
 from corotui.console.render.table import Column, render_table
-from corotui.pacemaker.cib_history import AgentOperation, OperationResult
-from corotui.pacemaker.fencing import Coverage, CoverageGap, CoverageKind
-from corotui.pacemaker.resource_config import ActionOrder, Dependency, DependencyKind, Location, LocationRule
-from corotui.pacemaker.scheduler_output import Inspection
-from corotui.pacemaker.values import format_score
-from corotui.ring.model import Ring
-from corotui.ring.overview.details import CandidateNode, NodeDetails, ServiceDetails, node_details, service_details
-from corotui.ring.overview.grid import GridRow, RowKind
-from corotui.ring.overview.model import Overview
-from corotui.ring.overview.nodes import OverviewNode
+from corotui.monitor.model import Ring
+from corotui.monitor.overview.details import CandidateNode, NodeDetails, ServiceDetails, node_details, service_details
+from corotui.monitor.overview.grid import GridRow, RowKind
+from corotui.monitor.overview.model import Overview
+from corotui.monitor.overview.nodes import OverviewNode
+from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
+from corotui.stack.pacemaker.fencing import Coverage, CoverageGap, CoverageKind
+from corotui.stack.pacemaker.resource_config import ActionOrder, Dependency, DependencyKind, Location, LocationRule
+from corotui.stack.pacemaker.scheduler_output import Inspection
+from corotui.stack.pacemaker.values import format_score
 
 _INDENT = "  "
 _DAY = 86400.0

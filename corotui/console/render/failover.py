@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import zip_longest
 
+from corotui.changes.failover_test.model import CasePlan, CaseResult, CaseStep, CaseVerdict
+from corotui.changes.failover_test.record import FailoverRecord
+from corotui.changes.failover_test.text import VERDICTS, describe_observation, describe_prediction
 from corotui.cluster.events import ProgressState
 from corotui.console.render.layout import EMPTY_LINE, RenderContext, Row, StyledLine, faint, item, mark, table_row
-from corotui.failover.model import CasePlan, CaseResult, CaseStep, CaseVerdict
-from corotui.failover.record import FailoverRecord
-from corotui.failover.text import VERDICTS, describe_observation, describe_prediction
 from corotui.workflow.state import Progress
 
 _MARKS = {

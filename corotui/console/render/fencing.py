@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from corotui.changes.fence_devices.model import ManualAdvice
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_clock, format_list
 from corotui.console.render.findings import render_cause
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections
-from corotui.fencing.findings import power_findings
-from corotui.fencing.table import matrix_lines
-from corotui.pacemaker.cib import FenceDevice
-from corotui.pacemaker.status import Pacemaker
-from corotui.review.model import LastTest, TrialStatus
-from corotui.review.text import describe_last_test
-from corotui.rollout.fencing.model import ManualAdvice
+from corotui.diagnosis.review.model import LastTest, TrialStatus
+from corotui.diagnosis.review.text import describe_last_test
+from corotui.stack.pacemaker.cib import FenceDevice
+from corotui.stack.pacemaker.status import Pacemaker
+from corotui.stack.power.findings import power_findings
+from corotui.stack.power.table import matrix_lines
 from corotui.workflow.state import PowerCheck
 
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, item, mark, spread
-from corotui.facts.model import NodeFacts
+from corotui.stack.facts.model import NodeFacts
 
 
 def identity(finding: Finding) -> tuple[str, str | None, str]:

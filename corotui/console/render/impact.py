@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from corotui.console.render.layout import RenderContext, Row, mark, sections
-from corotui.rollout.plan_text import PlanText
+from corotui.engine.approve.plan_text import PlanText
 
 
 def _render_warnings(text: PlanText, context: RenderContext) -> list[Row]:

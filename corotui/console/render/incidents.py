@@ -8,12 +8,12 @@ from dataclasses import replace
 from corotui.cluster.phrasing import format_datetime
 from corotui.cluster.short_names import table_labels
 from corotui.console.render.layout import RenderContext, Row, StyledLine, StyleName, faint, item, mark, sections
-from corotui.incidents import text
-from corotui.incidents.coverage_text import coverage_text
-from corotui.incidents.model import EntryRole, Incident, IncidentReport, TimelineEntry
-from corotui.incidents.presentation import ROLE_LABELS, link_sentences, quoted_lines, timeline_nodes
-from corotui.incidents.time_text import format_tenths
-from corotui.logs.model import LogEvent
+from corotui.diagnosis.incidents import text
+from corotui.diagnosis.incidents.coverage_text import coverage_text
+from corotui.diagnosis.incidents.model import EntryRole, Incident, IncidentReport, TimelineEntry
+from corotui.diagnosis.incidents.presentation import ROLE_LABELS, link_sentences, quoted_lines, timeline_nodes
+from corotui.diagnosis.incidents.time_text import format_tenths
+from corotui.stack.logs.model import LogEvent
 
 LOGS_READ = "Logs read"
 _LABEL_WIDTH = 10

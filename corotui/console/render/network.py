@@ -21,11 +21,11 @@ from corotui.console.render.layout import (
     spread,
 )
 from corotui.console.render.progress import render_progress
-from corotui.facts.interface_stack import format_speed
-from corotui.network.causes import Cell as Pair
-from corotui.network.causes import pairs_by_path
-from corotui.network.model import Endpoint, LinkProposal
-from corotui.network.probing.observations import Observations, PairObservation
+from corotui.setup.network.causes import Cell as Pair
+from corotui.setup.network.causes import pairs_by_path
+from corotui.setup.network.model import Endpoint, LinkProposal
+from corotui.setup.network.probing.observations import Observations, PairObservation
+from corotui.stack.facts.interface_stack import format_speed
 from corotui.workflow.state import ProgressKind, Step, WorkflowState
 from corotui.workflow.step_status import step_status
 

@@ -21,9 +21,9 @@ from corotui.console.render.layout import (
     mark,
 )
 from corotui.console.render.table import Column, render_table
-from corotui.ring.model import Ring
-from corotui.ring.overview.model import Overview, are_services_unread
-from corotui.ring.overview.nodes import NodeCondition, OverviewNode
+from corotui.monitor.model import Ring
+from corotui.monitor.overview.model import Overview, are_services_unread
+from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 
 MAX_UNFOLDED_NODES: Final = 5
 HEALTHY_NODES: Final = object()

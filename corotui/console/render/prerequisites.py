@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from corotui.cluster.finding import Severity, by_severity
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark
-from corotui.prerequisites.table import PREREQUISITES, Prerequisite
+from corotui.setup.prerequisites.table import PREREQUISITES, Prerequisite
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
 
 _WORST_FIRST = ("error", "warning", "untested", "busy", "todo", "stale", "ok")

@@ -8,10 +8,10 @@ from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import Finding
 from corotui.cluster.phrasing import format_count, format_duration, format_wait
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, faint, mark, spread
-from corotui.ring.health import HealthKind
-from corotui.ring.overview.model import Trouble
-from corotui.ring.overview.nodes import NodeCondition
-from corotui.ring.unfinished import CHANGE_INTERRUPTED, CHANGE_RUNNING
+from corotui.monitor.health import HealthKind
+from corotui.monitor.overview.model import Trouble
+from corotui.monitor.overview.nodes import NodeCondition
+from corotui.monitor.unfinished import CHANGE_INTERRUPTED, CHANGE_RUNNING
 from corotui.workflow.state import NodeRebootStatus, ProgressCell, RebootStatus
 
 _MAX_UNFOLDED_NODES = 5
@@ -109,7 +109,7 @@ def render_reboot(reboot: RebootStatus, context: RenderContext) -> list[Row]:
 
 
 def _render_node(node: NodeRebootStatus, reboot: RebootStatus, name_width: int, context: RenderContext) -> StyledLine:
-    from corotui.rollout.reboot.plan_text import describe_moves  # imported late to speed up the first frame
+    from corotui.changes.reboot.plan_text import describe_moves  # imported late to speed up the first frame
 
     name = StyledLine(StyledLine((node.name, "strong")).pad(name_width), "  ")
     if node.name == reboot.node:

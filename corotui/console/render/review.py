@@ -16,8 +16,15 @@ from corotui.console.render.layout import (
     mark,
     table_row,
 )
-from corotui.review.model import FailureOutcome, Review
-from corotui.review.text import HEADINGS, TEST_HEADINGS, Phrase, last_test_cells, outcome_cells, with_table_names
+from corotui.diagnosis.review.model import FailureOutcome, Review
+from corotui.diagnosis.review.text import (
+    HEADINGS,
+    TEST_HEADINGS,
+    Phrase,
+    last_test_cells,
+    outcome_cells,
+    with_table_names,
+)
 
 
 def render_outcomes(outcomes: Sequence[FailureOutcome], context: RenderContext) -> list[Row]:

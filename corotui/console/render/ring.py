@@ -30,12 +30,12 @@ from corotui.console.render.layout import (
     spread,
 )
 from corotui.console.render.table import Column, render_table
-from corotui.pacemaker.status import Pacemaker
-from corotui.ring.event_kinds import EventKind, Wording
-from corotui.ring.model import NodeView, Ring, RingEvent
-from corotui.ring.pmxcfs import pmxcfs_summary
-from corotui.ring.quorum import members_without_device
-from corotui.ring.ready import ring_need
+from corotui.monitor.event_kinds import EventKind, Wording
+from corotui.monitor.model import NodeView, Ring, RingEvent
+from corotui.monitor.pmxcfs import pmxcfs_summary
+from corotui.monitor.quorum import members_without_device
+from corotui.monitor.ready import ring_need
+from corotui.stack.pacemaker.status import Pacemaker
 
 _WIDE_CELL = 9
 _NARROW_CELL = 3

@@ -11,8 +11,14 @@ from corotui.console.render.findings import render_findings, system_summary
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, item, mark, sections
 from corotui.console.render.progress import render_progress, render_steps
 from corotui.errors import RefusedError, UsageError
-from corotui.source.oldest_release import release_for
-from corotui.source.releases import Release, known_vulnerabilities, read_manifest, releases_to_build, version_to_build
+from corotui.setup.source.oldest_release import release_for
+from corotui.setup.source.releases import (
+    Release,
+    known_vulnerabilities,
+    read_manifest,
+    releases_to_build,
+    version_to_build,
+)
 from corotui.workflow.software import build_node, install_obstacle, why_not_built
 from corotui.workflow.state import InstallFailure, Progress, ProgressKind, Step, WorkflowState
 

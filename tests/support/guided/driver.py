@@ -7,7 +7,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from ipaddress import ip_network
 
-from corotui.source.releases import Release
+from corotui.setup.source.releases import Release
 from tests.support.guided.cases import Case
 from tests.support.guided.machines import Machines
 from tests.support.guided.screen import LostError, SetupScreen

@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 
 import corotui
 from corotui.directory.directory import Directory
-from corotui.source.package_store import package_store_of
+from corotui.setup.source.package_store import package_store_of
 from tests.support.guided import judge
 from tests.support.guided.cases import Case
 from tests.support.guided.driver import DIRECTORY, Operator

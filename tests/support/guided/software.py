@@ -14,9 +14,9 @@ from pathlib import Path
 from corotui import practice as practice_clusters
 from corotui.directory.directory import Directory
 from corotui.practice import Shape, image
-from corotui.source.package_store import package_store_of
-from corotui.source.recipe import RECIPE
-from corotui.source.releases import Release, own_release
+from corotui.setup.source.package_store import package_store_of
+from corotui.setup.source.recipe import RECIPE
+from corotui.setup.source.releases import Release, own_release
 from tests.support.nodes.quick_builds import quicken_builds
 
 # Arguments: the directory of the distribution's packages, and the built packages that replace its corosync.

@@ -17,14 +17,14 @@ from typing import Any
 from corotui.cluster.events import EventSink
 from corotui.cluster.model import Cluster
 from corotui.directory.directory import Directory
+from corotui.engine.approve.refusal import Override
+from corotui.engine.outcome import Outcome
 from corotui.errors import CorotuiError, LockedError, leaves
-from corotui.facts.gather import gather_all
-from corotui.facts.model import NodeFacts
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.refusal import Override
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import NodeResults, Shells
 from corotui.ssh.prompts import Prompter
+from corotui.stack.facts.gather import gather_all
+from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import use
 from tests.support.injection.triggers import Trigger, TriggeredConnections

@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from corotui.directory.directory import Directory
+from corotui.engine.record.generations import GenerationStore
+from corotui.engine.record.journal import Journal, interrupted_rollout
 from corotui.practice import PracticeCluster
-from corotui.rollout.history.generations import GenerationStore
-from corotui.rollout.history.journal import Journal, interrupted_rollout
 from corotui.ssh.lock import LEASE
 from tests.support.injection.forked import (
     KILLED,

@@ -8,10 +8,10 @@ from pathlib import Path
 
 from corotui.directory.directory import Directory
 from corotui.practice import PracticeCluster, execute
-from corotui.source.build_plan import Platform
-from corotui.source.package_store import Package, package_store_of
-from corotui.source.recipe import job_keys, package_name, package_version
-from corotui.source.releases import read_manifest, select_releases
+from corotui.setup.source.build_plan import Platform
+from corotui.setup.source.package_store import Package, package_store_of
+from corotui.setup.source.recipe import job_keys, package_name, package_version
+from corotui.setup.source.releases import read_manifest, select_releases
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.ring_setup import inside
 

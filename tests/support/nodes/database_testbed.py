@@ -18,13 +18,13 @@ from tempfile import mkdtemp
 from typing import Any
 
 from corotui import practice as practice_clusters
+from corotui.changes.reboot.job import HOLD_FILE
 from corotui.conf.document import parse
 from corotui.conf.edit import set_key
 from corotui.errors import WorkError
-from corotui.pacemaker.moves import MOVE_PREFIX
 from corotui.practice import PracticeCluster, Shape
 from corotui.practice.lifecycle import cluster_toml, load_running
-from corotui.rollout.reboot.job import HOLD_FILE
+from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.package_repository import offline_offer
 from tests.support.nodes.postgresql import Database, output_of, wait_until

@@ -8,11 +8,11 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from corotui.cluster.finding import Finding
+from corotui.diagnosis.doctor.examine import examine
 from corotui.directory.directory import Directory
-from corotui.doctor.examine import examine
+from corotui.engine.approve.approval import approve
+from corotui.engine.status import RolloutStatus
 from corotui.practice import PracticeCluster
-from corotui.rollout.approval import approve
-from corotui.rollout.status import RolloutStatus
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import Shells
 from corotui.ssh.prompts import NonInteractive

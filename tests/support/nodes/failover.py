@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from corotui.failover.faults import TABLE, UNIT
+from corotui.changes.failover_test.faults import TABLE, UNIT
 from corotui.practice import PracticeCluster
 from tests.support.described_documents import assert_described
 from tests.support.nodes.cli_runner import corotui

@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Any
 
 from corotui.directory.directory import Directory
+from corotui.engine.record.journal import interrupted_rollout
 from corotui.practice import PracticeCluster
-from corotui.rollout.history.journal import interrupted_rollout
 from tests.support.nodes.cli_runner import corotui, on_all, step
 from tests.support.nodes.ring_setup import conf_text
 

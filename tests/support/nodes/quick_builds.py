@@ -6,7 +6,7 @@ The tests verify that the packages build, install and form a cluster. They do no
 from __future__ import annotations
 
 from corotui.practice import PracticeCluster
-from corotui.source.build_user import BUILD_FOLDER
+from corotui.setup.source.build_user import BUILD_FOLDER
 from tests.support.nodes.ring_setup import inside
 
 # configure reads the config.site of its prefix. Its cached results for one component are valid for the next one. Static

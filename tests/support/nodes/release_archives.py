@@ -17,7 +17,7 @@ import pytest
 
 from corotui.cluster.model import Install
 from corotui.practice import image
-from corotui.source.releases import own_release, read_manifest, selectable_releases, version_to_build
+from corotui.setup.source.releases import own_release, read_manifest, selectable_releases, version_to_build
 
 COMPONENTS = ("libqb", "kronosnet", "corosync")
 

@@ -17,9 +17,9 @@ from typing import Any
 from corotui.cli import gate
 from corotui.cli import main as cli
 from corotui.directory.directory import Directory
-from corotui.rollout.approval import ChangePlan, all_overrides, approve
-from corotui.rollout.history.journal import Journal, RunSubject
-from corotui.rollout.overrides import Overrides
+from corotui.engine.approve.approval import ChangePlan, all_overrides, approve
+from corotui.engine.approve.overrides import Overrides
+from corotui.engine.record.journal import Journal, RunSubject
 from corotui.ssh.commands import CommandShell
 from corotui.ssh.remote import RemoteShell
 from corotui.ssh.shell import CommandResult

@@ -7,13 +7,13 @@ from contextlib import asynccontextmanager
 
 from corotui.cluster.finding import Finding
 from corotui.directory.directory import Directory
-from corotui.facts.gather import gather_all
-from corotui.facts.model import NodeFacts
 from corotui.practice import PracticeCluster
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import Shells
 from corotui.ssh.prompts import NonInteractive
 from corotui.ssh.shell import Shell
+from corotui.stack.facts.gather import gather_all
+from corotui.stack.facts.model import NodeFacts
 
 
 @asynccontextmanager

@@ -11,8 +11,8 @@ import sys
 from pathlib import Path
 
 from corotui.cluster.dataclass_json import encode
-from corotui.incidents.analysis import analyse
-from corotui.logs.files import read_logs
+from corotui.diagnosis.incidents.analysis import analyse
+from corotui.stack.logs.files import read_logs
 
 
 def record(out: Path) -> None:

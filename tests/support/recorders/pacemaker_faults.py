@@ -1,7 +1,7 @@
 """Runs the doctor on a practice cluster, and records what Pacemaker and the logs replied.
 
-Usage: `python -m tests.support.recorders.pacemaker_faults DIRECTORY NAME`. tests/doctor/test_services.py replays the
-recordings. They contain the complete CIB, so record only practice clusters.
+Usage: `python -m tests.support.recorders.pacemaker_faults DIRECTORY NAME`. tests/diagnosis/doctor/test_services.py
+replays the recordings. They contain the complete CIB, so record only practice clusters.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from typing import Any
 from unittest.mock import patch
 
 from corotui.cli.main import main
-from corotui.doctor.pacemaker import gather
-from corotui.pacemaker import scheduler
+from corotui.diagnosis.doctor.pacemaker import gather
 from corotui.ssh.remote_script import FramedScript, OutputSection
 from corotui.ssh.shell import Shell
+from corotui.stack.pacemaker import scheduler
 
 FOLDER = Path(__file__).parents[2] / "fixtures" / "doctor" / "pacemaker"
 

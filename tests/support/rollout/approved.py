@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
+from corotui.changes.config.execute import forget as closing
+from corotui.changes.config.execute import recovery, transaction
+from corotui.changes.config.model import Plan
 from corotui.cluster.events import EventSink
 from corotui.directory.directory import Directory
-from corotui.rollout.approval import Approved, P, approve
-from corotui.rollout.execute import forget as closing
-from corotui.rollout.execute import recovery, transaction
-from corotui.rollout.model import Plan
-from corotui.rollout.outcome import Outcome
-from corotui.rollout.overrides import Overrides
-from corotui.rollout.refusal import Override
+from corotui.engine.approve.approval import Approved, P, approve
+from corotui.engine.approve.overrides import Overrides
+from corotui.engine.approve.refusal import Override
+from corotui.engine.outcome import Outcome
 from corotui.ssh.fanout import Shells
 
 

@@ -11,8 +11,8 @@ import sys
 from pathlib import Path
 
 from corotui.directory.directory import Directory
-from corotui.ring import query as ring_query
-from corotui.ring.model import Ring
+from corotui.monitor import query as ring_query
+from corotui.monitor.model import Ring
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.approved import apply
 from tests.support.rollout.fixtures import at

@@ -13,8 +13,8 @@ from pathlib import Path
 
 from corotui.cluster.events import Event, StepChanged
 from corotui.directory.directory import Directory
-from corotui.ring import query as ring_query
-from corotui.ring.model import Ring
+from corotui.monitor import query as ring_query
+from corotui.monitor.model import Ring
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import FakeConnections, gatherer, use

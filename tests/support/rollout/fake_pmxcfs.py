@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from corotui.changes.config.proxmox import health, publishing
 from corotui.conf.document import config_version, parse
-from corotui.rollout.proxmox import health, publishing
 from corotui.ssh.shell import TIMEOUT_EXIT_CODE
 from tests.support.rollout.machines import Machine
 

@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
+from corotui.changes.config.model import Plan
 from corotui.cluster.events import Event, EventSink, StepChanged
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
-from corotui.ring import query as ring_query
-from corotui.ring.model import Ring
-from corotui.rollout.history.journal import Journal, RunRecord, interrupted_rollout
-from corotui.rollout.model import Plan
-from corotui.rollout.outcome import Outcome
+from corotui.engine.outcome import Outcome
+from corotui.engine.record.journal import Journal, RunRecord, interrupted_rollout
+from corotui.monitor import query as ring_query
+from corotui.monitor.model import Ring
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.approved import apply, recover
 from tests.support.rollout.machines import Machine, ring_of

@@ -11,15 +11,17 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from corotui.pacemaker.cib_xml import CibCopy
-from corotui.pacemaker.resource import Resource
-from corotui.pacemaker.scenario import Scenario
-from corotui.pacemaker.simulation import Simulation
-from corotui.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.rollout.execute import halting, settling, step_effect, verification
-from corotui.rollout.node import service
-from corotui.rollout.plan import prediction
+from corotui.changes.config.execute import halting, verification
+from corotui.engine import step_effect
+from corotui.engine.nodes import service
+from corotui.engine.observe import settling
+from corotui.engine.predict import prediction
 from corotui.ssh.shell import Shell
+from corotui.stack.pacemaker.cib_xml import CibCopy
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.scenario import Scenario
+from corotui.stack.pacemaker.simulation import Simulation
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from tests.support.rollout.fixtures import Machines
 
 _STATUS = Path(__file__).parents[2] / "fixtures" / "pacemaker" / "healthy.xml"

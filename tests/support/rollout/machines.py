@@ -18,7 +18,7 @@ from corotui.cluster.model import Node
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.summary import summarize
 from corotui.errors import NodeUnreachableError
-from corotui.ring.model import NodeView, Ring
+from corotui.monitor.model import NodeView, Ring
 from corotui.ssh.local import LocalShell
 from corotui.ssh.lock import RECORD_FOLDER
 from corotui.ssh.shell import LineSession

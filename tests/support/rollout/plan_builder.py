@@ -7,21 +7,21 @@ from dataclasses import replace
 from ipaddress import ip_address
 from typing import Any
 
+from corotui.changes.config.model import Plan
+from corotui.changes.config.plan.planner import make_plan
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.model import Cluster, Node
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.summary import summarize
 from corotui.directory.directory import Directory
-from corotui.facts.daemons import Service
-from corotui.facts.model import Address, Corosync, Interface, NodeFacts
-from corotui.rollout.model import Plan
-from corotui.rollout.node.key_file import KeyFile
-from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshots
-from corotui.rollout.plan.inputs import PlanInputs
-from corotui.rollout.plan.planner import make_plan
+from corotui.engine.nodes.key_file import KeyFile
+from corotui.engine.nodes.snapshot import NodeSnapshot, take_snapshots
+from corotui.engine.predict.inputs import PlanInputs
 from corotui.ssh.fanout import Shells
 from corotui.ssh.file_scripts import sha256_of
+from corotui.stack.facts.daemons import Service
+from corotui.stack.facts.model import Address, Corosync, Interface, NodeFacts
 from tests.support.rollout.machines import Machine
 
 NAMES = ("node1", "node2", "node3")

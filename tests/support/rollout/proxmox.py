@@ -7,12 +7,12 @@ from dataclasses import replace
 from typing import Any
 
 from corotui.conf.document import config_version, parse
-from corotui.facts.gather import PROXMOX
-from corotui.facts.pmxcfs import Pmxcfs, PmxcfsState
-from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.diagnosis.resets.model import NodeStack
+from corotui.diagnosis.resets.proxmox import ProxmoxHa
+from corotui.engine.nodes.snapshot import NodeSnapshot
 from corotui.ssh.file_scripts import sha256_of
-from corotui.stack.model import NodeStack
-from corotui.stack.proxmox import ProxmoxHa
+from corotui.stack.facts.gather import PROXMOX
+from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from tests.support.rollout.plan_builder import NAMES, facts
 
 PROXMOX_FACTS = {name: replace(facts(name), managers=(PROXMOX,)) for name in NAMES}

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from corotui.ring.model import LinkView, NodeView, Ring
+from corotui.monitor.model import LinkView, NodeView, Ring
 from tests.support.rollout.plan_builder import NAMES
 
 

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from unittest.mock import AsyncMock, Mock
 
-from corotui.ring.expected import ExpectedRing
-from corotui.rollout.assumptions import NO_ASSUMPTIONS, Assumptions
-from corotui.rollout.change.steps import JournaledRun
-from corotui.rollout.cycle.model import NodeCycle
-from corotui.rollout.cycle.run import CycleContext, NodeAccess
-from corotui.rollout.execute.guard import Guard
-from corotui.rollout.harms import Accepted, Harm
-from corotui.rollout.reboot.model import RebootPlan, RebootRequest
-from corotui.rollout.reboot.record import NodeProgress, RebootRecord
-from corotui.rollout.reboot.run import RebootRun
+from corotui.changes.reboot.model import RebootPlan, RebootRequest
+from corotui.changes.reboot.record import NodeProgress, RebootRecord
+from corotui.changes.reboot.run import RebootRun
+from corotui.engine.approve.harms import Accepted, Harm
+from corotui.engine.cycle.model import NodeCycle
+from corotui.engine.cycle.run import CycleContext, NodeAccess
+from corotui.engine.guard import Guard
+from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.engine.record.steps import JournaledRun
+from corotui.monitor.expected import ExpectedRing
 from corotui.ssh.fanout import Shells, StopRequest
 from tests.support.fake_shell import FakeShell, always
 from tests.support.rollout.plan_builder import NAMES

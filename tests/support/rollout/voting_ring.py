@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from corotui.directory.directory import Directory
-from corotui.ring import query as ring_query
-from corotui.ring.model import Ring
+from corotui.monitor import query as ring_query
+from corotui.monitor.model import Ring
 from tests.support.rollout.machines import Machine, ring_of
 
 

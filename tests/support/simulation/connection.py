@@ -9,10 +9,10 @@ from contextlib import asynccontextmanager
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
+from corotui.changes.config.execute import resources
+from corotui.changes.reboot import job
+from corotui.engine.nodes import service
 from corotui.errors import NodeUnreachableError
-from corotui.rollout.execute import resources
-from corotui.rollout.node import service
-from corotui.rollout.reboot import job
 from tests.support.fake_shell import FakeShell, FreeLock, Reply, Request, mark_of
 from tests.support.simulation.node import COROSYNC, PACEMAKER, SimulatedNode
 from tests.support.simulation.programs import Job, run_shell

@@ -11,8 +11,8 @@ import pytest
 
 from corotui.cli.output import Output
 from corotui.directory.directory import Directory
-from corotui.pacemaker.cib_xml import CibCopy
-from corotui.rollout.history.journal import Journal, RunState, interrupted_rollout
+from corotui.engine.record.journal import Journal, RunState, interrupted_rollout
+from corotui.stack.pacemaker.cib_xml import CibCopy
 from tests.support.cibs import primitive
 from tests.support.fake_shell import Reply
 from tests.support.simulation.controller import Controller

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from corotui.pacemaker.moves import MOVE_PREFIX
-from corotui.pacemaker.scenario import Scenario
-from corotui.rollout.execute.guard import Direction, Guard
+from corotui.engine.guard import Direction, Guard
+from corotui.stack.pacemaker.moves import MOVE_PREFIX
+from corotui.stack.pacemaker.scenario import Scenario
 from tests.support.simulation.cluster import SimulatedCluster
 from tests.support.simulation.node import COROSYNC, PACEMAKER, QDEVICE
 

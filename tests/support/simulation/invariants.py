@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from corotui.cli import exit_codes
-from corotui.ring.health import UNKNOWN_STATE
-from corotui.rollout.impact import ServiceEffect
-from corotui.rollout.overrides import Overrides
-from corotui.rollout.refusal import Override
+from corotui.engine.approve.overrides import Overrides
+from corotui.engine.approve.refusal import Override
+from corotui.engine.predict.impact import ServiceEffect
+from corotui.monitor.health import UNKNOWN_STATE
 from tests.support.simulation.agents import AgentFault
 from tests.support.simulation.changes import Change
 from tests.support.simulation.clock import EPOCH

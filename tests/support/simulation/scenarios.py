@@ -9,8 +9,8 @@ from pathlib import Path
 
 from corotui.cli import exit_codes
 from corotui.directory.directory import Directory
-from corotui.rollout.history.journal import Journal, RunSubject
-from corotui.rollout.overrides import NO_OVERRIDES, Overrides
+from corotui.engine.approve.overrides import NO_OVERRIDES, Overrides
+from corotui.engine.record.journal import Journal, RunSubject
 from tests.support.simulation import invariants
 from tests.support.simulation.changes import changes_of
 from tests.support.simulation.cluster import RESET

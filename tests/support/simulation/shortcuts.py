@@ -7,13 +7,13 @@ from functools import lru_cache
 
 import pytest
 
+from corotui.diagnosis.resets import query as stack_query
 from corotui.directory import database, files
-from corotui.pacemaker import query, simulation
-from corotui.pacemaker.cib_xml import CibCopy, parse_cib
-from corotui.pacemaker.scenario import Scenario, with_scenario
-from corotui.pacemaker.status import Pacemaker
-from corotui.pacemaker.status_xml import parse_status
-from corotui.stack import query as stack_query
+from corotui.stack.pacemaker import query, simulation
+from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib
+from corotui.stack.pacemaker.scenario import Scenario, with_scenario
+from corotui.stack.pacemaker.status import Pacemaker
+from corotui.stack.pacemaker.status_xml import parse_status
 from tests.support.simulation.clock import EPOCH
 
 _parse_cib = lru_cache(1000)(parse_cib)

@@ -21,10 +21,10 @@ import pytest
 
 from corotui.cli import gate
 from corotui.cli import main as cli
-from corotui.rollout.approval import ChangePlan, all_overrides, approve
-from corotui.rollout.cycle import access
-from corotui.rollout.overrides import NO_OVERRIDES, Overrides
-from corotui.rollout.refusal import Override
+from corotui.engine.approve.approval import ChangePlan, all_overrides, approve
+from corotui.engine.approve.overrides import NO_OVERRIDES, Overrides
+from corotui.engine.approve.refusal import Override
+from corotui.engine.cycle import access
 from corotui.workflow import node_shells
 from tests.support.simulation.clock import ProcessEndedError, VirtualLoop
 from tests.support.simulation.cluster import SimulatedCluster

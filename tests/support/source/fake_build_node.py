@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 
 from corotui.cluster.commands import ServiceManager
 from corotui.errors import CorotuiError
-from corotui.facts.model import Corosync, NodeFacts, Os
+from corotui.stack.facts.model import Corosync, NodeFacts, Os
 from tests.support.fake_shell import FakeShell, Reply, Request
 
 DEBIAN = Os(id="debian", version="12", family="debian", package_tool="apt", arch="x86_64")

@@ -6,10 +6,10 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
-from corotui.pacemaker.replica import Replica
-from corotui.replication.client import Reply
-from corotui.replication.drbd import DRBD
 from corotui.ssh.remote_script import with_functions
+from corotui.stack.pacemaker.replica import Replica
+from corotui.stack.replication.client import Reply
+from corotui.stack.replication.drbd import DRBD
 from tests.support.vms.actions import Lab
 from tests.support.vms.clusters import Setup
 from tests.support.vms.guests import OWN_DISK, Guest, run_on_all

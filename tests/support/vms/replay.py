@@ -19,8 +19,8 @@ from unittest.mock import AsyncMock, patch
 from corotui.cli import gate
 from corotui.cli.main import main
 from corotui.cluster.events import Purpose
+from corotui.engine.predict.prediction import Prediction, Predictor
 from corotui.errors import RefusedError
-from corotui.rollout.plan.prediction import Prediction, Predictor
 from corotui.ssh.commands import CommandShell
 from corotui.ssh.shell import CommandResult
 from tests.support.fake_dependencies import FakeConnections, restore_dependencies, use

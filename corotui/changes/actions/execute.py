@@ -1,0 +1,97 @@
+"""Runs an approved everyday action, or its recovery."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import replace
+
+from corotui.changes.actions.model import ActionPlan
+from corotui.changes.actions.record import ActionRecord
+from corotui.changes.actions.requests import ActionRequest, CleanupRequest
+from corotui.changes.actions.run import ActionRun
+from corotui.cluster.events import Note
+from corotui.engine.approve.approval import Approved, verify
+from corotui.engine.approve.conflicts import Intent
+from corotui.engine.approve.recovery_plan import RecoveryPlan
+from corotui.engine.change import Ending, LockedChange, run_change
+from corotui.engine.guard import refused_step
+from corotui.engine.kind import as_recovered
+from corotui.engine.observe.probe import CLIENT_LIMIT, Prober, probing, with_probe_result
+from corotui.engine.observe.waits import HaltedError, Waits
+from corotui.engine.outcome import Outcome
+from corotui.engine.record.journal import RunState
+from corotui.engine.site import Site
+from corotui.engine.status import RolloutStatus
+
+
+def action_intent(request: ActionRequest) -> Intent:
+    return Intent(is_repair=True, is_cleanup=isinstance(request, CleanupRequest))
+
+
+async def execute_action(
+    approved: Approved[ActionPlan], site: Site, plan_again: Callable[[], Awaitable[ActionPlan]]
+) -> Outcome:
+    """Run an approved plan. Unreachable nodes are not locked; the planner has made sure that they are not members."""
+    plan = approved.plan
+    if not plan.steps:
+        await verify(approved, plan_again)
+        return Outcome(RolloutStatus.NOTHING, f"{plan.result} Nothing was changed.")
+
+    async def work(change: LockedChange) -> Ending:
+        steps = await change.begin(plan.title, ActionRecord.of(plan).to_json())
+        run = ActionRun(plan, steps, change.guard, site.stop)
+        outcome = await run.run()
+        if run.obstacle:
+            return Ending(refused_step(run.obstacle), RunState.UNDONE)
+        if prober is not None:
+            outcome = await _with_client(outcome, prober, site)
+        return Ending(outcome, _final_state(run, outcome, RunState.DONE))
+
+    intent = action_intent(plan.request)
+    async with probing(plan.probe, is_optional=plan.probe is plan.configured_probe) as prober:
+        if plan.probe is not None and prober is None:
+            site.report(Note(text="The probe is already failing, so the outage will not be measured.", is_warning=True))
+        return await run_change(
+            approved, plan_again, site, work, reason=plan.request.command, nodes=site.shells.ok, intent=intent
+        )
+
+
+async def _with_client(outcome: Outcome, prober: Prober, site: Site) -> Outcome:
+    """Return the outcome with the probe's result. A completed move has failed if the client does not recover."""
+    obstacle = ""
+    if outcome.status is RolloutStatus.DONE:
+        waits = Waits(site.report, site.stop)
+        with suppress(HaltedError):
+            obstacle = await waits.wait("the probe to succeed", CLIENT_LIMIT, prober.wait_for_success(CLIENT_LIMIT))
+    outcome = with_probe_result(outcome, prober.result())
+    if not obstacle:
+        return outcome
+    next_step = f"Check why {obstacle}."
+    return replace(outcome, status=RolloutStatus.FAILED, ran_all_steps=True, next_step=next_step)
+
+
+async def resume_action(recovery: RecoveryPlan, change: LockedChange) -> Ending:
+    """Run the steps that finish or revert an interrupted action."""
+    plan = recovery.rest
+    assert isinstance(plan, ActionPlan)
+    success = RunState.UNDONE if recovery.undo else RunState.DONE
+    steps = await change.resume()
+    if not plan.steps:
+        return Ending(as_recovered(Outcome(RolloutStatus.DONE, plan.result), recovery), success)
+    run = ActionRun(plan, steps, change.guard, change.site.stop)
+    outcome = await run.run()
+    if run.obstacle:
+        return Ending(refused_step(run.obstacle), RunState.OPEN)
+    state = _final_state(run, outcome, success) if run.has_changed else RunState.OPEN
+    return Ending(as_recovered(outcome, recovery), state)
+
+
+def _final_state(run: ActionRun, outcome: Outcome, success: RunState) -> RunState:
+    if run.needs_recovery:
+        return RunState.OPEN
+    if outcome.status is RolloutStatus.DONE:
+        return success
+    if run.has_changed and outcome.status is not RolloutStatus.UNDONE:
+        return RunState.FAILED
+    return RunState.UNDONE

@@ -1,0 +1,1 @@
+"""Runs, rolls back and recovers a rollout."""

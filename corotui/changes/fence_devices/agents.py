@@ -1,0 +1,83 @@
+"""Finds a fence agent on the nodes, and plans its installation. Changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+from corotui.changes.fence_devices.advice import SBD_ADVICE, SBD_AGENTS, proposed_agents, refuse_sbd
+from corotui.changes.fence_devices.model import FencingPlan
+from corotui.changes.fence_devices.requests import InstallAgentRequest
+from corotui.classes import dataclass
+from corotui.cluster.model import Cluster, InstallMethod
+from corotui.cluster.phrasing import MAX_NAMES, format_list
+from corotui.engine.approve.refusal import Refusal
+from corotui.errors import RefusedError
+from corotui.setup.prerequisites.fence_agents import install_fence_agent, lacks_ipmitool
+from corotui.ssh.fanout import Shells, on_nodes
+from corotui.ssh.shell import Shell
+from corotui.stack.facts.model import NodeFacts
+from corotui.stack.power.metadata import AgentMetadata, fetch_installed_agents, fetch_metadata
+
+
+@dataclass(frozen=True, slots=True)
+class AgentChoices:
+    """The agents that an operator can choose from. Any other agent of the distribution can be installed too."""
+
+    proposed: Mapping[str, str]
+    """The agents that suit the platform, each with what it controls."""
+    installed: tuple[str, ...]
+    """The agents that all reachable nodes have."""
+
+
+async def find_agents(shells: Shells, facts: Mapping[str, NodeFacts]) -> AgentChoices:
+    """Return the proposed and the installed agents."""
+    found = await on_nodes(shells, fetch_installed_agents)
+    found.raise_all()
+    lists = list(found.ok.values())
+    installed = [agent for agent in lists[0] if all(agent in agents for agents in lists)] if lists else []
+    return AgentChoices(proposed_agents(facts.values()), tuple(installed))
+
+
+async def read_agent(shells: Shells, agent: str) -> AgentMetadata:
+    """Return the agent's metadata with the parameters that all nodes know. Raises RefusedError if a node lacks it."""
+    found = await on_nodes(shells, partial(fetch_metadata, agent=agent))
+    found.raise_all()
+    known = [metadata for metadata in found.ok.values() if metadata is not None]
+    if lacking := [node for node, metadata in found.ok.items() if metadata is None]:
+        what = f"{agent} is not installed on {format_list(lacking, most=MAX_NAMES)}."
+        raise RefusedError(what, next_step=f"Run `corotui fencing add {agent}`.", codes=("fence-agent-missing",))
+    first = known[0]
+    common = [item for item in first.parameters if all(metadata.parameter(item.name) for metadata in known)]
+    return AgentMetadata(agent, first.description, tuple(common), first.actions, first.needs_unfencing)
+
+
+async def plan_installation(
+    request: InstallAgentRequest, shells: Shells, cluster: Cluster, facts: Mapping[str, NodeFacts]
+) -> FencingPlan:
+    """Return the plan that installs the agent on the nodes that lack it. Raises UsageError for an invalid name."""
+    agent = request.agent
+    if agent in SBD_AGENTS:
+        return FencingPlan(request, advice=(SBD_ADVICE,), failed_checks=(refuse_sbd(),))
+    found = await on_nodes(shells, partial(_can_run, agent=agent))
+    found.raise_all()
+    lacking = [node for node, can_run in found.ok.items() if not can_run]
+    if not lacking:
+        return FencingPlan(request, result=f"{agent} is already installed.")
+    names = format_list(lacking, most=MAX_NAMES)
+    installations = {node: install_fence_agent(facts[node], agent) for node in lacking}
+    if cluster.install.method is InstallMethod.PRESENT or not all(installations.values()):
+        reason = (
+            "cluster.toml forbids installations" if all(installations.values()) else "the package manager is unknown"
+        )
+        what = f"{agent} or a tool that it needs is not installed on {names}, and {reason}."
+        refusal = Refusal("fence-agent-missing", what, next_step="Install the distribution's fence agents there.")
+        return FencingPlan(request, failed_checks=(refusal,))
+    summary = f"Install {agent} on {names} from the distribution's packages. A second plan then shows its devices."
+    return FencingPlan(request, (summary,), f"Installed {agent} on {names}.", installations)
+
+
+async def _can_run(shell: Shell, agent: str) -> bool:
+    if await fetch_metadata(shell, agent) is None:
+        return False
+    return not (await shell.run(lacks_ipmitool(agent), privileged=True)).ok

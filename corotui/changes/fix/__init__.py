@@ -1,0 +1,1 @@
+"""The doctor's fixes: their impact, their commands and their result."""

@@ -1,0 +1,102 @@
+"""Predicts the impact of remedies that reload corosync or change Pacemaker's settings.
+
+Remedies that start a daemon are planned as a rollout instead; see `fix_plan.service_request`.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from corotui.cluster.finding import SECOND_INSTANCES, Finding, PacemakerChange, Remedy, Severity
+from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.engine.predict.impact import Impact
+from corotui.engine.predict.prediction import Predictor, failed_simulation
+from corotui.engine.predict.settings import settings_predictor
+from corotui.engine.predict.situation import Situation
+from corotui.engine.predict.takeovers import former_primary_risks
+from corotui.errors import WorkError
+from corotui.ssh.fanout import Shells
+from corotui.stack.pacemaker.cib import Cib
+from corotui.stack.pacemaker.query import fetch_cib
+from corotui.stack.pacemaker.scenario import Scenario, with_scenario
+from corotui.stack.pacemaker.simulation import simulate
+
+
+def changes_settings(remedy: Remedy) -> bool:
+    """True if a remedy changes the settings of running daemons, or where resources run."""
+    return remedy.reloads or remedy.pacemaker_change not in (None, PacemakerChange.START)
+
+
+async def predict_remedies(
+    remedies: Sequence[Remedy], situation: Situation, shells: Shells, evidence: Sequence[NodeEvidence]
+) -> tuple[Impact, tuple[str, ...]]:
+    """Return the impact of remedies including Pacemaker's own prediction, and warnings. Changes nothing.
+
+    If a change of Pacemaker's settings cannot be simulated, the impact is unknown.
+    """
+    predictor = remedy_predictor(remedies, situation)
+    prediction = await predictor.predict(shells)
+    scenario = scenario_of(remedies)
+    if scenario == Scenario() or predictor.source is None:
+        return predictor.impact_with(prediction), prediction.warnings
+    shell = shells.shell(predictor.source)
+    try:
+        cib = await fetch_cib(shell)
+        if dead := _dead_instances(evidence, predictor, cib.config):
+            cib = with_scenario(cib, Scenario(dead=dead), time.time())
+        simulation = await simulate(shell, cib, scenario)
+    except WorkError as error:
+        risks = tuple(dict.fromkeys((*prediction.risks, failed_simulation(predictor.source, error))))
+        return predictor.impact_with(replace(prediction, risks=risks, expectation=None)), prediction.warnings
+    actions = tuple(dict.fromkeys((*prediction.actions, *simulation.actions)))
+    risks = (*prediction.risks, *former_primary_risks(cib.config, [simulation]))
+    prediction = await predictor.with_services(prediction, [simulation], cib, shells)
+    impact = predictor.impact_with(replace(prediction, actions=actions, risks=risks))
+    return replace(impact, is_simulated=not impact.is_unknown), prediction.warnings
+
+
+def _dead_instances(evidence: Sequence[NodeEvidence], predictor: Predictor, cib: Cib) -> tuple[tuple[str, str], ...]:
+    """Return the instances that the doctor has found dead, and whose monitors will tell Pacemaker when they resume."""
+    dead = []
+    for node in evidence:
+        name = predictor.pacemaker_names.get(node.name, node.name)
+        resources = node.pacemaker_host.dead if node.pacemaker_host else ()
+        dead += [(resource, name) for resource in resources if cib.config(resource).is_monitored]
+    return tuple(dead)
+
+
+def leftover_warnings(diagnosis: Sequence[Finding], remedies: Sequence[Remedy]) -> Iterator[str]:
+    """Yield a warning for each resource that is still active on a node that the remedies bring back."""
+    joining = {remedy.node for remedy in remedies if remedy.starts_daemon}
+    for finding in diagnosis:
+        if finding.code in SECOND_INSTANCES and finding.severity is Severity.ERROR:
+            for remedy in finding.remedies:
+                if remedy.node in joining:
+                    yield (
+                        f"{finding.place} is also active on {remedy.node}. Pacemaker will find it there, and by "
+                        f"default interrupt the other instance too. To avoid that, first {remedy.title}."
+                    )
+
+
+def scenario_of(remedies: Sequence[Remedy]) -> Scenario:
+    """Return the changes that the remedies make to Pacemaker's settings. Pure."""
+
+    def subjects(change: PacemakerChange) -> tuple[str, ...]:
+        return tuple(remedy.pacemaker_subject for remedy in remedies if remedy.pacemaker_change is change)
+
+    return Scenario(
+        ends_maintenance=bool(subjects(PacemakerChange.END_MAINTENANCE)),
+        ends_node_maintenance=subjects(PacemakerChange.END_NODE_MAINTENANCE),
+        ends_standby=subjects(PacemakerChange.END_STANDBY),
+        cleans_up=subjects(PacemakerChange.CLEAN_UP),
+        clears_bans=subjects(PacemakerChange.CLEAR_BANS),
+        enables_resources=bool(subjects(PacemakerChange.ENABLE_RESOURCES)),
+    )
+
+
+def remedy_predictor(remedies: Sequence[Remedy], situation: Situation) -> Predictor:
+    """Return the predictor of remedies that stop no daemon. Pure."""
+    reloads = any(remedy.reloads for remedy in remedies)
+    return settings_predictor(situation, reloads=reloads, changes_settings=any(map(changes_settings, remedies)))

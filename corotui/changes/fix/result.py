@@ -1,0 +1,42 @@
+"""Decides whether a fix has worked, by comparing the doctor's findings before and after it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from corotui.cluster.finding import PACKET_LOSS, TRANSIENT_CODES, Finding, Severity
+from corotui.diagnosis.doctor.context import affected_nodes
+from corotui.monitor.links import LINK_DOWN
+
+_LINK_SYMPTOMS = (LINK_DOWN, PACKET_LOSS, "silent-drop")
+
+
+def still_present(fixed: Sequence[Finding], after: Sequence[Finding]) -> list[Finding]:
+    """Return the findings that the fix should have removed, and those that show that the cluster has not settled."""
+    return [
+        finding for finding in after if finding.code in TRANSIENT_CODES or any(_is_same(old, finding) for old in fixed)
+    ]
+
+
+def unsolved(fixed: Sequence[Finding], after: Sequence[Finding]) -> list[Finding]:
+    """Return those of the fixed findings that are still reported."""
+    return [old for old in fixed if any(_is_same(old, finding) for finding in after)]
+
+
+def new_symptoms(before: Sequence[Finding], after: Sequence[Finding]) -> list[Finding]:
+    """Return the errors and the failed links that have appeared since the fix, often in place of the fixed finding."""
+    return [
+        finding
+        for finding in after
+        if finding.severity is Severity.ERROR or finding.code in _LINK_SYMPTOMS
+        if not any(_is_same(old, finding) for old in before)
+    ]
+
+
+def _is_same(old: Finding, new: Finding) -> bool:
+    """A finding for several nodes has no node of its own. A finding for a resource has the resource as its place."""
+    if old.code != new.code:
+        return False
+    if old.code.startswith("resource-"):
+        return old.place == new.place
+    return old.node in (None, new.node) or old.node in affected_nodes(new)

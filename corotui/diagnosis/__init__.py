@@ -1,0 +1,1 @@
+"""Explains what is wrong, what happened, and what would happen. It changes nothing."""

@@ -1,0 +1,241 @@
+"""Checks for fencing: why a lost node is not fenced, and whether the next lost node could be."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from corotui.cluster.commands import command
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.phrasing import excerpt, format_list
+from corotui.diagnosis.doctor.pacemaker.failures import failure_reason
+from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence
+from corotui.diagnosis.doctor.pacemaker.obstacles import Obstacle, failure_obstacle
+from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
+from corotui.monitor.resource_findings import unfenced_finding
+from corotui.monitor.resources import fencing_awaits_quorum, is_fenced_while_online
+from corotui.stack.logs.failure_logs import resource_errors
+from corotui.stack.pacemaker.cib import FenceDevice
+from corotui.stack.pacemaker.commands import cleanup_remedy
+from corotui.stack.pacemaker.fencing import Coverage, CoverageGap, CoverageKind, fence_coverage
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.values import resource_id
+
+_MAX_REASON = 200  # characters
+_GAPS = {
+    CoverageGap.NO_DEVICE: "no fence device is configured",
+    CoverageGap.NOT_LISTED: "no fence device covers it ({lists})",
+    CoverageGap.DEVICE_DISABLED: "the fence device {devices} is disabled (target-role=Stopped)",
+    CoverageGap.KDUMP_ONLY: "its only fence device is fence_kdump, which cannot power off a node",
+    CoverageGap.BANNED: "constraints ban the fence device {devices} from all other nodes",
+    CoverageGap.NOT_REPORTED: "no fence device reports that it can fence it (`stonith_admin --list` omits {devices})",
+    CoverageGap.DEVICE_FAILED: "the fence device {devices} has failed",
+    CoverageGap.LEVELS: "every fencing level needs a device that is missing or unusable ({devices})",
+}
+
+
+def describe_gap(view: PacemakerView, coverage: Coverage) -> str:
+    """Return a clause that says why a node cannot be fenced; empty if it can."""
+    if coverage.gap is None:
+        return ""
+    lists = [_host_list(device) for device in view.cib.devices if device.name in coverage.gap_devices]
+    return _GAPS[coverage.gap].format(devices=format_list(coverage.gap_devices, most=3), lists="; ".join(lists[:2]))
+
+
+def _host_list(device: FenceDevice) -> str:
+    option = "pcmk_host_map" if device.options.get("pcmk_host_map") else "pcmk_host_list"
+    return f"{option} of {device.name} has {format_list(device.hosts or ('no node',), most=4)}"
+
+
+def fencing_obstacle(view: PacemakerView, node: str) -> str:
+    """Return a clause that says why an unclean node cannot be fenced; empty if fencing may still succeed."""
+    state = view.state
+    coverage = view.coverage(node)
+    if coverage.kind is CoverageKind.CONTAINER or fencing_awaits_quorum(state, node):
+        return ""
+    if coverage.gap not in (None, CoverageGap.NOT_REPORTED):
+        return describe_gap(view, coverage)
+    attempts = [failure for failure in state.open_fence_failures if failure.resource == node]
+    if not attempts or view.cib.relies_on_watchdog:
+        return describe_gap(view, coverage)
+    devices = coverage.device_names or coverage.gap_devices
+    reasons = [quote.text for host in view.hosts.values() for quote in resource_errors(host.fencer_log, is_unit=False)]
+    for resource in (member for name in devices for member in view.members(name)):
+        reasons += [failure_reason(view, resource, failure) for failure in view.failures(resource)]
+    reasons += [attempt.reason for attempt in attempts]
+    reason = excerpt(next(filter(None, reasons), "").rstrip("."), _MAX_REASON)
+    details = f" ({reason})" if reason else ""
+    if coverage.gap is not None:
+        return f"{describe_gap(view, coverage)}{details}"
+    return f"the fence device {format_list(devices, most=3)} failed{details}"
+
+
+def fencing_failure(view: PacemakerView, node: str) -> tuple[Resource, Obstacle] | None:
+    """Return the failed action because of which Pacemaker fences an online node, or None."""
+    if not _is_online(view, node):
+        return None
+    named = {resource_id(word) for word in view.scheduler.fence_reasons.get(node, "").split()}
+    for resource in view.state.resources:
+        if node not in resource.failed_on or (named and resource.name not in named):
+            continue
+        for failure in view.failures(resource):
+            default = "fence" if failure.task == "stop" else ""  # Pacemaker Explained, "Operation Properties"
+            if failure.node == node and (named or view.config(resource).on_fail.get(failure.task, default) == "fence"):
+                return resource, failure_obstacle(view, resource, failure)
+    return None
+
+
+def _is_online(view: PacemakerView, node: str) -> bool:
+    return any(item.name == node and is_fenced_while_online(view.state, item) for item in view.state.nodes)
+
+
+def _lost_tickets(view: PacemakerView, node: str) -> list[str]:
+    """Return the tickets with loss-policy=fence that a resource on the node lacks."""
+    granted = {ticket.name for ticket in view.state.tickets if ticket.granted}
+    lost = set()
+    for rule in view.cib.tickets:
+        is_needed = any(node in member.nodes for name in rule.resources for member in view.members(name))
+        if is_needed and rule.loss_policy == "fence" and rule.ticket not in granted:
+            lost.add(rule.ticket)
+    return sorted(lost)
+
+
+def _with_decision(view: PacemakerView, finding: Finding) -> Finding:
+    """Return a `node-unclean` finding with Pacemaker's reason for the fencing."""
+    node = finding.node or ""
+    stated = view.scheduler.fence_reasons.get(node, "")
+    start = f"{node} is online, but must be fenced"
+    if cause := fencing_failure(view, node):
+        resource, obstacle = cause
+        manual = f"Fix the cause of the failure. Otherwise {resource.name} can get its next node fenced too."
+        return replace(
+            finding,
+            what=f"{start} because of {resource.name}: {clauses([obstacle])[0]}.",
+            evidence=(*obstacle_evidence(view, resource, [obstacle]), *finding.evidence),
+            remedies=(Remedy(f"repair {resource.name}", manual=manual),),
+        )
+    if not _is_online(view, node):
+        quoted = [Evidence(f"reason for the fencing: {stated}", source="crm_simulate")] if stated else []
+        return replace(finding, evidence=(*finding.evidence, *quoted))
+    tickets = format_list(_lost_tickets(view, node), most=3)
+    if tickets and (not stated or "ticket" in stated):
+        remedy = Remedy("check the ticket", manual="Run `crm_ticket --details`, and read the log of booth.")
+        what = f"{start} because this site has lost the ticket {tickets} (loss-policy=fence)."
+        return replace(finding, what=what, remedies=(remedy,))
+    return replace(finding, what=f'{start}. Pacemaker\'s reason is "{stated}".') if stated else finding
+
+
+def leftover_finding(view: PacemakerView, finding: Finding) -> Finding:
+    """Return the `node-unclean` finding for a node that corosync.conf lacks."""
+    node = finding.node or ""
+    if any(node in resource.nodes for resource in view.state.resources):  # only fencing makes their recovery safe
+        lost = unclean_finding(view, finding)
+        return replace(lost, why=f"{lost.why} {node} cannot return, because corosync.conf does not list it.")
+    removal = command("crm_node", "-R", node, "--force")
+    manual = f"Make sure that {node} runs no service of this cluster, then run `{removal}` on {view.state.asked}."
+    return replace(
+        finding,
+        what=f"Pacemaker is waiting to fence {node}, which is in the CIB but not in corosync.conf.",
+        why="The node cannot join, and Pacemaker starts no resources until it is fenced or removed.",
+        remedies=(Remedy(f"remove {node} from Pacemaker", manual=manual),),
+    )
+
+
+def unclean_finding(view: PacemakerView, finding: Finding) -> Finding:
+    """Return a `node-unclean` finding with the reason for the fencing, and the reason why it fails."""
+    node = finding.node or ""
+    finding = _with_decision(view, finding)
+    reason = fencing_obstacle(view, node)
+    if not reason:
+        return finding
+    waiting = [
+        item.name
+        for item in view.state.service_resources
+        if (node in item.nodes and not item.is_clone) or item.is_missing
+    ]
+    why = finding.what
+    repair = Remedy("repair fencing", manual="Correct the fence device. Pacemaker then tries again.")
+    return replace(
+        finding,
+        what=f"{node} cannot be fenced because {reason}.",
+        why=f"{why} This affects {format_list(waiting, most=8)}." if waiting else why,
+        remedies=(repair, *finding.remedies),
+    )
+
+
+def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
+    """`fence-device-down`, `node-unfenceable`, `fencing-off`: the next lost node may not be fenced."""
+    state = view.state
+    if not state.fences:
+        if state.fence_devices and state.service_resources:
+            yield _fencing_off(view)
+        elif state.unfenced_data:
+            yield unfenced_finding(state)
+        return
+    for device in state.fence_devices:
+        if view.failures(device) and not device.is_off:
+            yield _failed_device(view, device)
+    if len(state.nodes) < 2 or not state.service_resources:
+        return
+    gaps: dict[str, list[str]] = {}
+    for node in state.nodes:
+        if not node.is_remote and len(state.members) == 1:
+            continue  # no peer could fence the node, or take over
+        if node.online and not node.unclean and (gap := describe_gap(view, view.coverage(node.name))):
+            gaps.setdefault(gap, []).append(node.name)
+    all_disabled = bool(state.fence_devices) and all(device.is_off for device in state.fence_devices)
+    for gap, nodes in gaps.items():
+        manual = "Run `corotui fencing add`, or give each node an enabled device that lists its Pacemaker name."
+        yield Finding(
+            Severity.WARNING,
+            "fence-device-down" if all_disabled else "node-unfenceable",
+            f"{format_list(nodes, most=4)} cannot be fenced because {gap}.",
+            why="If such a node fails, Pacemaker recovers none of its resources.",
+            remedies=(Remedy("repair fencing", manual=manual),),
+        )
+
+
+def _fencing_off(view: PacemakerView) -> Finding:
+    names = format_list([device.name for device in view.state.fence_devices], most=3)
+    option = view.cib.option_name("enabled")
+    manual = f"Test the fence device, then run `crm_attribute --name {option} --update true` on a node."
+    return Finding(
+        Severity.WARNING,
+        "fencing-off",
+        f"Fencing is disabled ({option}=false), although {names} is configured for it.",
+        why="A lost node is assumed to be off, so a resource can run twice. A failed stop blocks its resource.",
+        remedies=(Remedy("enable fencing", manual=manual),),
+    )
+
+
+def _failed_device(view: PacemakerView, device: Resource) -> Finding:
+    obstacles = [failure_obstacle(view, device, failure) for failure in view.failures(device)]
+    reasons = ", and ".join(clauses(obstacles)[:2])
+    evidence: tuple[Evidence, ...] = obstacle_evidence(view, device, obstacles)
+    if device.nodes and not device.failed:
+        is_stale = all(failure.task == "monitor" for failure in view.failures(device))
+        return Finding(
+            Severity.INFO if is_stale else Severity.WARNING,
+            "resource-failed-once" if is_stale else "fence-device-down",
+            f"The fence device {device.name} is running on {format_list(device.nodes, most=3)}, but {reasons}.",
+            evidence=evidence,
+            remedies=(cleanup_remedy(view.state, device, may_fail_again=not is_stale),),
+        )
+    failed = {other.name for other in view.state.fence_devices if other.state != "running"}
+    exposed = []
+    for node in view.state.nodes:
+        is_lost = fence_coverage(view.cib, node.name, view.state, failed=failed).kind is CoverageKind.NONE
+        if is_lost and device.name in fence_coverage(view.cib, node.name, view.state).device_names:
+            exposed.append(node.name)
+    why = "Another way to fence the nodes remains."
+    if exposed:
+        why = f"No working fence device covers {format_list(exposed, most=4)}. If one fails, its resources stay down."
+    return Finding(
+        Severity.ERROR if exposed else Severity.WARNING,
+        "fence-device-down",
+        f"The fence device {device.name} is not working because {reasons}.",
+        place=device.name,
+        why=why,
+        evidence=evidence,
+        remedies=(cleanup_remedy(view.state, device, may_fail_again=True),),
+    )

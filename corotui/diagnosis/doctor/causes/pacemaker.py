@@ -1,0 +1,209 @@
+"""Combines the checks of Pacemaker's daemons, fencing and resources, so that each cause gives one finding."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+
+from corotui.cluster.finding import SEPARATE_RINGS, SPLIT_BRAIN, Evidence, Finding, Severity
+from corotui.cluster.limits import MAX_LISTED
+from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.causes import fencing, health, placement, services
+from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED, daemon_findings
+from corotui.diagnosis.doctor.causes.shutdown import SHUTDOWN_BLOCKED, blocked_shutdowns
+from corotui.diagnosis.doctor.context import DiagnosisContext
+from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence
+from corotui.diagnosis.doctor.pacemaker.obstacles import ObstacleKind, failure_obstacle, standby_failure
+from corotui.diagnosis.doctor.pacemaker.reasons import lacks_fence_device
+from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.diagnosis.doctor.surplus_nodes import surplus_members
+from corotui.monitor.resources import STOPPED, pacemaker_findings
+from corotui.monitor.unfinished import MAINTENANCE
+from corotui.stack.pacemaker.commands import cleanup_remedy
+from corotui.stack.pacemaker.services import ServiceState
+from corotui.stack.pacemaker.status import PacemakerStatus
+
+_UNCLEAN = "node-unclean"
+_RESOURCE_CODES = ("resource-", "fence-device-down", "ticket-not-granted", "fencing-off")
+"""The prefixes of the codes for which the CIB gives better findings than the status alone."""
+CODE_PREFIXES = (*_RESOURCE_CODES, _UNCLEAN, STOPPED, NOT_JOINED, SHUTDOWN_BLOCKED)
+"""The prefixes of the finding codes for Pacemaker's own faults."""
+_SETTINGS = {
+    ObstacleKind.STOP_ALL: "resources-off",
+    ObstacleKind.MAINTENANCE: MAINTENANCE,
+    ObstacleKind.STANDBY: "node-standby",
+    ObstacleKind.NODE_MAINTENANCE: "node-maintenance",
+}
+"""The code of the finding that reports each setting."""
+
+
+def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
+    """Yield Pacemaker's problems, except those that are symptoms of a corosync fault."""
+    state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
+    if state is None:
+        return
+    status = pacemaker_findings(state, context.ring)
+    daemons = list(daemon_findings(context, state, [finding for finding in status if finding.code == STOPPED]))
+    others = [
+        finding
+        for finding in status
+        if finding.code != STOPPED and (finding.remedies or finding.severity is not Severity.INFO)
+    ]
+    view = pacemaker_view(context)
+    if view is not None and state.standing is PacemakerStatus.KNOWN:
+        surplus = surplus_members(state, [node.conf for node in context.nodes if node.conf is not None])
+        yield from explained(view, [*daemons, *others], is_quorate=context.ring.quorate, surplus=surplus)
+        yield from placement.running_elsewhere(view)
+        yield from services.unchecked_findings(view)
+        return
+    yield from daemons
+    if state.standing is PacemakerStatus.STARTING and not daemons:
+        what = "Pacemaker has not elected a designated controller (DC) yet, so the resource states are unknown."
+        yield Finding(Severity.INFO, "pacemaker-unknown", what, why="The election usually takes 20 s.")
+    yield from _invalid_configuration(context)
+    for finding in others:
+        if finding.code == "pacemaker-unknown" and any(item.certain for item in daemons):
+            continue
+        if not finding.code.startswith("resource-"):
+            yield finding
+        elif context.ring.quorate and not context.has_error:
+            is_outage = finding.code in ("resource-stopped", "resource-not-promoted")
+            if finding.code == "resource-failed":
+                is_outage = any(service.state is ServiceState.DOWN for service in state.services)
+            yield replace(finding, severity=Severity.ERROR) if is_outage else finding
+
+
+def _invalid_configuration(context: DiagnosisContext) -> Iterator[Finding]:
+    for node in context.nodes:
+        errors = node.scheduler_output.errors if node.scheduler_output else ()
+        is_connected = not any("connect" in error.lower() for error in errors)
+        if errors and is_connected:
+            yield Finding(
+                Severity.ERROR,
+                "pacemaker-configuration-invalid",
+                f"Pacemaker cannot use its configuration ({errors[0].rstrip('.')}).",
+                why="Pacemaker does not start, move or recover resources until the CIB is valid.",
+                evidence=tuple(Evidence(error, node.name, "crm_verify --live-check -V") for error in errors[:4]),
+            )
+
+
+def explained(
+    view: PacemakerView, from_status: Sequence[Finding], *, is_quorate: bool, surplus: Collection[str] = ()
+) -> list[Finding]:
+    """Return the findings that the status gives, with those about resources and fencing replaced by their causes.
+
+    `surplus` has the nodes that Pacemaker lists although corosync.conf does not.
+    """
+    general = [finding for finding in from_status if not finding.code.startswith(_RESOURCE_CODES)]
+    findings = [_with_reason(view, finding, surplus) for finding in general]
+    outages: list[Finding] = []
+    for outage in services.find_outages(view):
+        root = outage.explanation.root
+        obstacles = outage.explanation.obstacles
+        nodes = {obstacle.node for obstacle in obstacles if obstacle.kind is outage.kind}
+        if outage.kind in (ObstacleKind.NO_QUORUM, ObstacleKind.UNCLEAN_NODE):
+            continue
+        if any(item.code == _UNCLEAN and item.node == root.name for item in findings):
+            continue  # the failed connection to a remote node is the loss of that node
+        if len(obstacles) == 1 and fencing.fencing_failure(view, obstacles[0].node) == (root, obstacles[0]):
+            continue  # the finding for the node has this failure, and a cleanup would not prevent the fencing
+        finding = services.outage_finding(view, outage)
+        if outage.kind is ObstacleKind.OFFLINE and any(_is_daemon_fault(item, nodes) for item in findings):
+            findings = [_with_outage(item, outage) if _is_daemon_fault(item, nodes) else item for item in findings]
+            continue
+        if outage.kind is ObstacleKind.FAILURE:
+            finding = _with_pending_recovery(outage, finding, findings)
+        code = _SETTINGS.get(outage.kind)
+        causes = [item for item in findings if item.code == code and (item.node or "") in nodes]
+        if causes and not any(standby_failure(view, node) for node in nodes):
+            findings = [item for item in findings if item not in causes]
+            evidence = tuple(item for cause in causes for item in cause.evidence)
+            remedies = tuple(remedy for cause in causes for remedy in cause.remedies)
+            finding = replace(finding, code=causes[0].code, evidence=evidence, remedies=remedies)
+        outages.append(finding)
+    findings = [_with_dead_resources(view, finding) for finding in findings]
+    shutdowns = list(blocked_shutdowns(view))
+    protection = [*fencing.fencing_findings(view), *services.running_findings(view)]
+    if outages and lacks_fence_device(view):
+        protection = [finding for finding in protection if finding.code != "node-unfenceable"]
+    if any(finding.code == _UNCLEAN for finding in findings) or not is_quorate:
+        protection = [finding for finding in protection if finding.severity is Severity.ERROR]
+    else:
+        protection += health.remaining_findings(view, [*shutdowns, *findings, *outages, *protection])
+    return [*shutdowns, *findings, *outages[:MAX_LISTED], *protection[:MAX_LISTED]]
+
+
+def _with_pending_recovery(outage: services.ServiceOutage, finding: Finding, others: Sequence[Finding]) -> Finding:
+    """Return the finding for a failure. In maintenance mode, the end of that mode is what starts the recovery."""
+    mode = next((item for item in others if item.code == MAINTENANCE), None)
+    if mode is None or outage.explanation.root.blocked:
+        return finding
+    why = f"Pacemaker does not recover the resource while the cluster is in maintenance mode. {finding.why}"
+    return replace(finding, why=why.strip(), remedies=mode.remedies)
+
+
+def _is_daemon_fault(finding: Finding, nodes: set[str]) -> bool:
+    return finding.code in (STOPPED, NOT_JOINED) and finding.node in nodes
+
+
+def _with_outage(finding: Finding, outage: services.ServiceOutage) -> Finding:
+    why = f"{finding.why} No other node can run {format_list(outage.names, most=8)}."
+    return replace(finding, severity=Severity.ERROR, why=why)
+
+
+def _with_reason(view: PacemakerView, finding: Finding, surplus: Collection[str]) -> Finding:
+    if finding.code == _UNCLEAN and finding.node in surplus:
+        return fencing.leftover_finding(view, finding)
+    if finding.code == _UNCLEAN:
+        return fencing.unclean_finding(view, finding)
+    if finding.code == "node-standby" and (cause := standby_failure(view, finding.node or "")):
+        resource, failure = cause
+        obstacles = [failure_obstacle(view, resource, failure)]
+        return replace(
+            finding,
+            what=f"{finding.node} is in standby because {resource.name} has on-fail=standby and "
+            f"{clauses(obstacles)[0]}.",
+            evidence=obstacle_evidence(view, resource, obstacles),
+            remedies=(cleanup_remedy(view.state, resource, may_fail_again=True),),
+        )
+    return finding
+
+
+def _with_dead_resources(view: PacemakerView, finding: Finding) -> Finding:
+    """Turn a finding about maintenance mode into an error if a resource has died unnoticed in that mode."""
+    if finding.code not in (_SETTINGS[ObstacleKind.MAINTENANCE], _SETTINGS[ObstacleKind.NODE_MAINTENANCE]):
+        return finding
+    dead = [name for name, node in services.dead_resources(view).items() if finding.node in (None, node)]
+    if not dead:
+        return finding
+    return replace(
+        finding,
+        severity=Severity.ERROR,
+        what=f"{format_list(dead, most=3)} {'is' if len(dead) == 1 else 'are'} not running, and Pacemaker has not "
+        f"noticed because {finding.node or 'the whole cluster'} is in maintenance mode.",
+    )
+
+
+def in_causal_order(context: DiagnosisContext, ranked: Sequence[Finding]) -> list[Finding]:
+    """Move Pacemaker's errors below those of an unhealthy corosync, even if the latter are only likely.
+
+    Failed fencing is an exception. It is a fault of its own, and the reason why a lost node takes services down. The
+    same is true of a failure in maintenance mode, in which daemons are often stopped on purpose.
+    """
+    view = pacemaker_view(context)
+    unrecovered = []
+    if view is not None and view.state.maintenance:
+        unrecovered = [item.name for item in view.state.needed_resources if view.failures(item) and not item.is_serving]
+
+    def position(finding: Finding) -> int:
+        if finding.code in (SPLIT_BRAIN, SEPARATE_RINGS):
+            return 0
+        if finding.code == _UNCLEAN and view is not None and fencing.fencing_obstacle(view, finding.node or ""):
+            return 1
+        if finding.severity is not Severity.ERROR:
+            return 4
+        if finding.place in unrecovered:
+            return 1
+        return 3 if finding.code.startswith(CODE_PREFIXES) and not context.ring.healthy else 2
+
+    return sorted(ranked, key=position)

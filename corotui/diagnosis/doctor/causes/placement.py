@@ -1,0 +1,100 @@
+"""Compares where Pacemaker has placed a resource with where its unit, file system or address really is."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from corotui.cluster.commands import command
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.context import DiagnosisContext
+from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
+from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_name, pacemaker_view
+from corotui.stack.pacemaker.agents import traits_of
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.resource_config import ResourceConfig
+
+_SHARED_FILE_SYSTEMS = ("nfs", "nfs4", "cifs", "smb3", "gfs2", "ocfs2", "glusterfs", "ceph", "tmpfs", "none")
+
+
+def exclusive_directory(config: ResourceConfig) -> str:
+    """Return the mount point of a file system that only one node may mount; otherwise ""."""
+    is_exclusive = config.program == "Filesystem" and config.parameters.get("fstype") not in _SHARED_FILE_SYSTEMS
+    return config.parameters.get("directory", "").rstrip("/") if is_exclusive else ""
+
+
+def running_elsewhere(view: PacemakerView) -> Iterator[Finding]:
+    """`resource-twice`: a resource also runs on a node on which Pacemaker has not started it."""
+    for resource in view.state.service_resources:
+        if resource.is_clone or resource.transitions or not resource.nodes or view.state.in_transition:
+            continue
+        signs = {node: sign for node, host in view.hosts.items() if (sign := _sign(view, resource, node, host))}
+        if not signs:
+            continue
+        yield Finding(
+            Severity.ERROR,
+            "resource-twice",
+            f"{resource.name} also runs on {format_list(list(signs), most=4)}, outside Pacemaker, which runs it on "
+            f"{format_list(resource.nodes, most=4)}.",
+            place=resource.name,
+            why="The instances may write to the same data. Pacemaker does not monitor the other instance.",
+            evidence=tuple(signs.values()),
+            remedies=tuple(_stop_remedy(view.config(resource), resource, node) for node in signs),
+        )
+
+
+def _sign(view: PacemakerView, resource: Resource, node: str, host: PacemakerHost) -> Evidence | None:
+    """Return what shows that a resource runs on a node, unless Pacemaker or the operator intends that."""
+    config = view.config(resource)
+    directory = exclusive_directory(config)
+    # Another resource can use the same unit or directory, and a node that is never probed may run its own instance.
+    for other in view.state.resources:
+        twin = view.config(other)
+        is_same = (config.unit and twin.unit == config.unit) or (directory and exclusive_directory(twin) == directory)
+        if node in other.nodes and (other is resource or is_same):
+            return None
+    if any(location.node == node and not location.is_probed for location in view.locations(resource)):
+        return None
+    if config.unit in host.active_units:
+        boot = ", and is enabled to start at boot" if host.active_units[config.unit] == "enabled" else ""
+        return Evidence(f"{config.unit} is active{boot}", node, "systemctl show")
+    if directory in host.mounts:
+        return Evidence(f"{directory} is mounted", node, "/proc/mounts")
+    if resource.name in host.running:
+        return Evidence("the agent reports that the resource is running", node, "crm_resource --force-check")
+    return None
+
+
+def _stop_remedy(config: ResourceConfig, resource: Resource, node: str) -> Remedy:
+    if config.unit:
+        stop = command("systemctl", "disable", "--now", config.unit)
+    elif directory := exclusive_directory(config):
+        stop = command("umount", directory)
+    else:
+        stop = command("crm_resource", "--force-stop", "--resource", resource.name)
+    manual = f"Check which instance the clients use. Then run `{stop}` on {node}, and check the data."
+    return Remedy(f"stop the instance of {resource.name} on {node}", node, manual=manual)
+
+
+def with_address_owner(context: DiagnosisContext, finding: Finding) -> Finding:
+    """Turn a finding about a duplicate address into an error if a resource has that address on one of the nodes."""
+    view = pacemaker_view(context) if finding.code == "address-twice" else None
+    for resource in view.state.resources if view else ():
+        assert view is not None
+        is_owner = traits_of(resource.agent).is_address and view.config(resource).parameters.get("ip") == finding.place
+        holders = {item.node for item in finding.evidence}
+        nodes = [node for node in context.nodes if node.name in holders]
+        others = [node.name for node in nodes if pacemaker_name(node, view.state) not in resource.nodes]
+        if not is_owner or not resource.nodes or not others:
+            continue
+        manual = "Remove the address with `ip address del`, and from the node's network configuration."
+        return replace(
+            finding,
+            severity=Severity.ERROR,
+            what=f"{finding.place} is the address of {resource.name}, but is also on {format_list(others, most=4)}, "
+            f"outside Pacemaker, which runs it on {format_list(resource.nodes, most=4)}.",
+            why="The nodes answer for the same address, so clients can reach the wrong node.",
+            remedies=tuple(Remedy(f"remove {finding.place} from {node}", node, manual=manual) for node in others),
+        )
+    return finding

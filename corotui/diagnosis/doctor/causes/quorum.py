@@ -1,0 +1,452 @@
+"""Checks for the cluster as a whole: split brain, loss of quorum and membership changes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from itertools import takewhile
+
+from corotui.cluster.finding import (
+    NODE_UNREACHABLE,
+    OUTPUT_TOO_LARGE,
+    OUTPUT_UNUSABLE,
+    PEERS_NOT_CHECKED,
+    SEPARATE_RINGS,
+    SETTLING,
+    SPLIT_BRAIN,
+    TOOL_HUNG,
+    TRANSIENT_CODES,
+    UNEXPLAINED,
+    VIEWS_DISAGREE,
+    Evidence,
+    Finding,
+    Remedy,
+    Severity,
+)
+from corotui.cluster.limits import joined
+from corotui.cluster.phrasing import format_clock, format_count
+from corotui.diagnosis.doctor.causes.daemon import unit_changes
+from corotui.diagnosis.doctor.causes.qnetd import with_host_state
+from corotui.diagnosis.doctor.context import DiagnosisContext, logged_at
+from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.remedies import reload_remedy
+from corotui.diagnosis.doctor.traffic import exited_recently, is_accounted_for
+from corotui.monitor import pmxcfs
+from corotui.monitor.forced_quorum import QUORUM_FORCED
+from corotui.monitor.membership import DEVICE_NOT_VOTING, MAJORITY_LOST, QUORUM_UNKNOWN, SURPLUS_MEMBER, VOTES_DIFFER
+from corotui.monitor.qdevice import find_qdevice_faults
+from corotui.stack.logs.conditions import without_ended
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.recognize import diagnostic_event, line_event, lines_of_kind
+from corotui.stack.messages import last_line, matches_entry
+
+MANY_LOSSES = 3
+"""The number of failures of one node within 30 minutes that indicates a recurring fault."""
+_RESTART_WINDOW = 60.0  # seconds
+_DETECTION_TIME = 10.0  # seconds until peers detect a node failure, with a typical token timeout
+RECENTLY_LOST = "lost-lately"
+"""Finding code reported when a node failed recently and has rejoined."""
+_MAX_AGE = 30 * 60  # seconds after which a scheduling pause is no longer reported
+_TOOL = "corosync-quorumtool -s"
+_WAIT_FOR_ALL = "With wait_for_all, all nodes must be online to gain quorum after a start or a loss of quorum."
+"""Explains wait_for_all to the user.
+
+Observed on corosync 3.1.9: runtime.votequorum.wait_for_all_status returns to 1 after a loss of quorum.
+"""
+
+
+def split_brain(context: DiagnosisContext) -> Iterator[Finding]:
+    """`split-brain`, `separate-rings`: the merged views of the nodes show more than one quorate partition."""
+    configured = not all(own.is_package_sample for own in context.summaries.values())
+    for finding in context.ring.findings:
+        if finding.code == SEPARATE_RINGS and configured:
+            yield finding
+        if finding.code == SPLIT_BRAIN:
+            rings = dict.fromkeys(view.members for view in context.ring.nodes if view.quorate)
+            stops = " or ".join(f"`corotui stop {' '.join(members)}`" for members in rings)
+            manual = (
+                f"Stop only the partition whose changes you can afford to lose: {stops}. "
+                "Then fix the cause of the split and start the stopped nodes again."
+            )
+            yield replace(finding, remedies=(Remedy("stop one partition", privileged=False, manual=manual),))
+
+
+def unexpected_members_or_votes(context: DiagnosisContext) -> Iterator[Finding]:
+    """`not-expected`, `votes-differ`: the cluster has members or votes that the cluster directory does not define.
+
+    While links are down, the membership is changing and the vote counts may be stale. `votes-differ` is then omitted if
+    another error explains the state.
+    """
+    settled = all(link.connected for node in context.nodes for link in node.view.links)
+    for finding in context.ring.findings:
+        if finding.code == SURPLUS_MEMBER:
+            manual = (
+                f"If {finding.node} was removed from the cluster, stop and disable corosync on it. "
+                "If it belongs in the cluster, add it to cluster.toml and to the nodelist."
+            )
+            remedy = Remedy(f"remove {finding.node} from the cluster, or add it to cluster.toml", manual=manual)
+            yield replace(finding, remedies=(remedy,))
+        elif finding.code == VOTES_DIFFER and (settled or not context.has_error):
+            yield replace(finding, certain=settled, remedies=_reload_votes(context))
+
+
+def forced_quorum(context: DiagnosisContext) -> Iterator[Finding]:
+    """`quorum-forced`: the votes were changed by hand, and nodes are still missing."""
+    yield from (finding for finding in context.ring.findings if finding.code == QUORUM_FORCED)
+
+
+def _reload_votes(context: DiagnosisContext) -> tuple[Remedy, ...]:
+    """Return a remedy that reloads corosync.conf, which undoes vote changes made with corosync-quorumtool."""
+    member = next((node.name for node in context.nodes if node.is_running), None)
+    if member is None or not context.can_reload():
+        return ()
+    return (reload_remedy("reload the votes from corosync.conf", member),)
+
+
+def qdevice_faults(context: DiagnosisContext) -> Iterator[Finding]:
+    """`qnetd-unreachable`, `qdevice-…`: the quorum device is not voting, or is about to lose its vote."""
+    reports = [node.qdevice for node in context.nodes if node.qdevice is not None]
+    findings = find_qdevice_faults(reports, context.reference_summary.cluster_name or "", context.ring.members)
+    if not any(finding.severity is Severity.ERROR for finding in findings):
+        # The explanation of `corotui status` refers the user to the doctor.
+        why = "The cluster tolerates fewer failures than intended. Run `journalctl -u corosync-qdevice` on the nodes."
+        for item in context.ring.findings:
+            if item.code == DEVICE_NOT_VOTING:
+                findings += (item if item.node in context.ring.unchecked else replace(item, why=why),)
+    yield from with_host_state(context, findings)
+
+
+def unexplained(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`unknown`: a node is outside the cluster for no known reason. The evidence is the end of its log.
+
+    Without quorum every node counts as outside, so a node that is only waiting for the others is not reported.
+    """
+    if not context.is_outside_ring(node.name) or is_accounted_for(context, node.name):
+        return
+    if context.ring.quorate or not node.view.members:
+        lines = (node.journal or node.log)[-6:] or ("the log is empty",)
+        yield Finding(
+            Severity.ERROR,
+            UNEXPLAINED,
+            f"{node.name} is not a cluster member, and the cause is unknown.",
+            why="The last lines of the node's log may show the cause.",
+            evidence=(*unit_changes(node), *(Evidence(line, node.name, "journal") for line in lines)),
+            certain=False,
+        )
+
+
+def answer_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`answer-unusable`: corosync's tools report a different membership on one member than on the other members."""
+    members = {*context.ring.members}
+    view = node.view
+    if node.name not in members - context.explained or (view.running and view.quorate and {*view.members} == members):
+        return
+    if view.members and context.has_error:
+        return  # the tools work, and the known error is changing the membership
+    yield Finding(
+        Severity.ERROR,
+        OUTPUT_UNUSABLE,
+        f"The other nodes list {node.name} as a member, but its own corosync tools do not confirm this.",
+        why="A tool on the node is broken or was replaced, or the membership is changing.",
+        evidence=(
+            Evidence(_describe_own_view(node), node.name, _TOOL),
+            Evidence(f"the cluster members are {joined(context.ring.members, '+')}"),
+        ),
+    )
+
+
+def unhealthy_without_cause(context: DiagnosisContext) -> Iterator[Finding]:
+    """Yield the findings of `corotui status` if no cause was found, so an unhealthy cluster is not shown as healthy.
+
+    A loss of quorum is reported by `with_quorum_loss` instead.
+    """
+    ring = context.ring
+    if ring.healthy or not ring.quorate or context.has_error:
+        return
+    reported_elsewhere = (*pmxcfs.CODES, PEERS_NOT_CHECKED, QUORUM_FORCED)
+    findings = [finding for finding in ring.findings if finding.code not in reported_elsewhere]
+    errors = [finding for finding in findings if finding.severity is Severity.ERROR and finding.code != "daemon-hung"]
+    incomplete = (TOOL_HUNG, OUTPUT_TOO_LARGE)  # these report missing data, not a cause
+    if errors or any(
+        finding.severity is Severity.WARNING and finding.code not in incomplete for finding in context.found
+    ):
+        yield from errors
+        return
+    yield from (replace(finding, severity=Severity.ERROR) for finding in findings)
+
+
+def _describe_own_view(node: NodeEvidence) -> str:
+    if not node.view.running or not node.view.members:
+        return node.view.error or "the tools list no members"
+    return f"members {joined(node.view.members, '+')}, {'quorate' if node.view.quorate else 'not quorate'}"
+
+
+def membership_forming(context: DiagnosisContext) -> Iterator[Finding]:
+    """`settling`: the nodes are forming a new membership, but corosync's tools still list the previous members."""
+    forming = [node for node in context.nodes if node.is_forming and node.view.running]
+    if forming and not context.has_error:
+        yield Finding(
+            Severity.ERROR,
+            SETTLING,
+            "The token was lost, and the nodes are forming a new membership.",
+            why="This normally takes a few seconds. If it persists, check for packet loss with "
+            "`corotui network --prove`.",
+            evidence=tuple(
+                Evidence(
+                    "gather_entered increased, operational_entered did not", node.name, "corosync-cmapctl -m stats"
+                )
+                for node in forming
+            ),
+            certain=False,
+        )
+
+
+def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`scheduling-pause`: corosync recorded that it was not scheduled for longer than the token timeout allows.
+
+    This happens if a virtual machine is paused or a machine is overloaded. corosync also records its own startup as a
+    pause (3.1.7), so a pause from before the first log line is ignored: it cannot be distinguished from a startup.
+    """
+    if node.view.last_pause is None:
+        return
+    at, seconds = node.view.last_pause
+    lines = node.journal or node.log
+    known_from = logged_at(lines[0]) + 1 if lines else 0.0  # log timestamps have a resolution of 1 s
+    if at / 1000 < max(known_from, node.now - _MAX_AGE) or _is_during_startup(lines, str(at)):
+        return
+    manual = (
+        "Set totem.token in corosync.conf higher than the longest pause, or remove the cause of the pauses. "
+        "Common causes are snapshots, live migration and overcommitted hosts."
+    )
+    logged = [logged_at(line) - node.clock_offset for line in _lines_about_pauses(node.journal)]
+    often = f" (the latest of {len(logged)} pauses since {format_clock(logged[0])})" if logged[1:] else ""
+    yield Finding(
+        Severity.WARNING,
+        "scheduling-pause",
+        f"corosync on {node.name} was not scheduled for {seconds:.1f} s{often}.",
+        why="The machine was paused or overloaded. The other nodes declare a node dead if it pauses for too long.",
+        evidence=(Evidence(f"not scheduled for {seconds:.1f} s", node.name, "stats.schedmiss"),),
+        remedies=(Remedy("increase the token timeout", manual=manual),),
+        certain=seconds > 1,
+    )
+
+
+def _lines_about_pauses(lines: Sequence[str]) -> list[str]:
+    """Return one line for each pause. Totem reports the same pause again, without a stamp."""
+    return [line for line, event in lines_of_kind(lines, LogKind.PAUSE) if event.stamp]
+
+
+def paused_between_samples(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`scheduling-pause`: corosync was paused between two samples, which explains unanswered pings."""
+    if node.view.last_pause and node.now - node.view.last_pause[0] / 1000 < node.seconds_between:
+        yield from scheduling_pause(context, node)
+
+
+def _is_during_startup(lines: tuple[str, ...], stamp: str) -> bool:
+    """True if the pause with this stamp was logged during startup, before corosync loaded its services."""
+    logged = next((line for line, event in lines_of_kind(lines, LogKind.PAUSE) if event.stamp == stamp), None)
+    index = len(lines) if logged is None else lines.index(logged)
+    after = takewhile(lambda line: not matches_entry(line, "ready"), lines[index:])
+    return any(matches_entry(line, "services") for line in after)
+
+
+def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
+    """`lost-lately`: the cluster is healthy now, but a member recently failed without a clean leave and rejoined."""
+    if not context.ring.quorate or context.has_error:
+        return
+    for name, (reporter, logged) in _departures(context, _losses).items():
+        if not (times := [at for at in logged if not _was_stopped(context.node(name), at)]):
+            continue
+        last = format_clock(max(times))
+        count = len(times)
+        when = f"{count} times in the last 30 minutes, most recently at {last}," if count > 1 else f"at {last}"
+        manual = f"Run `corotui doctor --at {last[:5]}` to diagnose the cluster at that time."
+        yield Finding(
+            Severity.WARNING if count >= MANY_LOSSES else Severity.INFO,
+            RECENTLY_LOST,
+            f"{name} dropped out of the cluster {when} and has rejoined.",
+            node=name,
+            why="The node's network, machine or corosync was unresponsive for longer than the token timeout.",
+            evidence=(
+                Evidence(f"{name} left without a leave message {format_count(count, 'time')}", reporter, "journal"),
+            ),
+            remedies=(Remedy(f"investigate the failure at {last}", manual=manual),),
+        )
+
+
+def _was_stopped(node: NodeEvidence | None, at: float) -> bool:
+    """True if corosync on the node shut down cleanly at about the time `at`.
+
+    The other nodes may still log a failure, because the leave message can be lost if all nodes restart.
+    """
+    return node is not None and any(
+        abs(at - logged_at(line) + node.clock_offset) < _DETECTION_TIME and matches_entry(line, "exiting-normally")
+        for line in node.journal
+    )
+
+
+def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
+    """`restarts`: a node left the cluster cleanly and rejoined several times within a minute."""
+    for name, (reporter, times) in _departures(context, _leaves).items():
+        recent = [at for at in times if max(times) - at < _RESTART_WINDOW]
+        node = context.node(name)
+        if node is None or (node.is_down and not exited_recently(node)):
+            continue  # the node stayed down, which `daemon-stopped` reports
+        if len(recent) >= MANY_LOSSES and node.view.taken_at - max(times) < _RESTART_WINDOW:
+            yield Finding(
+                Severity.WARNING,
+                "restarts",
+                f"corosync on {name} is restarting repeatedly ({len(recent)} times since {format_clock(min(recent))}).",
+                node=name,
+                why="A script, timer or configuration management tool is restarting corosync, or it keeps failing.",
+                evidence=(Evidence(f"{name} left the cluster {len(recent)} times", reporter, "journal"),),
+                remedies=(
+                    Remedy(
+                        "find the cause of the restarts",
+                        name,
+                        manual=f"Check the journal on {name} for the stop requests.",
+                    ),
+                ),
+                certain=node.view.running,  # otherwise a second sample shows whether the node returns
+            )
+
+
+def _departures(
+    context: DiagnosisContext, events: Callable[[Sequence[str]], Iterable[tuple[str, set[int]]]]
+) -> dict[str, tuple[str, list[float]]]:
+    """For each node that left the cluster, return the peer that logged the most departures, and their times.
+
+    The times are by the local clock.
+
+    `events` extracts the relevant journal lines, each with the IDs of the nodes that left.
+    """
+    names = {number: name for name, number in context.node_ids.items()}
+    seen: dict[tuple[str, str], list[float]] = {}
+    for node in context.nodes:
+        for line, gone in events(node.journal):
+            if 2 * len(gone) <= len(context.nodes):  # otherwise the reporting node was the isolated one
+                for number in gone & names.keys():
+                    seen.setdefault((names[number], node.name), []).append(logged_at(line) - node.clock_offset)
+    return {name: (reporter, seen[name, reporter]) for name, reporter in sorted(seen, key=lambda pair: len(seen[pair]))}
+
+
+def _leaves(lines: Sequence[str]) -> Iterator[tuple[str, set[int]]]:
+    return ((line, set(event.left)) for line, event in lines_of_kind(lines, LogKind.MEMBERSHIP) if event.left)
+
+
+def _losses(lines: Sequence[str]) -> Iterator[tuple[str, set[int]]]:
+    """Yield the journal lines that record a node failure, each with the IDs of the failed nodes.
+
+    corosync does not log the ID of a node that returns before the new membership is formed. Such a node is recognized
+    by having no active link when the membership change began.
+    """
+    silent: set[int | None] = set()
+    failed: set[int | None] = set()
+    for line in lines:
+        event = line_event(line) or diagnostic_event("corosync", line)
+        if event is None:
+            continue
+        match event.kind:
+            case LogKind.NO_ACTIVE_LINKS:
+                silent.add(event.node_id)
+            case LogKind.LINK_UP:
+                silent.discard(event.node_id)
+            case LogKind.TOKEN_LOST:
+                failed = set(silent)
+            case LogKind.LEAVE_MISSING:
+                yield line, set(event.left)
+                failed = set()
+            case LogKind.MEMBERS:
+                yield line, set(event.members) & failed
+                failed = set()
+
+
+def is_settling(findings: Sequence[Finding], *severities: Severity) -> bool:
+    """True if a finding of one of the given severities shows a membership change, and all errors are transient."""
+    changes = (SETTLING, VIEWS_DISAGREE)
+    return any(finding.code in changes and finding.severity in severities for finding in findings) and all(
+        finding.code in TRANSIENT_CODES for finding in findings if finding.severity is Severity.ERROR
+    )
+
+
+def with_quorum_loss(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
+    """Return the findings with the loss of quorum mentioned in the first persistent error.
+
+    If there is no persistent error, a `majority-lost` finding is inserted first. If unreachable nodes might have
+    quorum, `quorum-unknown` is appended instead.
+    """
+    running = [node for node in context.nodes if node.is_running]
+    unknown = [finding for finding in context.ring.findings if finding.code == QUORUM_UNKNOWN]
+    lost = next((finding for finding in context.ring.findings if finding.code == MAJORITY_LOST), None)
+    if unknown:
+        return [*_waiting_for(context, running), *findings, *unknown]
+    if lost is None or is_settling(findings, Severity.ERROR):
+        return list(findings)
+    findings = [*_too_many_votes(context, running), *findings]
+    why = _WAIT_FOR_ALL if any(_waits_for_all(node) for node in running) else ""
+    for index, cause in enumerate(findings):
+        if cause.severity is Severity.ERROR and cause.code not in TRANSIENT_CODES:
+            explanation = " ".join(filter(None, (cause.why, lost.what, why)))
+            merged = replace(cause, why=explanation, evidence=(*cause.evidence, *lost.evidence[:2]))
+            if cause.code == NODE_UNREACHABLE:  # forcing quorum is an option only if the missing nodes may be dead
+                merged = replace(merged, remedies=(*cause.remedies, *lost.remedies))
+            return [*findings[:index], merged, *findings[index + 1 :]]
+    return [replace(lost, why=why), *findings]
+
+
+def _waiting_for(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> Iterator[Finding]:
+    """`waits-for-all`: the running nodes have enough votes, but wait_for_all withholds quorum until all nodes join."""
+    waiting = [
+        node
+        for node in running
+        if not node.view.quorate and _waits_for_all(node) and (node.view.total_votes or 0) >= (node.view.quorum or 0)
+    ]
+    if waiting:
+        name = waiting[0].name
+        missing = joined(context.ring.unheard)
+        votes = (
+            (f"{format_count(node.view.total_votes or 0, 'vote')}, {node.view.quorum} needed", node.name)
+            for node in waiting
+        )
+        yield Finding(
+            Severity.ERROR,
+            "waits-for-all",
+            f"{joined([node.name for node in waiting])} {'is' if len(waiting) == 1 else 'are'} waiting for "
+            f"{missing} (wait_for_all).",
+            node=name if len(waiting) == 1 else None,
+            why=_WAIT_FOR_ALL,
+            evidence=tuple(Evidence(text, node, _TOOL) for text, node in votes),
+            remedies=(
+                Remedy(
+                    f"start {missing}",
+                    manual=f"Start {missing}. To gain quorum without waiting, run `corosync-cmapctl -s "
+                    f"quorum.cancel_wait_for_all u8 1` on {name}. Do this only if you are certain that every "
+                    "missing node is powered off and will stay off.",
+                ),
+            ),
+        )
+
+
+def _too_many_votes(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> Iterator[Finding]:
+    """`votes-differ`: the cluster has no quorum because it expects more votes than corosync.conf defines."""
+    configured = context.effects.expected_votes
+    affected = [node for node in running if configured is not None and (node.view.expected_votes or 0) > configured]
+    if affected:
+        yield Finding(
+            Severity.ERROR,
+            VOTES_DIFFER,
+            f"The cluster expects {affected[0].view.expected_votes} votes, but corosync.conf defines {configured}.",
+            why="Quorum is calculated from the expected votes of the running daemons. Either the value was changed "
+            "with `corosync-quorumtool -e`, or a removed node is still counted.",
+            evidence=tuple(
+                Evidence(f"expected votes: {node.view.expected_votes}", node.name, _TOOL) for node in affected
+            ),
+            remedies=_reload_votes(context),
+        )
+
+
+def _waits_for_all(node: NodeEvidence) -> bool:
+    view = node.view
+    enough = view.total_votes is not None and view.quorum is not None and view.total_votes >= view.quorum
+    logged = last_line(without_ended(node.journal[-30:]), "waiting-for-all")
+    return (enough and "WaitForAll" in view.flags) or logged is not None

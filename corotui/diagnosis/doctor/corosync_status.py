@@ -1,0 +1,116 @@
+"""Explain the output of corosync-quorumtool, pvecm status and corosync-cfgtool on one node. No I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from corotui.cluster.phrasing import format_count, format_list
+from corotui.monitor.tools import QuorumStatus, parse_links, parse_quorum
+from corotui.patterns import regex
+from corotui.stack.messages.dictionary import ExplainedMessage
+from corotui.stack.messages.explain import message_for
+
+
+def conclusion(key: str, sentence: str) -> ExplainedMessage:
+    """Return the dictionary entry for a conclusion from status output."""
+    return ExplainedMessage(message_for(key), sentence)
+
+
+def _listed(items: Sequence[object]) -> str:
+    return format_list([str(item) for item in dict.fromkeys(items)], most=10)
+
+
+def explain_quorum(lines: Sequence[str]) -> Iterator[ExplainedMessage]:
+    # pvecm prints node IDs in hexadecimal.
+    text = re.sub(r"\b0x([0-9a-f]{1,8})\b", lambda match: str(int(match[1], 16)), "\n".join(lines))
+    if "Quorate:" not in text and "Total votes:" in text and (flags := re.search(r"(?m)^Flags:(.*)", text)):
+        text = f"Quorate: {'Yes' if 'Quorate' in flags[1] else 'No'}\n{text}"
+    status = parse_quorum(text)
+    if status is not None:
+        yield from _votes(status)
+        yield from _device(status)
+
+
+def _votes(status: QuorumStatus) -> Iterator[ExplainedMessage]:
+    node = "This node" if status.node_id is None else f"Node {status.node_id}"
+    total = status.total_votes
+    if total is None or status.expected_votes is None or status.quorum is None:
+        if status.quorate is False:
+            yield conclusion("status quorum-missing", f"{node} has no quorum.")
+        return
+    votes = f"{total} of {status.expected_votes} votes, {status.quorum} needed"
+    if status.quorate is False:
+        is_waiting = total >= status.quorum and "WaitForAll" in status.flags
+        key = "status quorum-waiting" if is_waiting else "status quorum-missing"
+        yield conclusion(key, f"{node} has no quorum: {votes}.")
+        return
+    spare = total - status.quorum
+    if total < status.expected_votes:
+        margin = f"It can lose {format_count(spare, 'more vote')}." if spare > 0 else "It cannot lose another vote."
+        yield conclusion("status quorum-reduced", f"{node} has quorum: {votes}. {margin}")
+    elif len(status.members) > 1 and any((member.votes or 0) > spare for member in status.members):
+        yield conclusion("status quorum-fragile", f"{node} has quorum: {votes}.")
+    else:
+        yield conclusion("status quorum-complete", f"{node} has quorum: {votes}.")
+
+
+def _device(status: QuorumStatus) -> Iterator[ExplainedMessage]:
+    states = (
+        ("status device-dead", ("NA,", "NR"), "corosync-qdevice is not running on"),
+        ("status device-not-voting", ("A,NV,",), "The quorum device does not vote for"),
+        ("status device-voting", ("A,V,",), "The quorum device votes for"),
+    )
+    for key, prefixes, words in states:
+        if members := [member for member in status.members if member.device.startswith(prefixes)]:
+            nodes = _listed([f"node {member.node_id}" for member in members])
+            yield conclusion(key, f"{words} {nodes} ({members[0].device}).")
+
+
+_PEER = regex(r"nodeid: ([0-9]{1,10}) (?:un)?reachable")
+_PATH = regex(r"LINK: ([0-9]) .*?(?:\([^)]*\))?((?: (?:dis|en)abled| (?:dis)?connected)*)(?: mtu.*)?$")
+_LOOPBACK = regex(r"(?:addr|id)\s*= (127\.[0-9.]+|::1)$")
+
+
+def explain_links(lines: Sequence[str]) -> Iterator[ExplainedMessage]:
+    text = "\n".join(f" {line}" if line.startswith("nodeid") else line for line in lines)
+    status = parse_links(text)
+    if status is None:
+        return
+    node = "this node" if status.node_id is None else f"node {status.node_id}"
+    states = {(peer, link): state for link, peers in status.links.items() for peer, state in peers.items()}
+    states |= _path_states(lines)
+    own = [key for key, state in states.items() if key[0] == status.node_id or state == "localhost"]
+    up = {key for key, state in states.items() if state == "connected" and key not in own}
+    down = [key for key in states if key not in up and key not in own]
+    reached = {peer for peer, _ in up}
+    problems = [
+        conclusion("status link-loopback", f"A link of {node} has the address {match[1]}.")
+        for match in filter(None, map(_LOOPBACK.match, lines))
+    ]
+    if lost := [f"node {peer}" for peer, _ in down if peer not in reached]:
+        problems.append(conclusion("status node-disconnected", f"{node.capitalize()} cannot reach {_listed(lost)}."))
+    if partly := [f"link {link} to node {peer}" for peer, link in down if peer in reached]:
+        problems.append(conclusion("status link-disconnected", f"Down on {node}: {_listed(partly)}."))
+    if faulty := [f"ring {ring}" for ring, is_faulty in status.faulty.items() if is_faulty]:
+        problems.append(conclusion("ring-faulty", f"Marked as faulty on {node}: {_listed(faulty)}."))
+    yield from problems
+    if not problems and reached:
+        peers = _listed([f"node {peer}" for peer in sorted(reached)])
+        yield conclusion("status links-connected", f"{node.capitalize()} reaches {peers} on all links.")
+    elif not problems and any("no faults" in line for line in lines):
+        yield conclusion("status links-connected", f"No ring is marked as faulty on {node}.")
+    if unused := [link for peer, link in own if "not enabled" in states[peer, link]]:
+        yield conclusion("status own-link", f"Link {_listed(unused)} of {node} is not enabled towards itself.")
+
+
+def _path_states(lines: Sequence[str]) -> dict[tuple[int, int], str]:
+    """Return the states that `corosync-cfgtool -n` prints, by node ID and link."""
+    states = {}
+    peer = None
+    for line in lines:
+        if match := _PEER.match(line):
+            peer = int(match[1])
+        elif peer is not None and (match := _PATH.match(line)):
+            states[peer, int(match[1])] = "connected" if " connected" in match[2] else "disconnected"
+    return states

@@ -1,0 +1,67 @@
+"""Findings that quote the errors in log files. They are warnings, because a logged problem may be over. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from corotui.cluster.commands import command
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.stack.logs.error_ranking import LoggedError
+from corotui.stack.messages.dictionary import Message
+
+LOGGED_ERROR: Final = "logged-error"
+"""Finding code for an error that is quoted without an explanation."""
+_MAX_FURTHER = 4
+
+
+def error_finding(error: LoggedError, further: Sequence[LoggedError] = ()) -> Finding:
+    """Return the finding for an error. `further` are the next best errors of the same failure."""
+    entry = error.message.entry
+    failure = error.failure
+    resource = error.resource
+    sentences = [_occurrence(error)]
+    if entry is not None and error.has_ended:
+        sentences.append(f"This has ended. At the time: {entry.means}")
+        return Finding(Severity.INFO, "problems-ended", error.sentence, why=" ".join(sentences).strip())
+    if entry is not None:
+        sentences.insert(0, entry.means)
+        remedies = entry_remedies(entry)
+    elif resource:
+        remedies = (retry_remedy(resource),)
+    else:
+        manual = "Correct what the message reports. Then run `corotui doctor HOST` to check the cluster."
+        remedies = (Remedy("remove the cause", manual=manual),) if error.gives_reason else ()
+    if failure is not None and error.gives_reason and failure.resource:
+        sentences.append(f"The {failure.action or 'operation'} of {failure.resource} then failed.")
+    evidence = [Evidence(other.quote, other.host or None, other.speaker) for other in further[:_MAX_FURTHER]]
+    return Finding(
+        Severity.WARNING,
+        entry.key if entry is not None and " " not in entry.key else LOGGED_ERROR,
+        error.sentence,
+        node=error.host or None,
+        why=" ".join(filter(None, sentences)),
+        evidence=tuple(evidence),
+        remedies=remedies,
+        certain=False,
+    )
+
+
+def _occurrence(error: LoggedError) -> str:
+    if error.count > 1:
+        return f"Logged {error.count:,} times" + (f", such as on {error.time_text}." if error.time_text else ".")
+    return f"Logged on {error.time_text}." if error.time_text else ""
+
+
+def entry_remedies(entry: Message) -> tuple[Remedy, ...]:
+    """Return the advice of the message dictionary as a manual fix."""
+    causes = f"Common causes: {'; '.join(entry.causes)}." if entry.causes else ""
+    if not entry.next_steps and not causes:
+        return ()
+    return (Remedy("; ".join(entry.next_steps) or "remove the cause", manual=causes),)
+
+
+def retry_remedy(resource: str) -> Remedy:
+    """Return the steps after a failure of a resource whose configuration is not known."""
+    cleanup = command("crm_resource", "--cleanup", "-r", resource)
+    return Remedy(f"remove the cause, then let Pacemaker retry {resource}", manual=f"Run `{cleanup}` on a node.")

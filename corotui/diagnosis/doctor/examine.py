@@ -1,0 +1,202 @@
+"""Runs an examination: collects evidence, diagnoses it, and samples the nodes again if the result is inconclusive."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
+
+from corotui.classes import dataclass
+from corotui.cluster.finding import (
+    NODE_UNREACHABLE,
+    PACKET_LOSS,
+    PEERS_NOT_CHECKED,
+    RESPONSE_PENDING,
+    SPLIT_BRAIN,
+    Finding,
+    Severity,
+)
+from corotui.cluster.model import Cluster
+from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.causes.packets import size_trials
+from corotui.diagnosis.doctor.causes.qnetd import device_to_examine
+from corotui.diagnosis.doctor.causes.quorum import is_settling
+from corotui.diagnosis.doctor.context import DiagnosisContext, build_context
+from corotui.diagnosis.doctor.diagnose import diagnose, needs_second_sample
+from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.explanations import subjects
+from corotui.diagnosis.doctor.gather import INTERVAL, Sleep, gather, sample_again, try_large_packets
+from corotui.diagnosis.doctor.pacemaker.gather import with_pacemaker_evidence
+from corotui.diagnosis.doctor.survey import survey
+from corotui.diagnosis.doctor.traffic import suspects_packet_loss
+from corotui.monitor.expected import names_from_conf
+from corotui.monitor.outside_changes import Baseline, Nodelist, find_outside_changes, prevailing
+from corotui.monitor.qdevice import QdeviceReport
+from corotui.monitor.qnetd import QnetdReport
+from corotui.monitor.query import PacemakerQueries, early_pacemaker_query
+from corotui.ssh.fanout import Shells
+
+_SETTLING_INTERVAL = 2.0  # seconds between samples while the membership is forming
+_LOSS_INTERVAL = 7.0  # additional seconds needed to distinguish packet loss from delays
+_MAX_SAMPLES = 8  # with typical timeouts, all nodes agree on a new membership within 15 s
+_MAX_SECONDS = 30.0  # limit for all of these samples together, in case nodes respond slowly
+
+QnetdQuery = Callable[[str, str], Awaitable[QnetdReport]]
+"""A function that examines a qnetd host. Its arguments are the host and the cluster name."""
+
+
+@dataclass(frozen=True, slots=True)
+class Examination:
+    """The result of examining all nodes."""
+
+    findings: tuple[Finding, ...]
+    """The findings, most important first. Empty if the cluster is healthy."""
+    nodes: tuple[NodeEvidence, ...] = ()
+    """The evidence that the findings are based on."""
+    conf: bytes | None = None
+    """The corosync.conf that the nodes were compared with."""
+    context: DiagnosisContext | None = None
+    """The comparison of the evidence. None in a preliminary result."""
+
+
+def _ignore(_: Examination) -> None:
+    """Do nothing. This is the default callback for preliminary results."""
+
+
+async def examine(
+    shells: Shells,
+    *,
+    cluster: Cluster,
+    conf: bytes | None,
+    baseline: Baseline | None = None,
+    is_conf_from_node: bool = False,
+    ssh_optional: Sequence[str] = (),
+    runs_agents: bool = False,
+    query_qnetd: QnetdQuery | None = None,
+    early: Callable[[Examination], None] = _ignore,
+    on_gathered: Callable[[], None] = lambda: None,
+    sleep: Sleep = asyncio.sleep,
+) -> Examination:
+    """Query all nodes and diagnose the cluster.
+
+    One round of queries takes about two seconds. A second sample, if needed to find out which nodes reach each other,
+    takes four more seconds. While the membership is forming and there is no other error, sampling continues for up to
+    30 seconds.
+
+    An unreachable node produces a finding and does not raise an exception. `conf` is the cluster directory's
+    corosync.conf. `sleep` waits between samples. `early` receives preliminary results: before the second sample, and
+    while a slow node has not responded. `on_gathered` is called once all nodes have answered the first queries.
+
+    `is_conf_from_node` means that `conf` is only one node's file, which may be the faulty one. The nodes are then
+    compared with the file that prevails among them. The nodes in `ssh_optional` need not be reachable while they are
+    members.
+
+    `runs_agents` allows the monitor actions of the resources that Pacemaker does not monitor. `query_qnetd` is
+    called after the preliminary result.
+
+    If `baseline` shows that another tool added or removed nodes, that finding is second only to a split brain. The
+    cluster is then diagnosed as the nodes define it, without the removed nodes.
+    """
+    names = names_from_conf(conf, cluster.nodes)
+
+    async def evaluate(nodes: Sequence[NodeEvidence]) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
+        """Diagnose in a worker thread, because a large cluster would block the event loop."""
+        wanted = conf
+        if is_conf_from_node and any(node.conf not in (None, conf) for node in nodes):
+            wanted = (await asyncio.to_thread(build_context, cluster, nodes, None)).reference_conf or conf
+        context = await asyncio.to_thread(build_context, cluster, nodes, wanted, ssh_optional)
+        return context, await asyncio.to_thread(diagnose_against, context, baseline)
+
+    async def resample(context: DiagnosisContext, after: float) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
+        return await evaluate(await sample_again(shells, context.nodes, names, after=after, sleep=sleep))
+
+    async def conclude(nodes: tuple[NodeEvidence, ...], started: PacemakerQueries | None = None) -> Examination:
+        """Diagnose the evidence, and sample the nodes again if that can improve the diagnosis."""
+        context, findings = await evaluate(nodes)
+        is_inconclusive = needs_second_sample(context, findings)
+        device = device_to_examine(context, findings) if query_qnetd else None
+        if is_inconclusive or device:
+            early(Examination(_early_findings(context, findings), nodes))
+        if query_qnetd and device:
+            context, findings = await evaluate(await _with_qnetd(context, device, query_qnetd))
+        if is_inconclusive:
+            context, findings = await resample(context, INTERVAL)
+            if suspects_packet_loss(context) and not any(finding.code == PACKET_LOSS for finding in findings):
+                context, findings = await resample(context, _LOSS_INTERVAL)
+            until = time.monotonic() + _MAX_SECONDS
+            for _ in range(_MAX_SAMPLES):
+                if time.monotonic() > until or not is_settling(findings, Severity.ERROR, Severity.WARNING):
+                    break
+                context, findings = await resample(context, _SETTLING_INTERVAL)
+        nodes = context.nodes
+        if trials := size_trials(context):
+            nodes = await try_large_packets(shells, nodes, trials)
+        if is_inconclusive or device or trials:
+            started = None  # its answer is seconds old by now
+        nodes = await with_pacemaker_evidence(shells, context, nodes, sleep, runs_agents=runs_agents, started=started)
+        if nodes is not context.nodes:
+            context, findings = await evaluate(nodes)
+        open_cases = [subject for subject in subjects(context, findings) if subject and subject.can_be_compared]
+        if open_cases:
+            early(Examination(_summarize_pending(findings, context.nodes), context.nodes))
+            context, findings = await evaluate(await survey(shells, context.nodes, open_cases))
+        return Examination(findings, context.nodes, context.conf, context)
+
+    async def report_partial(nodes: tuple[NodeEvidence, ...]) -> None:
+        found = await conclude(nodes)
+        early(replace(found, findings=_summarize_pending(found.findings, nodes)))
+
+    gathered = await gather(shells, cluster=cluster, conf=conf, on_partial=report_partial)
+    candidates = [node.name for node in gathered if node.view.has_pacemaker and node.view.is_responding]
+    async with early_pacemaker_query(shells.for_nodes(candidates)) as started:
+        on_gathered()
+        return await conclude(gathered, started)
+
+
+async def _with_qnetd(context: DiagnosisContext, device: QdeviceReport, query: QnetdQuery) -> list[NodeEvidence]:
+    """Return the evidence with the state of the qnetd host that `device` uses."""
+    sent_name = device.status.cluster_name if device.status else ""
+    report = await query(device.host, sent_name or context.reference_summary.cluster_name or "")
+    return [replace(node, qnetd=report) if node.name == device.node else node for node in context.nodes]
+
+
+def diagnose_against(context: DiagnosisContext, baseline: Baseline | None) -> tuple[Finding, ...]:
+    """Return the findings, taking into account the nodes that another tool has added or removed. Pure."""
+    files = {node.name: node.conf for node in context.nodes if node.conf is not None}
+    usable = {name: data for name, data in files.items() if not context.summaries[name].is_package_sample}
+    on_nodes = prevailing(usable, context.ring.members)
+    changes = find_outside_changes(Nodelist.of(on_nodes), baseline) if baseline is not None else None
+    if not changes:
+        return diagnose(context)
+    retired = changes.retired(context.cluster.nodes)
+    cluster = replace(context.cluster, nodes=tuple(node for node in context.cluster.nodes if node.name not in retired))
+    nodes = [node for node in context.nodes if node.name not in retired]
+    findings = diagnose(build_context(cluster, nodes, on_nodes))
+    others = (finding for finding in findings if not changes.explains(finding, retired))
+    return tuple(sorted((changes.finding(), *others), key=lambda finding: finding.code != SPLIT_BRAIN))
+
+
+def _early_findings(context: DiagnosisContext, findings: Sequence[Finding]) -> tuple[Finding, ...]:
+    """Return the errors that are certain after the first sample, or else the findings of `corotui status`."""
+    errors = [finding for finding in findings if finding.certain and finding.severity is Severity.ERROR]
+    return _summarize_pending(errors or context.ring.findings, context.nodes)
+
+
+def _summarize_pending(findings: Sequence[Finding], nodes: Sequence[NodeEvidence]) -> tuple[Finding, ...]:
+    """Replace the `node-unreachable` findings of nodes that have not responded yet with a single note."""
+    pending = [node.name for node in nodes if node.is_pending]
+    if not pending:
+        return tuple(findings)
+    has = "has" if len(pending) == 1 else "have"
+    note = Finding(Severity.INFO, RESPONSE_PENDING, f"{format_list(pending, most=8)} {has} not responded yet.")
+    return (*(finding for finding in findings if not _is_only_pending(finding, pending)), note)
+
+
+def _is_only_pending(finding: Finding, pending: Sequence[str]) -> bool:
+    """True if this is a finding about missing SSH access, only for nodes that have neither responded nor failed yet."""
+    if finding.code not in (NODE_UNREACHABLE, PEERS_NOT_CHECKED):
+        return False
+    if finding.node is not None:
+        return finding.node in pending
+    return any(item.node in pending for item in finding.evidence)  # a merged finding: its nodes have the same error

@@ -1,0 +1,230 @@
+"""Diagnoses a cluster from whatever the operator has: logs, status output, a CIB, archives or a corotui report."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from io import BufferedReader, BytesIO
+from pathlib import Path
+
+from corotui.classes import dataclass
+from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.phrasing import format_count, format_datetime, format_list
+from corotui.diagnosis.doctor.archived_conditions import split_ended
+from corotui.diagnosis.doctor.archives import ArchivedNode, NoCorosyncData, read_archive
+from corotui.diagnosis.doctor.conclusions import PartResults, conclude, logged_errors
+from corotui.diagnosis.doctor.file_incidents import incident_results
+from corotui.diagnosis.doctor.from_cib import diagnose_cib
+from corotui.diagnosis.doctor.part_findings import add_status, check_parts
+from corotui.diagnosis.doctor.past_events import diagnose_archive
+from corotui.diagnosis.doctor.report import MAX_BYTES, read_document
+from corotui.diagnosis.doctor.surplus_nodes import surplus_in_archives
+from corotui.errors import CorotuiError, FileError
+from corotui.monitor.resources import remembered_node
+from corotui.stack.logs.files import LogFiles, LogInput, is_corotui_report
+from corotui.stack.logs.gap_text import gap_text
+from corotui.stack.logs.material import Material
+from corotui.stack.logs.parts import PartKind, TextPart
+from corotui.stack.logs.summary import summarize_log
+from corotui.stack.logs.unpack import is_archive
+from corotui.stack.pacemaker.files import CibFile, find_cib, open_input
+from corotui.stack.pacemaker.offline import load_cluster, local_shell, with_planned_actions
+
+_HEAD = 4096
+_MAX_SKIPPED = 5
+_COLLECT_LOGS = "journalctl -o short-iso-precise --since -1d > $(hostname).log"
+_COLLECT_STATE = "corosync-quorumtool -s > status.txt; cibadmin --query > cib.xml"
+_CibInput = str | tuple[str, BufferedReader]
+_CIB_LIMIT = "A CIB shows neither corosync's votes and links nor the logs of the resource agents."
+
+
+@dataclass(frozen=True, slots=True)
+class FileDiagnosis:
+    """The findings from files, and what they are based on."""
+
+    title: str
+    findings: tuple[Finding, ...]
+    source: str
+    """What was examined, as a phrase."""
+    limits: tuple[str, ...] = ()
+    """Sentences about what the files cannot show."""
+    is_complete: bool = True
+    """False if the files do not show the state of the cluster, as with logs alone."""
+
+
+async def diagnose_files(paths: Sequence[str]) -> FileDiagnosis:
+    """Return the diagnosis of some files and directories. Raises FileError for input that cannot be used."""
+    with ExitStack() as stack:
+        inputs: list[LogInput] = []
+        containers: list[_CibInput] = []
+        nodes: list[ArchivedNode] = []
+        for path in dict.fromkeys(paths):
+            file = _opened(path, stack)
+            head = b"" if file is None else file.peek(_HEAD)[:_HEAD]
+            if file is not None and len(paths) == 1 and not head:
+                raise FileError(path, "the file is empty")
+            if file is not None and len(paths) == 1 and is_corotui_report(head):
+                return _from_report(file, path)
+            if file is not None and (path == "-" or not file.seekable()):
+                if is_archive(head):
+                    file = _in_memory(file, path)
+                    nodes += _archived_nodes(file, path)
+                    containers.append((path, file))
+                inputs.append((path, file))
+                continue
+            if file is None or is_archive(head):
+                nodes += _archived_nodes(file, path)
+                containers.append(path)
+            inputs.append(path)
+        events = LogFiles()
+        material = Material(events, has_known_layout=_is_support_archive(nodes))
+        material.add_files(inputs)
+        return await _diagnose(paths, material, events, nodes, containers)
+
+
+def _opened(path: str, stack: ExitStack) -> BufferedReader | None:
+    """Return None for a directory."""
+    return None if Path(path).is_dir() else stack.enter_context(open_input(path))
+
+
+def _from_report(file: BufferedReader, path: str) -> FileDiagnosis:
+    bundle = read_document(file.read(MAX_BYTES + 1), path)
+    title = f"{bundle.cluster.name}, {format_count(len(bundle.nodes), 'node')}, as of {format_datetime(bundle.made_at)}"
+    return FileDiagnosis(title, bundle.diagnose(), "the report")
+
+
+def _in_memory(pipe: BufferedReader, path: str) -> BufferedReader:
+    """An archive is read several times, and may hold keys, which must not reach the disk."""
+    data = pipe.read(MAX_BYTES + 1)
+    if len(data) > MAX_BYTES:
+        raise FileError(path, f"an archive in a pipe is limited to {MAX_BYTES >> 20} MiB; pass it as a file")
+    return BufferedReader(BytesIO(data))
+
+
+def _archived_nodes(file: BufferedReader | None, path: str) -> Sequence[ArchivedNode]:
+    """Return the nodes of an archive, or of a directory into which a support archive was unpacked."""
+    try:
+        nodes = read_archive(file, path)
+    except NoCorosyncData:
+        nodes = ()
+    if file is None:
+        return nodes if _is_support_archive(nodes) else ()
+    file.seek(0)
+    return nodes
+
+
+def _is_support_archive(nodes: Sequence[ArchivedNode]) -> bool:
+    return any(node.version or node.outputs for node in nodes)
+
+
+async def _diagnose(
+    paths: Sequence[str],
+    material: Material,
+    events: LogFiles,
+    nodes: Sequence[ArchivedNode],
+    containers: Sequence[_CibInput],
+) -> FileDiagnosis:
+    summary = material.summarize()
+    parts = check_parts([part for part in material.parts if not (nodes and part.source.endswith("/corosync.conf"))])
+    surplus = surplus_in_archives(nodes)
+    archived, covered = _from_archives(nodes, parts, surplus)
+    errors = logged_errors(material, summary, parts.failed, covered)
+    checked = [part for part in material.parts if part not in parts.skipped]
+    used = {*material.logs, *(part.source for part in checked), *(error.line.source for error in errors)}
+    has_text = bool(used or nodes or summary.messages)
+    cib = await _cib_diagnosis(material, containers, surplus, is_needed=not has_text)
+    if cib is not None and not has_text:
+        return replace(cib, limits=(*cib.limits, _CIB_LIMIT, *_skipped(material, parts, used)))
+    if not has_text:
+        raise _nothing_found(paths, material, parts, events)
+    unchecked = () if cib is None or cib.is_complete else cib.findings
+    if cib is not None and cib.is_complete:
+        parts.pacemaker = list(cib.findings) or parts.pacemaker  # the CIB shows the reasons too
+        parts.shows_state = True
+    incidents, missing = incident_results(events, material.errors, paths, surplus)
+    conclusions = conclude(errors, summary, parts, incidents)
+    notes = (*archived, *missing, *(remembered_node(name, asked) for name, asked in surplus.items()))
+    findings = [*conclusions.findings, *(notes if nodes else ()), *unchecked]
+    findings.sort(key=lambda finding: finding.severity.rank)
+    limits = [*(cib.limits if cib else ()), *_skipped(material, parts, used)]
+    if not conclusions.shows_cause and not nodes and (findings or not parts.shows_state):
+        commands = _COLLECT_LOGS if cib else f"{_COLLECT_LOGS}; {_COLLECT_STATE}"
+        lacks = "may not show the cause" if findings else "does not show the state of the cluster"
+        limits.append(f"The input {lacks}. Run `{commands}` on each node, and pass those files too.")
+    title = ", ".join(node.name for node in nodes)
+    source = _contents(material, checked, nodes, has_cib=cib is not None and cib.is_complete)
+    return FileDiagnosis(title, tuple(findings), source, tuple(limits), parts.shows_state or bool(nodes))
+
+
+def _from_archives(
+    nodes: Sequence[ArchivedNode], parts: PartResults, surplus: Collection[str]
+) -> tuple[list[Finding], set[str]]:
+    """Add the state in support archives to `parts`. Return the other findings, and the messages that they cover."""
+    covered = {logged.explanation.message.key for node in nodes for logged in summarize_log(node.log).problems}
+    for node in nodes:
+        if node.status is not None:
+            add_status(parts, node.status, surplus)
+    current, ended = split_ended(nodes)
+    findings = diagnose_archive(current)
+    parts.corosync += [finding for finding in findings if finding.severity is Severity.ERROR]
+    return [finding for finding in (*findings, *ended) if finding.severity is not Severity.ERROR], covered
+
+
+async def _cib_diagnosis(
+    material: Material, containers: Sequence[_CibInput], reported: Collection[str], *, is_needed: bool
+) -> FileDiagnosis | None:
+    """Diagnose the best CIB. Unless it `is_needed`, a failure becomes a finding."""
+    for container in containers:
+        if not isinstance(container, str):
+            container[1].seek(0)
+    texts: list[_CibInput] = [(name, BufferedReader(BytesIO(data))) for name, data in material.cibs.items()]
+    confs = [part.text.encode() for part in material.parts if part.kind is PartKind.CONF]
+    try:
+        file = find_cib([*containers, *texts])
+        if file is None:
+            return None
+        return await _from_cib(replace(file, conf=file.conf or next(iter(confs), None)), reported)
+    except CorotuiError as error:
+        if is_needed:
+            raise
+        remedies = (Remedy("check Pacemaker too", manual=error.next_step),) if error.next_step else ()
+        what = "The CIB could not be evaluated, so the configuration of the resources was not checked."
+        unknown = Finding(Severity.WARNING, "pacemaker-unknown", what, why=error.what, remedies=remedies)
+        return FileDiagnosis("", (unknown,), "", is_complete=False)
+
+
+async def _from_cib(file: CibFile, reported: Collection[str] = ()) -> FileDiagnosis:
+    shell = local_shell()
+    cluster = await with_planned_actions(shell, await load_cluster(shell, file))
+    title = f"{file.name}: {cluster.state.summary}"
+    return FileDiagnosis(title, await diagnose_cib(shell, cluster, reported), "the CIB", cluster.limits)
+
+
+def _contents(material: Material, checked: Sequence[TextPart], nodes: Sequence[ArchivedNode], *, has_cib: bool) -> str:
+    kinds = {part.kind for part in checked}
+    found = {
+        format_count(len(material.logs), "log"): material.logs,
+        "status output": kinds - {PartKind.CONF} or any(node.outputs or node.status for node in nodes),
+        "corosync.conf": PartKind.CONF in kinds,
+        "the CIB": has_cib,
+    }
+    return format_list([name for name, is_present in found.items() if is_present]) or "the text"
+
+
+def _skipped(material: Material, parts: PartResults, used: Collection[str]) -> list[str]:
+    """Return sentences about the input that did not contribute to the answer."""
+    sentences = list(map(gap_text, material.gaps))
+    sentences += dict.fromkeys(f"Skipped in {part.source}: {text}." for part, text in parts.skipped.items())
+    if len(sentences) > _MAX_SKIPPED:
+        sentences[_MAX_SKIPPED:] = [f"Skipped {format_count(len(sentences) - _MAX_SKIPPED, 'more part')}."]
+    if names := [name for name in material.texts if name not in used and name not in material.cibs]:
+        sentences.append(f"Skipped {format_list(names, most=_MAX_SKIPPED)}: no log, status, CIB or error was found.")
+    return sentences
+
+
+def _nothing_found(paths: Sequence[str], material: Material, parts: PartResults, events: LogFiles) -> FileError:
+    reasons = "".join(f"{gap.detail}. " for gap in (*material.gaps, *events.gaps)[:3])
+    reasons = next((f"It has {text}. " for text in parts.skipped.values()), reasons)
+    advice = f"Run `{_COLLECT_LOGS}; {_COLLECT_STATE}` on each node, and pass those files"
+    return FileError(", ".join(paths[:5]), f"no log, status output, CIB or corosync.conf was found. {reasons}{advice}")

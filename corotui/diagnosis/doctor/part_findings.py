@@ -1,0 +1,167 @@
+"""Run the checks that apply to each status output and corosync.conf in the input. No I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+
+from corotui.cluster.commands import command
+from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.limits import bounded_conf
+from corotui.cluster.phrasing import format_list
+from corotui.conf.constants import DEFAULT_RELEASE
+from corotui.conf.document import parse
+from corotui.conf.version import Version
+from corotui.diagnosis.doctor.conclusions import PartResults
+from corotui.diagnosis.doctor.corosync_status import conclusion, explain_links, explain_quorum
+from corotui.diagnosis.doctor.error_findings import entry_remedies
+from corotui.diagnosis.doctor.saved_status import SavedStatus, read_status
+from corotui.diagnosis.doctor.status_findings import status_findings
+from corotui.diagnosis.doctor.surplus_nodes import surplus_members
+from corotui.monitor.resource_findings import failures_of
+from corotui.monitor.resources import remembered_node
+from corotui.patterns import regex
+from corotui.setup.prerequisites.corosync import conf_diagnostics
+from corotui.stack.logs.parts import PartKind, TextPart
+from corotui.stack.messages.dictionary import ExplainedMessage
+from corotui.stack.messages.scope import names_stack_unit
+
+_RELEASES: tuple[Version, ...] = (DEFAULT_RELEASE, Version(2, 4, 5), Version(1, 4, 7))
+_UNIT = regex(r"(?s)([\w@.-]+\.service).*?Loaded: (\S+)([^\n]*).*?Active: (\w+)")
+_ELISION = regex(r"(?im)\.\.\.|…|<[\w -]+>|\bx{1,3}\.|\.x{1,3}\b|\*\*|\.\*")
+_ENTRIES = {
+    "majority-lost": "pacemaker-quorum-lost",
+    "node-unclean": "node-unclean",
+    "node-unfenceable": "fencing-unconfigured",
+    "pacemaker-unknown": "status no-controller",
+    "node-offline": "status node-offline",
+    "pacemaker-not-joined": "status node-pending",
+    "node-standby": "status node-standby",
+    "resource-stopped": "status resource-stopped",
+    "resource-not-promoted": "status resource-unpromoted",
+    **dict.fromkeys(("pacemaker-maintenance", "node-maintenance", "resource-unmanaged"), "status unmanaged"),
+}
+"""The key under which `explain --json` lists each finding."""
+_CODES = {
+    "status quorum-missing": "majority-lost",
+    "status quorum-waiting": "waiting-for-all",
+    "status device-dead": "qdevice-not-running",
+    "status device-not-voting": "qdevice-no-vote",
+    "status link-disconnected": "link-down",
+    "status node-disconnected": "link-down",
+}
+"""The code with which the doctor reports the same state on a running cluster."""
+
+
+def check_parts(parts: Sequence[TextPart]) -> PartResults:
+    """Return what the parts show."""
+    results = PartResults()
+    confs = [part for part in parts if part.kind is PartKind.CONF and _is_whole_conf(part)]
+    for part in parts:
+        if part in confs:
+            results.conf += _conf_findings(part)
+        elif part.kind is PartKind.CONF:
+            results.skipped[part] = "a corosync.conf that is incomplete or has placeholders"
+        elif part.kind is PartKind.CIB_TEXT:
+            results.skipped[part] = "Pacemaker's configuration as text; save it with `cibadmin --query`"
+        elif part.kind is PartKind.UNIT:
+            results.units += _unit_findings(part)
+        elif part.kind in (PartKind.QUORUM, PartKind.LINKS):
+            _add_corosync(results, part)
+        elif status := read_status(part.lines, is_xml=part.kind is PartKind.PACEMAKER_XML):
+            surplus = surplus_members(status.state, [conf.text.encode() for conf in confs])
+            results.pacemaker += [replace(remembered_node(name, None), severity=Severity.WARNING) for name in surplus]
+            add_status(results, status, surplus)
+        else:
+            results.skipped[part] = "an incomplete status of Pacemaker"
+    return results
+
+
+def _is_whole_conf(part: TextPart) -> bool:
+    if part.source.endswith("corosync.conf"):
+        return True
+    text = re.sub(r"(?m)^\s*#.*", "", part.text)
+    sections = re.findall(r"(?m)^\s*(totem|nodelist|quorum|logging)\s*\{", text)
+    return "totem" in sections and len(sections) > 1 and not _ELISION.search(text)
+
+
+def _conf_findings(part: TextPart) -> list[Finding]:
+    """The release is unknown, so the file is checked for the one that it fits best."""
+    document = parse(bounded_conf(part.text.encode())[0])
+    releases = _RELEASES[:2] if "nodelist" in part.text else _RELEASES
+    if re.search(r"knet|linknumber|link_mode", part.text):
+        releases = _RELEASES[:1]
+    checks = [conf_diagnostics(document, release, {}) for release in releases]
+    best = min(checks, key=lambda findings: sum(finding.severity is Severity.ERROR for finding in findings))
+    remedy = Remedy("correct corosync.conf", manual="Run `corotui conf check FILE` for the change.")
+    errors = [replace(finding, remedies=(remedy,)) for finding in best if finding.severity is Severity.ERROR]
+    return errors + [finding for finding in best if finding.severity is Severity.WARNING]
+
+
+def _unit_findings(part: TextPart) -> Iterator[Finding]:
+    match = _UNIT.search(part.text)
+    if match is None:
+        return
+    unit, load_state, settings, state = match.groups()
+    # The unit of a resource is rightly inactive on all other nodes.
+    is_expected = state == "inactive" and load_state == "loaded" and not names_stack_unit(unit)
+    if state not in ("inactive", "failed") or is_expected:
+        return
+    what = f"{unit} has failed" if state == "failed" else f"{unit} is not running"
+    if load_state != "loaded":
+        what += f", and its unit file is {load_state}"
+    elif state == "inactive" and "service; disabled" in settings:
+        what += ", and is disabled"
+    manual = f"Run `{command('journalctl', '-b', '-u', unit)}` to see why, and then start the unit."
+    yield Finding(Severity.WARNING, "unit-down", f"{what}.", remedies=(Remedy("check the unit", manual=manual),))
+
+
+def _add_corosync(results: PartResults, part: TextPart) -> None:
+    lines = list(filter(None, map(str.strip, part.lines)))
+    for found in explain_quorum(lines) if part.kind is PartKind.QUORUM else explain_links(lines):
+        entry = found.message
+        results.entries.append(found)
+        results.shows_state = True
+        if entry.severity != "info":
+            code = _CODES.get(entry.key, entry.key.removeprefix("status "))
+            finding = Finding(Severity(entry.severity), code, found.sentence, why=entry.means)
+            results.corosync.append(replace(finding, remedies=entry_remedies(entry)))
+
+
+def add_status(results: PartResults, status: SavedStatus, surplus: Collection[str]) -> None:
+    """Add what a status of Pacemaker shows. The `surplus` nodes are already reported as missing from corosync.conf."""
+    state = status.state
+    nodes = tuple(node for node in state.nodes if node.unclean or node.name not in surplus)
+    findings = status_findings(replace(status, state=replace(state, nodes=nodes)))
+    results.pacemaker += findings
+    results.entries += _entries(status, findings)
+    results.shows_state = True
+    results.has_exit_reason = results.has_exit_reason or status.has_exit_reason
+    results.failed.update(failure.resource for failure in state.failures)
+    for resource in state.resources:
+        if resource.failed or resource.name in results.failed:
+            results.failed.update((resource.name, resource.agent.rpartition(":")[2]))
+
+
+def _entries(status: SavedStatus, findings: Sequence[Finding]) -> Iterator[ExplainedMessage]:
+    state = status.state
+    for finding in findings:
+        if finding.code in _ENTRIES:
+            found = conclusion(_ENTRIES[finding.code], finding.what)
+            yield replace(found, message=replace(found.message, means=finding.why or finding.what, causes=()))
+    lists = {
+        "status resource-failed": [item.name for item in state.resources if item.failed],
+        "status resource-stopped": [
+            item.name for item in state.missing if not item.nodes and failures_of(state, item.name)
+        ],
+        "status past-failures": [f"{item.task} of {item.resource} on {item.node}" for item in state.failures],
+        "status past-fence-failures": [f"{item.task} of {item.resource}" for item in state.fence_failures],
+        "status fencing-pending": list(state.pending_fencing),
+    }
+    for key, items in lists.items():
+        if items:
+            yield conclusion(key, format_list(items, most=10))
+    if status.shows_nodes and not findings:
+        online = format_list([node.name for node in state.nodes if node.online], most=10)
+        yield conclusion("status pacemaker-healthy", f"Online: {online}.")

@@ -1,0 +1,244 @@
+"""Diagnosis from historical data: an archive from `sos report` or `crm report`, or the logs around a given time.
+
+This evidence is incomplete. It has no second sample and no firewall rules, and often covers only one node. Missing data
+is therefore never treated as a fault.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from corotui.cluster.finding import Evidence, Finding, Severity
+from corotui.cluster.phrasing import format_clock, format_list
+from corotui.cluster.text import parse_int
+from corotui.conf.document import parse
+from corotui.conf.version import Version, version_or_none
+from corotui.diagnosis.doctor.archives import ArchivedNode
+from corotui.diagnosis.doctor.context import choose_reference, differences, logged_at
+from corotui.diagnosis.doctor.diagnose import group_by_cause
+from corotui.diagnosis.doctor.incident_findings import incident_finding
+from corotui.diagnosis.incidents.cluster_events import fenced_departures
+from corotui.diagnosis.incidents.model import Incident
+from corotui.diagnosis.incidents.selection import nearest
+from corotui.monitor.event_kinds import FROM_LOGS, EventKind, EventSource
+from corotui.monitor.expected import ExpectedRing, names_from_conf
+from corotui.monitor.history.replay import replay
+from corotui.monitor.links import LINK_DOWN
+from corotui.monitor.logged_events import LoggedEvents
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import LoggedLine, NodeView, RingEvent
+from corotui.monitor.node_report import parse_report
+from corotui.monitor.query import named_views
+from corotui.setup.prerequisites.corosync import conf_diagnostics
+from corotui.stack.logs.formats import parse_line
+from corotui.stack.logs.summary import LoggedMessage, summarize_log
+from corotui.stack.messages import explain_line
+
+_CLUSTER_CODES = ("daemon-stopped", "majority-lost", LINK_DOWN)
+"""Codes of cluster findings that are valid even if the archive does not include all nodes."""
+_MAX_ARCHIVE_MESSAGES = 20
+"""Maximum number of findings from one node's archived log. The most recent messages are used."""
+
+
+def diagnose_archive(nodes: Sequence[ArchivedNode]) -> tuple[Finding, ...]:
+    """Return the findings about corosync on the archived nodes, errors first."""
+    findings = _cluster_findings(nodes)
+    for node in nodes:
+        findings += _conf_findings(node)
+    findings += _conf_differences(nodes)
+    for node in nodes:
+        messages = summarize_log(node.log).problems[-_MAX_ARCHIVE_MESSAGES:]
+        findings += [logged_finding(node.name, message) for message in messages]
+    grouped = group_by_cause(sorted(findings, key=lambda finding: finding.severity.rank))
+    return tuple(sorted(grouped, key=lambda finding: finding.severity.rank))
+
+
+def _release(node: ArchivedNode) -> Version | None:
+    """Return the node's corosync release, from its package list or else from the last start in its log."""
+    if node.version:
+        return version_or_none(node.version)
+    for line in reversed(node.log):
+        found = explain_line(line, lambda message: message.key == "starting-up")
+        if found is not None and (version := version_or_none(found.values.get("version", "").strip("(')"))):
+            return version
+    return None
+
+
+def _cluster_findings(nodes: Sequence[ArchivedNode]) -> list[Finding]:
+    """Return the cluster-wide findings from the archived tool output. Nodes missing from the archive are ignored."""
+    names = {number: name for node in nodes for number, name in names_from_conf(node.conf).items()}
+    reports = [parse_report(node.name, node.outputs, 0.0) for node in nodes if "quorumtool" in node.outputs]
+    ring = merge_views(named_views(reports, names), ExpectedRing(tuple(names.values())))
+    return [finding for finding in ring.findings if finding.code in _CLUSTER_CODES] if reports else []
+
+
+def _conf_findings(node: ArchivedNode) -> Iterator[Finding]:
+    """Yield the `corotui conf check` findings for a node's corosync.conf, if its corosync release is known."""
+    release = _release(node)
+    if node.conf is None or release is None:
+        return
+    for finding in conf_diagnostics(parse(node.conf), release, {}):
+        if finding.severity in (Severity.ERROR, Severity.WARNING):
+            yield replace(finding, node=node.name)
+
+
+def _conf_differences(nodes: Sequence[ArchivedNode]) -> Iterator[Finding]:
+    files: Mapping[str, bytes] = {node.name: node.conf for node in nodes if node.conf is not None}
+    release = next((found for node in nodes if (found := _release(node)) is not None), None)
+    if len(files) < 2 or release is None:
+        return
+    reference, holders = choose_reference(None, files, (), release)
+    for name, conf in files.items():
+        changes = differences(conf, reference, release) if reference is not None else ()
+        if changes:
+            yield Finding(
+                Severity.WARNING,
+                "conf-differs",
+                f"corosync.conf on {name} differs from the file on {format_list(holders, most=3)}.",
+                node=name,
+                evidence=tuple(Evidence(change.phrase, name, "corosync.conf") for change in changes[:4]),
+            )
+
+
+def logged_finding(node: str, logged: LoggedMessage) -> Finding:
+    """Return the finding for a log message. The finding is never an error, because the problem may be resolved."""
+    message = logged.explanation.message
+    times = f", {logged.count:,} times" if logged.count > 1 else ""
+    causes = f"Common causes: {'; '.join(message.causes)}." if message.causes else ""
+    next_steps = f"Next steps: {'; '.join(message.next_steps)}." if message.next_steps else ""
+    return Finding(
+        Severity.WARNING,
+        message.key,
+        message.means,
+        node=node,
+        why=" ".join(filter(None, (causes, next_steps))),
+        evidence=(Evidence(logged.line, node, f"log{times}"),),
+        certain=False,
+    )
+
+
+SECONDS_BEFORE = 300.0
+"""Length in seconds of the period that is examined before the time of a past incident."""
+SECONDS_AFTER = 120.0
+"""Length in seconds of the period that is examined after the time of a past incident."""
+_INCIDENT_MARGIN = 5.0  # seconds
+_MAX_PAST_MESSAGES = 6
+"""Maximum number of findings from one node's log. Messages that identify a cause are preferred."""
+_SHUTDOWN_MESSAGES = frozenset({"shut-down-by-sysadmin", "shut-down-by-signal"})
+"""Message dictionary keys of the messages of a clean shutdown. They are not failures, but explain why a node left."""
+_SYMPTOM_MESSAGES = frozenset(
+    {"quorum-lost", "link-down", "token-late", "processor-failed", "leave-unheard", "no-active-links", "link-not-taken"}
+)
+"""Message dictionary keys of the log messages that report a symptom rather than a cause."""
+
+
+def incident_at(at: float, incidents: Sequence[Incident]) -> Incident | None:
+    """Return the incident closest to a past time, unless it is outside the period that is examined for that time."""
+    near = [item for item in incidents if item.end >= at - SECONDS_BEFORE and item.start <= at + SECONDS_AFTER]
+    is_whole_minute = at % 60 == 0
+    return nearest(near, at, at + (60 if is_whole_minute else 1))
+
+
+def examined_period(at: float, incident: Incident | None) -> tuple[float, float]:
+    """Return the period to examine for a past time. It excludes the events of other incidents."""
+    if incident is None:
+        return at - SECONDS_BEFORE, at + SECONDS_AFTER
+    return incident.start - _INCIDENT_MARGIN, incident.end + _INCIDENT_MARGIN
+
+
+def diagnose_past(
+    at: float,
+    events: Sequence[RingEvent],
+    logs: Mapping[str, Sequence[str]],
+    names: Mapping[int, str] | None = None,
+    incident: Incident | None = None,
+) -> tuple[Finding, ...]:
+    """Return the incident at `at`, the adverse cluster event closest to it, and log messages that may explain it.
+
+    `events` are the cluster events of the `examined_period`, oldest first. If none of them is adverse, events are
+    reconstructed from the logs. `logs` maps each node to its log lines for that period, and `names` maps node IDs to
+    node names.
+    """
+    adverse = [*filter(_is_adverse, events)] or [*filter(_is_adverse, _replayed(logs, names or {}))]
+    findings: list[Finding] = []
+    if incident is not None:
+        findings.append(incident_finding(incident))
+        adverse = LoggedEvents(departures=tuple(fenced_departures([incident]))).corrected(adverse)
+        adverse = [event for event in adverse if event.kind not in FROM_LOGS]
+        at = incident.start
+    # Pacemaker shuts corosync down after a fencing, which corosync logs as the work of an administrator.
+    lists_shutdowns = incident is None or not incident.fencings
+    if adverse:
+        closest = min(adverse, key=lambda event: abs(event.at - at))
+        around = sorted(adverse, key=lambda event: (event.node != closest.node, abs(event.at - closest.at)))[:8]
+        findings.append(
+            Finding(
+                Severity.INFO if closest.severity is Severity.INFO else Severity.WARNING,
+                "ring-changed",
+                f"{closest.text}, {format_clock(closest.at)}.",
+                node=closest.node,
+                why=f"{closest.detail[0].upper()}{closest.detail[1:]}." if closest.detail else "",
+                evidence=tuple(
+                    Evidence(f"{format_clock(event.at)} {event.text}", event.node, _source(event))
+                    for event in sorted(around, key=lambda event: event.at)
+                ),
+            )
+        )
+    messages = []
+    for node, lines in logs.items():
+        shutdowns = _last_shutdown(node, lines, names or {}) if lists_shutdowns else []
+        ranked = sorted([*summarize_log(lines).problems, *shutdowns], key=_rank)
+        messages += [(logged, _finding(node, logged)) for logged in ranked[:_MAX_PAST_MESSAGES]]
+    return (*findings, *group_by_cause([finding for _, finding in sorted(messages, key=lambda pair: _rank(pair[0]))]))
+
+
+def _is_adverse(event: RingEvent) -> bool:
+    return event.severity in (Severity.ERROR, Severity.WARNING) or event.kind is EventKind.NODE_LEFT
+
+
+def _source(event: RingEvent) -> str:
+    return "journal" if event.source is EventSource.JOURNAL else "history"
+
+
+def _replayed(logs: Mapping[str, Sequence[str]], names: Mapping[int, str]) -> Sequence[RingEvent]:
+    """Reconstruct the cluster events from the nodes' logs, assuming that the cluster was healthy at the start."""
+    members = tuple(names.values())
+    views = [
+        NodeView(name, True, 0.0, running=True, node_id=number, quorate=True, members=members, token_losses=0)
+        for number, name in names.items()
+    ]
+    expected = ExpectedRing(members, names)
+    lines = {node: list(_logged_lines(node, log)) for node, log in logs.items()}
+    return replay(merge_views(views, expected), lines, expected, float("inf"))[0]
+
+
+def _logged_lines(node: str, log: Sequence[str]) -> Iterator[LoggedLine]:
+    for line in log:
+        if parsed := parse_line(line):
+            yield LoggedLine(logged_at(line), node, parsed.text, parsed.program)
+
+
+def _last_shutdown(node: str, lines: Sequence[str], names: Mapping[int, str]) -> list[LoggedMessage]:
+    """Return the last message about a shutdown of this node. Every node logs the shutdown of any member."""
+    for line in reversed(lines):
+        found = explain_line(line, lambda message: message.key in _SHUTDOWN_MESSAGES)
+        if found is not None and node == names.get(parse_int(found.values.get("node")) or 0, node):
+            return [LoggedMessage(found, line.strip(), 1)]
+    return []
+
+
+def _finding(node: str, logged: LoggedMessage) -> Finding:
+    found = logged_finding(node, logged)
+    return replace(found, severity=Severity.INFO) if logged.explanation.message.key in _SHUTDOWN_MESSAGES else found
+
+
+def _rank(logged: LoggedMessage) -> tuple[bool, bool, bool, bool]:
+    """Return a sort key that puts messages about causes first and symptoms last."""
+    message = logged.explanation.message
+    return (
+        message.key in _SYMPTOM_MESSAGES,
+        not message.is_significant,
+        not message.findings,
+        message.severity != "error",
+    )

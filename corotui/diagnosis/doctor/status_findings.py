@@ -1,0 +1,173 @@
+"""Apply the checks of a running cluster to a saved status, and withhold what an excerpt cannot show. No I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+
+from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.limits import MAX_LISTED
+from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.error_findings import retry_remedy
+from corotui.diagnosis.doctor.saved_status import SavedStatus
+from corotui.monitor.model import NodeView, Ring
+from corotui.monitor.resource_findings import STANDBY_UNFIT, failure_evidence, failures_of
+from corotui.monitor.resources import pacemaker_findings
+from corotui.stack.pacemaker.services import ServiceState
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+
+_FAILURE_CODES = ("resource-failed", "fence-device-down", "resource-failed-once")
+_CAUSAL_ORDER = (
+    *("majority-lost", "node-unfenceable", "node-unclean", "resources-off", "resource-twice", "resource-failed"),
+    *("fence-device-down", "node-unhealthy", STANDBY_UNFIT, "pacemaker-maintenance", "node-standby"),
+    *("node-maintenance", "resource-not-promoted", "resource-unmanaged", "node-offline", "resource-stopped"),
+)
+_ATTRIBUTES = (
+    (r"#health.*=red", "node-unhealthy", "reports bad health"),
+    (r"pingd?=0", "node-unhealthy", "reaches none of its ping targets"),
+    (r"ethmonitor-.*=0", "node-unhealthy", "reports that an interface is down"),
+    (r"hana_\w+_roles=\d:N:.*", STANDBY_UNFIT, "has a standalone HANA, which is not registered for replication"),
+    (r"hana_\w+_sync_state=SFAIL", STANDBY_UNFIT, "has a HANA secondary that is not in sync"),
+    (r".*-data-status=DISCONNECT", STANDBY_UNFIT, "is recorded as not replicating, so it cannot be promoted"),
+)
+"""The values with which the health agents, ping, ethmonitor, SAPHana and pgsql record a fault of a node."""
+
+
+def status_findings(status: SavedStatus) -> list[Finding]:
+    """Return the findings, causes before their effects."""
+    state = status.state
+    if state.standing is PacemakerStatus.STARTING:
+        return [_no_controller()]
+    nodes = tuple(NodeView(node.name, False, 0.0, node_id=node.node_id or -1) for node in state.members)
+    checked = pacemaker_findings(state, Ring(False, state.quorate, len(nodes), (), nodes))
+    findings = [_adapted(status, finding) for finding in checked if _is_shown(status, finding)]
+    findings += (*_cluster(status), *_other_failures(state), *_attributes(status))
+    return _with_one_stop(state, sorted(findings, key=_position))
+
+
+def _position(finding: Finding) -> tuple[bool, int, bool]:
+    rank = _CAUSAL_ORDER.index(finding.code) if finding.code in _CAUSAL_ORDER else len(_CAUSAL_ORDER)
+    return finding.severity is Severity.INFO, rank, not finding.remedies
+
+
+def _with_one_stop(state: Pacemaker, findings: list[Finding]) -> list[Finding]:
+    """Join the findings for resources that are merely stopped."""
+    stops = [finding for finding in findings if finding.code == "resource-stopped"]
+    if len(stops) < 2:
+        return findings
+    names = [item.name for item in state.missing if not failures_of(state, item.name)]
+    why = stops[0].why if len({finding.why for finding in stops}) == 1 else ""
+    joined = replace(stops[0], what=f"{format_list(names, most=6)} are stopped.", why=why)
+    return [joined if finding is stops[0] else finding for finding in findings if finding not in stops[1:]]
+
+
+def _no_controller() -> Finding:
+    manual = "If this lasts, run `corosync-quorumtool -s` and `journalctl -u pacemaker` on the node."
+    return Finding(
+        Severity.WARNING,
+        "pacemaker-unknown",
+        "Pacemaker has no designated controller (DC), so the states of nodes and resources are unknown.",
+        why="This is normal only for about 20 s after Pacemaker starts.",
+        remedies=(Remedy("check Pacemaker", manual=manual),),
+    )
+
+
+def _is_shown(status: SavedStatus, finding: Finding) -> bool:
+    if finding.code == "fencing-off":
+        return status.shows_options
+    return status.shows_nodes or finding.code not in ("resource-no-failover", "resource-instance-missing")
+
+
+def _adapted(status: SavedStatus, finding: Finding) -> Finding:
+    state = status.state
+    if finding.code == "node-unclean":
+        return _unclean(status, finding)
+    if finding.code in _FAILURE_CODES and finding.evidence:
+        finding = _with_failure_first(finding)
+    elif finding.code in ("resource-stopped", "resource-not-promoted") and not status.shows_quorum:
+        finding = replace(finding, why="The output does not show whether the cluster has quorum.")
+    elif finding.code == "resource-stopped" and state.quorate and not status.shows_options:
+        has_node = not status.shows_nodes or any(node.state == "online" for node in state.nodes)
+        finding = replace(finding, why="" if has_node else finding.why)  # the text shows no constraints
+    is_down = any(service.state is ServiceState.DOWN for service in state.services)
+    if is_down and finding.code in ("resource-failed", "resource-stopped"):
+        return replace(finding, severity=Severity.ERROR)
+    return finding
+
+
+def _with_failure_first(finding: Finding) -> Finding:
+    first = finding.evidence[0]
+    nodes = sorted({item.node or "" for item in finding.evidence if item.text == first.text})
+    what = f"{finding.what} On {format_list(nodes)}, its {first.text}."
+    why = finding.why if finding.code == "fence-device-down" else ""
+    return replace(finding, what=what, why=why, evidence=finding.evidence[1:])
+
+
+def _unclean(status: SavedStatus, finding: Finding) -> Finding:
+    state = status.state
+    name = finding.node
+    if any(node.name == name and node.online for node in state.nodes):
+        stops = [failure for failure in state.failures if (failure.node, failure.task) == (name, "stop")]
+        reason = f" The stop of {stops[0].resource} failed there: {stops[0].reason}." if stops else ""
+        finding = replace(finding, what=finding.what + reason)
+    if state.fence_devices and len(state.failed_devices) == len(state.fence_devices):
+        names = format_list([device.name for device in state.fence_devices], most=4)
+        return replace(finding, what=f"{finding.what} All fence devices have failed: {names}.", why="")
+    if not status.shows_quorum and not finding.evidence:
+        return replace(finding, why="The output does not show whether the cluster has quorum, which fencing needs.")
+    if state.quorate and not (state.fence_devices or finding.evidence or status.shows_options):
+        return replace(finding, why="The output lists no fence device.")
+    return finding
+
+
+def _cluster(status: SavedStatus) -> Iterator[Finding]:
+    state = status.state
+    if not state.quorate:
+        online = format_list([node.name for node in state.members if node.online], most=4)
+        absent = format_list([node.name for node in state.members if not node.online], most=4)
+        what = f"The partition of {online or state.asked} has no quorum" + (f" without {absent}." if absent else ".")
+        manual = "Run `corosync-quorumtool -s` on each node. Start corosync, or repair the network between them."
+        why = "By default, Pacemaker then runs no resources and fences no node."
+        remedy = Remedy("restore the missing votes", manual=manual)
+        yield Finding(Severity.ERROR, "majority-lost", what, why=why, remedies=(remedy,))
+    if status.lacks_fence_device:
+        what = "Fencing is enabled, but no fence device is configured, so Pacemaker starts no resources."
+        remedy = Remedy("configure fencing", manual="Run `corotui fencing add`, or configure SBD.")
+        yield Finding(Severity.ERROR, "node-unfenceable", what, remedies=(remedy,))
+    for word, code in (("offline", "node-offline"), ("joining", "pacemaker-not-joined")):
+        if names := [node.name for node in state.members if node.state == word]:
+            what = f"{format_list(names, most=4)} {'is' if len(names) == 1 else 'are'} {word} in Pacemaker."
+            remedy = Remedy("check the node", manual=f"Run `systemctl status corosync pacemaker` on {names[0]}.")
+            yield Finding(Severity.WARNING, code, what, remedies=(remedy,))
+    unclean = {node.name for node in state.nodes if node.unclean}
+    if failures := [failure for failure in state.fence_failures if failure.resource not in unclean]:
+        what = f"An attempt to fence {failures[0].resource} has failed."
+        remedy = Remedy("test the fence devices", manual="Run `corotui fencing status`.")
+        evidence = failure_evidence(failures)
+        yield Finding(Severity.WARNING, "fence-attempt-failed", what, evidence=evidence, remedies=(remedy,))
+
+
+def _other_failures(state: Pacemaker) -> Iterator[Finding]:
+    """Yield the failures that the checks do not cover: of unlisted resources, and of fence devices that work."""
+    covered = {resource.name for resource in (*state.service_resources, *state.failed_devices)}
+    devices = {device.name for device in state.fence_devices}
+    names = list(dict.fromkeys(item.resource for item in state.failures if item.resource not in covered))
+    for name in names[:MAX_LISTED]:
+        failures = failures_of(state, name)
+        first = failures[0]
+        yield Finding(
+            Severity.INFO if name in devices else Severity.WARNING,
+            "resource-failed-once" if name in devices else "resource-failed",
+            f"The {first.task} of {name} failed on {first.node}: {first.reason}.",
+            why="By default, it may not run there until the failure is cleared." if first.task == "start" else "",
+            evidence=failure_evidence(failures[1:]),
+            remedies=(retry_remedy(name),),
+        )
+
+
+def _attributes(status: SavedStatus) -> Iterator[Finding]:
+    for (node, name), value in status.attributes.items():
+        for pattern, code, meaning in _ATTRIBUTES:
+            if re.fullmatch(pattern, f"{name}={value}"):
+                yield Finding(Severity.WARNING, code, f"{node} {meaning} ({name}={value}).", node)

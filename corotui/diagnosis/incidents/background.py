@@ -1,0 +1,248 @@
+"""Add to an incident what preceded its trigger: the last errors and the changes. Pure."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from math import inf
+
+from corotui.diagnosis.incidents.advice import for_decision, with_known_cause
+from corotui.diagnosis.incidents.index import TIME, EventIndex
+from corotui.diagnosis.incidents.model import (
+    Incident,
+    IncidentKind,
+    LastError,
+    LoggedChange,
+    LoggedChangeKind,
+    SchedulerDecision,
+    Trigger,
+    TriggerKind,
+)
+from corotui.diagnosis.incidents.suspects import MAX_FILE_AGE, ObservedSymptom, changes_before
+from corotui.patterns import regex
+from corotui.stack.logs.failure_logs import Quote, output_quotes, ranked
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.last_errors import Gravity
+from corotui.stack.logs.model import LogEvent, LogLine
+from corotui.stack.pacemaker.agents import traits_of
+
+RESOURCE_TRIGGERS = (TriggerKind.RESOURCE_FAILED, TriggerKind.STOP_FAILED)
+_DAEMON_TRIGGERS = (TriggerKind.DAEMON_DIED, TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE, TriggerKind.UNKNOWN)
+_LIBRARIES = {"corosync": ("knet", "qb"), "pacemaker": ("qb", "crm")}
+_UNNOTICED = 120.0  # seconds for which a resource may be dead before its monitor runs
+_LONGEST_ACTION = 1800.0
+_DECISION = 3.0  # seconds from an update of the CIB to the scheduler's decision
+_DAMPENING = 30.0  # seconds from the change of an attribute until it is written to the CIB
+_RECHECK = 900.0  # seconds after which Pacemaker before 2.0.3 notices that a rule has expired
+_LINK_TIMEOUT = 15.0  # seconds from a change of the network until corosync logs a failed link
+_LEAD = 60.0  # seconds before the end of a daemon
+_LONGEST_JOB = 600.0
+_PLACEMENT_ATTRIBUTES = ("standby", "pingd", "ethmonitor-", "#health")
+_MAX_ERRORS = 3
+_SIGNAL = regex(r"code=killed|signal (?:\d|SIG)")
+_KILL_COMMANDS = ("kill", "pkill", "killall")
+
+
+def failure_period(index: EventIndex, trigger: Trigger) -> tuple[float, float]:
+    """Return the period in which the errors that explain a failed operation were logged."""
+    since = trigger.at - _UNNOTICED
+    for event in index.find(
+        (LogKind.OPERATION_STARTED, LogKind.OPERATION_RESULT), trigger.at - _LONGEST_ACTION, trigger.at
+    ):
+        if (event.resource, event.target) != (trigger.subject, trigger.node):
+            continue
+        if event.kind is LogKind.OPERATION_STARTED and event.action == trigger.action:
+            since = event.at
+        elif event.ok and event.action == "start":
+            since = max(since, event.at)
+    return since, trigger.at + 1
+
+
+def logged_errors(index: EventIndex, trigger: Trigger) -> list[LastError]:
+    """Return what the agent logged and printed in a failed operation, the most severe first."""
+    if trigger.kind not in RESOURCE_TRIGGERS:
+        return []
+    since, until = failure_period(index, trigger)
+    events: dict[Quote, LogEvent] = {}
+    for event in index.find((LogKind.AGENT_OUTPUT, LogKind.AGENT_ERROR), since, until, trigger.node):
+        if event.resource == trigger.subject and event.action in ("", trigger.action):
+            level = "ERROR: " if event.kind is LogKind.AGENT_ERROR else ""
+            events |= dict.fromkeys(output_quotes(f"{level}{event.detail}"), event)
+    return [_error(quote, events[quote]) for quote in ranked(events)]
+
+
+def _error(quote: Quote, event: LogEvent) -> LastError:
+    return LastError(event.node, quote.text, event.line.source, quote.gravity > Gravity.AFTERMATH, evidence=(event,))
+
+
+def quoted_error(quote: Quote, node: str, at: float) -> LastError:
+    """Return a message that was read on a node. `at` is its time if it has none of its own."""
+    line = LogLine(at, node, "log", quote.text, source=quote.source, resolution=1.0)
+    if quote.line is not None:
+        line = replace(line, at=quote.line.stamp.exact or at, program=quote.line.program, pid=quote.line.pid)
+    return _error(quote, LogEvent(LogKind.ERROR_MESSAGE, line, detail=quote.text))
+
+
+def failed_daemon(incident: Incident) -> str:
+    """Return "corosync" or "pacemaker" if the incident is about the end of that daemon; otherwise ""."""
+    trigger = incident.trigger
+    if trigger.kind not in _DAEMON_TRIGGERS or not trigger.subject:
+        return ""
+    if trigger.kind is TriggerKind.UNKNOWN and incident.kind is IncidentKind.SERVICE_INTERRUPTED:
+        return ""
+    return trigger.subject if trigger.subject in ("corosync", "sbd", "dlm") else "pacemaker"
+
+
+def has_errors(incident: Incident) -> bool:
+    """True if a program may have logged why the incident began."""
+    return incident.trigger.kind in RESOURCE_TRIGGERS or (bool(failed_daemon(incident)) and not incident.planned)
+
+
+def error_period(index: EventIndex, incident: Incident) -> tuple[float, float]:
+    """Return the period in which to search for errors, by the clock of the trigger's node."""
+    trigger = incident.trigger
+    since, until = failure_period(index, trigger)
+    if failed_daemon(incident):
+        own = [entry.event for entry in incident.timeline if entry.event.node == trigger.node]
+        ends = [event.at for event in own if event.kind in (LogKind.UNIT_DIED, LogKind.COROSYNC_FAILED)]
+        since = trigger.at - _LEAD
+        until = max([trigger.at, *ends[:1]]) + 2
+    for reboot in index.reboots_between(trigger.at, until + 2, trigger.node):
+        until = min(until, max(trigger.at, reboot.at - 1) - 1)  # what the next boot logs explains nothing
+    offset = index.clocks.at(trigger.node, trigger.at)
+    return since + offset - 1, until + offset + 1
+
+
+def with_verified_decisions(incident: Incident, decisions: Sequence[SchedulerDecision]) -> Incident:
+    """Return the incident with its replayed decisions. A verified cause replaces what the logs only suggest."""
+    incident = replace(incident, decisions=tuple(decisions))
+    if incident.trigger.kind is not TriggerKind.SCHEDULED or incident.planned or not decisions[0].causes:
+        return incident
+    subjects = {cause.subject for cause in decisions[0].causes}
+    changes = []
+    for change in incident.changes:
+        is_author = change.kind is LoggedChangeKind.COMMAND and not subjects.isdisjoint(change.detail.split())
+        is_timely = change.is_cause or incident.trigger.at - change.at <= _DECISION
+        changes.append(replace(change, is_cause=is_timely and is_author))
+    return replace(incident, changes=tuple(changes), prevention=tuple(for_decision(decisions[0])))
+
+
+def with_background(
+    index: EventIndex,
+    incident: Incident,
+    changes: Sequence[LoggedChange],
+    errors: Sequence[LastError],
+    names: Collection[str] = (),
+) -> Incident:
+    """Return the incident with its errors and changes. `names` are the units, files and addresses of its resource."""
+    trigger = incident.trigger
+    distinct = {error.text: error for error in reversed(errors) if error.text not in trigger.detail}
+    errors = [error for error in errors if distinct.get(error.text) is error]
+    errors = [error for error in errors if error.gives_reason] or errors[:1]
+    errors = errors[:_MAX_ERRORS]
+    listed = changes_before(changes, _symptom(index, incident, errors, names))
+    if trigger.kind is TriggerKind.SCHEDULED and not any(change.is_cause for change in listed):
+        listed = _with_expired_rule(listed, changes, trigger) or tuple(_with_attribute_as_cause(listed, trigger))
+    if trigger.kind in RESOURCE_TRIGGERS:
+        listed = _with_running_job(index, listed, changes, trigger)
+    # The trigger may already be a command.
+    known = {id(event) for event in trigger.evidence}
+    listed = tuple(change for change in listed if id(change.evidence[0]) not in known)
+    if incident.planned or trigger.kind is TriggerKind.FAILOVER_TEST:
+        listed = ()
+    if any(change.is_cause and change.kind is not LoggedChangeKind.CONFIGURATION for change in listed):
+        errors = [error for error in errors if error.gives_reason]
+    incident = replace(incident, errors=tuple(errors), changes=listed)
+    return replace(incident, prevention=tuple(with_known_cause(incident)))
+
+
+def _symptom(
+    index: EventIndex, incident: Incident, errors: Sequence[LastError], names: Collection[str]
+) -> ObservedSymptom:
+    trigger = incident.trigger
+    texts = [trigger.detail if not trigger.user else "", *(error.text for error in errors)]
+    symptom = ObservedSymptom(trigger.at + trigger.evidence[-1].line.resolution, (trigger.node,), errors=texts)
+    if trigger.kind in RESOURCE_TRIGGERS:
+        return _resource_symptom(index, trigger, replace(symptom, names=(trigger.subject, *names)))
+    if trigger.kind in (TriggerKind.NETWORK, TriggerKind.NIC_DOWN):
+        nodes = (trigger.node,) if trigger.node else index.nodes
+        return ObservedSymptom(
+            symptom.at, nodes, (trigger.subject,), period=_LINK_TIMEOUT, uses_network=not trigger.user
+        )
+    if trigger.kind is TriggerKind.SCHEDULED:
+        idle = index.latest((LogKind.CLUSTER_IDLE,), "", trigger.at - 1)  # earlier changes have had their effect
+        worked_at = max(trigger.at - 10, idle.at - 1 if idle else -inf)
+        return replace(symptom, names=(trigger.subject, trigger.node), errors=(), worked_at=worked_at)
+    if daemon := failed_daemon(incident):
+        has_failed = trigger.kind is TriggerKind.DAEMON_DIED or bool(errors) or incident.has_failed_to_restart
+        names = (daemon, *_LIBRARIES.get(daemon, ())) if trigger.kind is TriggerKind.PACKAGE or has_failed else ()
+        worked_at = -inf if errors else trigger.at - _UNNOTICED
+        depends_on_files = bool(errors) or incident.has_failed_to_restart
+        return replace(symptom, names=names, worked_at=worked_at, depends_on_files=depends_on_files)
+    return replace(symptom, names=(trigger.subject,), errors=(), worked_at=trigger.at - _UNNOTICED)
+
+
+def _resource_symptom(index: EventIndex, trigger: Trigger, symptom: ObservedSymptom) -> ObservedSymptom:
+    if trigger.action == "start":
+        results = index.find((LogKind.OPERATION_RESULT,), trigger.at - MAX_FILE_AGE, trigger.at)
+        own = [event for event in results if (event.resource, event.target) == (trigger.subject, trigger.node)]
+        starts = [event.at for event in own if event.ok and event.action == "start"]
+        return replace(symptom, worked_at=max(starts, default=-inf))
+    # A start before the beginning of the log may have succeeded after any earlier change.
+    logged_since, _ = index.span(trigger.node) or (trigger.at, trigger.at)
+    began, _ = failure_period(index, trigger)
+    if trigger.kind is TriggerKind.STOP_FAILED:
+        return replace(symptom, worked_at=began - 2 * _DECISION)  # the request for the stop precedes it
+    killers = _KILL_COMMANDS if any(map(_SIGNAL.search, symptom.errors)) else ()
+    return replace(
+        symptom,
+        names=(*symptom.names, *killers),
+        worked_at=max(began - 1, logged_since),
+        is_running=True,
+        depends_on_files=False,
+        uses_network=any(traits_of(f"ocf:{name}").is_address for name in symptom.names),
+    )
+
+
+def _with_running_job(
+    index: EventIndex, listed: tuple[LoggedChange, ...], changes: Sequence[LoggedChange], trigger: Trigger
+) -> tuple[LoggedChange, ...]:
+    """Add the job that was running on the node when a resource failed or its unit was stopped, unless a user did it."""
+    causes = [change for change in listed if change.is_cause]
+    if any(change.kind is not LoggedChangeKind.UNIT for change in causes):
+        return listed
+    onset = causes[0].at if causes else trigger.evidence[0].at
+    recent = changes[bisect_right(changes, onset - _LONGEST_JOB, key=TIME) : bisect_right(changes, onset, key=TIME)]
+    for change in reversed(recent):
+        if change.node != trigger.node or change.evidence[0].kind is not LogKind.UNIT_STARTING:
+            continue
+        ends = index.find((LogKind.UNIT_STARTED, LogKind.UNIT_FINISHED), change.at, onset, change.node)
+        if not any(end.unit == change.subject for end in ends):
+            job = replace(change, kind=LoggedChangeKind.JOB, is_cause=True)
+            return tuple(sorted((job, *(other for other in listed if other is not change)), key=TIME))
+    return listed
+
+
+def _with_expired_rule(
+    listed: Sequence[LoggedChange], changes: Sequence[LoggedChange], trigger: Trigger
+) -> tuple[LoggedChange, ...]:
+    """Return the list with the rule of the resource that had just expired as the cause, or () if there is none."""
+    later: set[str] = set()
+    for change in reversed(changes[: bisect_right(changes, trigger.at, key=TIME)]):
+        constraints = {event.unit for event in change.evidence if event.kind is LogKind.CIB_CHANGED} - {""}
+        is_replaced = not later.isdisjoint(constraints)
+        later |= constraints
+        if change.expires_at is None or is_replaced:
+            continue
+        if change.subject == trigger.subject and -1 <= trigger.at - change.expires_at <= _RECHECK:
+            return (replace(change, is_cause=True), *(other for other in listed if other is not change))
+    return ()
+
+
+def _with_attribute_as_cause(changes: Sequence[LoggedChange], trigger: Trigger) -> Iterator[LoggedChange]:
+    """Mark an attribute whose purpose is to move resources, if it changed on the node that a resource left."""
+    for change in changes:
+        is_attribute = change.kind is LoggedChangeKind.ATTRIBUTE and change.node == trigger.node
+        is_attribute = is_attribute and change.subject.startswith(_PLACEMENT_ATTRIBUTES)
+        yield replace(change, is_cause=is_attribute and trigger.at - change.at <= _DAMPENING)

@@ -1,0 +1,106 @@
+"""Derive the events that monitoring cannot see in the cluster state: fencings, reboots and past promotions. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from math import inf
+from operator import attrgetter
+
+from corotui.cluster.finding import Severity
+from corotui.cluster.phrasing import excerpt
+from corotui.diagnosis.incidents.analysis import analyse
+from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
+from corotui.diagnosis.incidents.index import EventIndex
+from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Fencing, Incident, TriggerKind
+from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, EventSource
+from corotui.monitor.logged_events import FencedDeparture, LoggedEvents
+from corotui.monitor.model import RingEvent
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.model import LogSet
+
+_MAX_REASON = 200
+_CLOCK_ERROR = 2.0  # seconds by which a live event can precede the log lines about it
+_LONGEST_DETECTION = 60.0  # seconds from a fencing until the membership has changed
+_METHOD_CAUSES = {
+    FenceMethod.MANUAL: EventCause.CONFIRMED_MANUALLY,
+    FenceMethod.SBD_WATCHDOG: EventCause.WATCHDOG,
+    FenceMethod.PROXMOX_WATCHDOG: EventCause.WATCHDOG,
+}
+
+
+def logged_events(logs: LogSet, since: float, *, ahead: float = 0.0) -> LoggedEvents:
+    """Return the events since a time. `ahead` is how many seconds the nodes' clocks are ahead of this machine's."""
+    incidents = analyse(logs).incidents
+    index = EventIndex(logs)
+    found = (*_fencings(incidents), *_reboots(index), *_promotions(index))
+    shifted = (replace(event, at=event.at - ahead, source=EventSource.JOURNAL) for event in found)
+    return LoggedEvents(
+        tuple(sorted((event for event in shifted if event.at >= since), key=attrgetter("at"))),
+        tuple(fenced_departures(incidents, ahead=ahead)),
+        tuple(node.node for node in logs.nodes if not node.sources),
+    )
+
+
+def fenced_departures(incidents: Sequence[Incident], *, ahead: float = 0.0) -> Iterator[FencedDeparture]:
+    """Yield the departures of fenced nodes, unless corosync really had stopped or crashed there."""
+    for incident in incidents:
+        trigger = incident.trigger
+        has_ended = trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE) or (
+            trigger.kind in (TriggerKind.DAEMON_DIED, TriggerKind.OUT_OF_MEMORY) and trigger.subject == "corosync"
+        )
+        has_ended = has_ended or (trigger.kind, trigger.action) == (TriggerKind.FAILOVER_TEST, "kill-corosync")
+        losses = (entry.at for entry in incident.timeline if entry.event.left or entry.event.kind is LogKind.TOKEN_LOST)
+        lost_at = min(losses, default=inf)
+        for fencing in incident.fencings:
+            if fencing.outcome in (FenceOutcome.FAILED, FenceOutcome.ABANDONED):
+                continue
+            if has_ended and trigger.node == fencing.target:
+                continue
+            cause = EventCause.FENCED if _began(fencing) < lost_at else EventCause.NO_LEAVE_MESSAGE
+            start = min(_began(fencing), lost_at, fencing.at) - _CLOCK_ERROR
+            if cause is EventCause.NO_LEAVE_MESSAGE:
+                start = min(start, incident.start - _CLOCK_ERROR)
+            yield FencedDeparture(fencing.target, start - ahead, fencing.at + _LONGEST_DETECTION - ahead, cause)
+
+
+def _began(fencing: Fencing) -> float:
+    return min((event.at for event in fencing.evidence), default=fencing.at)
+
+
+def _fencings(incidents: Sequence[Incident]) -> Iterator[RingEvent]:
+    for trigger, fencing in ((incident.trigger, fencing) for incident in incidents for fencing in incident.fencings):
+        fields = EventFields(
+            action=fencing.action or None,
+            fenced_by=fencing.executed_by or fencing.decided_by or None,
+            requested_by=fencing.requested_by or None,
+            reason=excerpt(fencing.reason, _MAX_REASON) or None,
+            failover_test=trigger.action if trigger.kind is TriggerKind.FAILOVER_TEST else None,
+        )
+        if fencing.outcome is FenceOutcome.SUCCEEDED:
+            fields = replace(fields, cause=_METHOD_CAUSES.get(fencing.method))
+            if fencing.method in WATCHDOG_METHODS:
+                fields = replace(fields, fenced_by=None, is_certain=fencing.confidence is Confidence.CERTAIN)
+            yield RingEvent(fencing.at, EventKind.NODE_FENCED, Severity.ERROR, fencing.target, fields)
+        elif fencing.outcome is FenceOutcome.FAILED:
+            # Pacemaker retries. The time of the first failure stays the same, so the event is reported only once.
+            at = min((event.at for event in fencing.evidence if event.ok is False), default=_began(fencing))
+            fields = replace(fields, error=excerpt(fencing.error, _MAX_REASON) or None)
+            yield RingEvent(at, EventKind.FENCING_FAILED, Severity.ERROR, fencing.target, fields)
+
+
+def _reboots(index: EventIndex) -> Iterator[RingEvent]:
+    for reboot in index.reboots:
+        if reboot.last_line is None and not index.between(-inf, reboot.at - _LONGEST_DETECTION):
+            continue  # the logs of all nodes begin here
+        is_unexpected = reboot.orderly is False
+        severity = Severity.WARNING if is_unexpected else Severity.INFO
+        fields = EventFields(cause=EventCause.NO_SHUTDOWN if is_unexpected else None)
+        yield RingEvent(reboot.at, EventKind.NODE_REBOOTED, severity, reboot.node, fields)
+
+
+def _promotions(index: EventIndex) -> Iterator[RingEvent]:
+    for event in index.find((LogKind.OPERATION_RESULT,)):
+        if event.ok and event.action == "promote":
+            fields = EventFields(resource=event.resource)
+            yield RingEvent(event.at, EventKind.RESOURCE_PROMOTED, Severity.INFO, event.target, fields)

@@ -1,0 +1,77 @@
+"""Render incidents as Markdown for a ticket."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from corotui.cluster.markdown import bullets, code_block, escaped, table
+from corotui.cluster.phrasing import format_datetime
+from corotui.diagnosis.incidents import text
+from corotui.diagnosis.incidents.coverage_text import coverage_text
+from corotui.diagnosis.incidents.model import Incident, IncidentReport
+from corotui.diagnosis.incidents.presentation import (
+    LINK_FAILURES,
+    ROLE_LABELS,
+    link_sentences,
+    period_text,
+    quoted_lines,
+)
+from corotui.diagnosis.incidents.time_text import format_tenths
+
+
+def render_markdown(report: IncidentReport, incidents: Sequence[Incident]) -> str:
+    """Return a document that explains `incidents`, lists the report's other incidents, and names the logs."""
+    blocks = ["# Incident report"]
+    if not report.incidents:
+        blocks.append("No incident was found in the logs that are listed below.")
+    elif len(report.incidents) > 1 or not incidents:
+        rows = ((format_datetime(item.start), text.headline(item), text.short_cause(item)) for item in report.incidents)
+        blocks.append(table(("Time", "Incident", "Cause"), rows))
+    for incident in incidents:
+        blocks += _incident(incident, report)
+    if report.link_failures:
+        blocks += [f"## {LINK_FAILURES}", bullets(sentence.text for sentence in link_sentences(report))]
+    blocks += ["## Logs read", bullets(coverage_text(report))]
+    return "\n\n".join(blocks) + "\n"
+
+
+def _incident(incident: Incident, report: IncidentReport) -> Iterator[str]:
+    yield f"## {escaped(text.headline(incident))}"
+    yield escaped(period_text(incident))
+    # The lines of the timeline have the numbers of its entries. Other evidence follows them.
+    groups = [entry.events for entry in incident.timeline]
+    numbers = {id(event): number for number, events in enumerate(groups, 1) for event in events}
+    for label, sentences in text.summary(incident):
+        cited = []
+        for sentence in sentences:
+            for event in sentence.source.evidence:
+                if id(event) not in numbers:
+                    groups.append((event,))
+                    numbers[id(event)] = len(groups)
+            cited.append(_with_references(sentence, numbers))
+        yield f"### {label}"
+        yield bullets(cited) if len(cited) > 1 else escaped(cited[0])
+    yield "### Timeline"
+    rows = (
+        (
+            str(number),
+            format_tenths(entry.at),
+            entry.event.node,
+            text.entry_text(entry, report.node_names),
+            ROLE_LABELS.get(entry.role, ""),
+        )
+        for number, entry in enumerate(incident.timeline, 1)
+    )
+    yield table(("No.", "Time", "Node", "Event", "Role"), rows)
+    yield "### Log lines"
+    yield code_block(
+        line
+        for number, events in enumerate(groups, 1)
+        for location, quoted in quoted_lines(events)
+        for line in (f"[{number}] {location}", f"    {quoted}")
+    )
+
+
+def _with_references(sentence: text.Sentence, numbers: Mapping[int, int]) -> str:
+    cited = sorted({numbers[id(event)] for event in sentence.source.evidence})
+    return f"{sentence.text} (No. {', '.join(map(str, cited))})" if cited else sentence.text

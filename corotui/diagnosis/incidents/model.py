@@ -1,0 +1,587 @@
+"""An incident, and the report that lists incidents. The values of all enumerations appear in JSON output.
+
+Times are Unix timestamps that are corrected for clock skew. `corotui.diagnosis.incidents.text` renders the sentences.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import field, replace
+from enum import StrEnum
+
+from corotui.classes import dataclass
+from corotui.diagnosis.incidents.evidence import Statement
+from corotui.stack.logs.model import LogEvent, LogGap, NodeLogs
+from corotui.stack.pacemaker.input_changes import InputChange
+
+SWITCHOVER = "switchover"
+"""The case of a failover test that moves services without a failure."""
+
+
+class IncidentKind(StrEnum):
+    """The most severe result of an incident."""
+
+    FENCED = "fenced"
+    FENCING_FAILED = "fencing-failed"
+    WATCHDOG_RESET = "watchdog-reset"
+    UNEXPECTED_REBOOT = "unexpected-reboot"
+    NODE_LOST = "node-lost"
+    QUORUM_LOST = "quorum-lost"
+    RESOURCE_FAILED = "resource-failed"
+    DAEMON_FAILED = "daemon-failed"
+    DAEMON_STOPPED = "daemon-stopped"
+    """A daemon was stopped or restarted, and the logs show no command that an administrator gave for it."""
+    ORDERLY_REBOOT = "orderly-reboot"
+    """A node shut down and booted, and the logs do not show who requested that."""
+    TOKEN_LOST = "token-lost"  # noqa: S105
+    FENCING_DECIDED = "fencing-decided"
+    """The logs show neither a loss of the node nor the result of its fencing."""
+    SERVICE_INTERRUPTED = "service-interrupted"
+    """Pacemaker stopped, moved or restarted a service, and the logs show no failure and no command."""
+    PLANNED_INTERRUPTION = "planned-interruption"
+    PLANNED_REBOOT = "planned-reboot"
+    PLANNED_RESTART = "planned-restart"
+    PLANNED_STOP = "planned-stop"
+
+
+_PLANNED_KINDS = (
+    IncidentKind.PLANNED_REBOOT,
+    IncidentKind.PLANNED_RESTART,
+    IncidentKind.PLANNED_STOP,
+    IncidentKind.PLANNED_INTERRUPTION,
+)
+
+
+class TriggerKind(StrEnum):
+    """What began an incident."""
+
+    NETWORK = "network"
+    """The node was running, but could not reach the other nodes."""
+    NIC_DOWN = "nic-down"
+    NIC_HANG = "nic-hang"
+    PACKETS_REJECTED = "packets-rejected"
+    RECEIVE_FAILED = "receive-failed"
+    SILENT = "silent"
+    """The node stopped logging: it froze, crashed or lost power."""
+    UNREACHABLE = "unreachable"
+    """The other nodes lost the node, and its own log is not available."""
+    PAUSE = "pause"
+    OUT_OF_MEMORY = "out-of-memory"
+    KERNEL_LOCKUP = "kernel-lockup"
+    KERNEL_PANIC = "kernel-panic"
+    DAEMON_DIED = "daemon-died"
+    STOP_FAILED = "stop-failed"
+    RESOURCE_FAILED = "resource-failed"
+    FENCE_REQUEST = "fence-request"
+    WRONG_NODE_FENCED = "wrong-node-fenced"
+    """The node went down during the fencing of `Trigger.subject`, which kept running."""
+    NEVER_JOINED = "never-joined"
+    SBD_DISK_LOST = "sbd-disk-lost"
+    QDEVICE_LOST = "qdevice-lost"
+    VOTES_LOST = "votes-lost"
+    VOTES_CHANGED = "votes-changed"
+    """A reload of corosync.conf raised the expected votes, as when a node is added."""
+    ADMINISTRATOR = "administrator"
+    """A stop or reboot was requested. The confidence is `certain` only if the logs show by whom."""
+    PACKAGE = "package"
+    """The scripts of a package stopped a daemon."""
+    SCHEDULED = "scheduled"
+    """Pacemaker's scheduler stopped, moved, demoted or restarted a resource."""
+    FAILOVER_TEST = "failover-test"
+    """`corotui failover-test` caused the fault. `Trigger.action` is the case."""
+    UNKNOWN = "unknown"
+
+
+class Confidence(StrEnum):
+    """How well the logs support a statement."""
+
+    CERTAIN = "certain"
+    """A log line states it."""
+    LIKELY = "likely"
+    """It is inferred from several lines, or from their absence."""
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True)
+class Trigger(Statement):
+    """The first cause that the logs show."""
+
+    kind: TriggerKind
+    node: str
+    at: float
+    confidence: Confidence
+    subject: str = ""
+    """The resource, daemon, interface or disk."""
+    action: str = ""
+    """The operation that failed, or what the administrator did."""
+    detail: str = ""
+    """A quotation from the log: an exit reason, a signal or a command line."""
+    user: str = ""
+    seconds: float | None = None
+
+    @property
+    def is_negative(self) -> bool:
+        return self.kind is TriggerKind.SILENT and not self.action
+
+    @property
+    def is_side_unknown(self) -> bool:
+        """True if the cluster was divided, and the logs do not show which side failed."""
+        return self.kind is TriggerKind.UNREACHABLE and not self.node
+
+
+class LoggedChangeKind(StrEnum):
+    """What changed. The comments give the fields of `LoggedChange` that the kind sets."""
+
+    COMMAND = "command"  # user, detail
+    LOGIN = "login"  # user, detail (the client's address or the terminal)
+    CONFIGURATION = "configuration"  # client, subject (the resource or node), detail
+    ATTRIBUTE = "attribute"  # subject, detail
+    PACKAGE = "package"  # subject, detail
+    FILE = "file"  # subject
+    UNIT = "unit"  # subject, detail ("started" or "stopped")
+    JOB = "job"  # subject (a unit that was still starting or running its task when the symptom began)
+    DEPARTURE = "departure"
+    COROTUI = "corotui"  # user
+
+
+@dataclass(frozen=True, slots=True)
+class LoggedChange(Statement):
+    """Something that a person, a program or a package did."""
+
+    kind: LoggedChangeKind
+    node: str
+    at: float
+    detail: str = ""
+    subject: str = ""
+    user: str = ""
+    client: str = ""
+    """The program that changed the CIB."""
+    expires_at: float | None = None
+    """When a new rule ends, as that of a move with a lifetime does."""
+    during_corotui: bool = False
+    """True if corotui was changing the node at that time, and may have done it."""
+    is_cause: bool = False
+    """True if it names what the symptom is about."""
+
+
+@dataclass(frozen=True, slots=True)
+class LastError(Statement):
+    """A severe message that preceded a failure. corotui need not know the message."""
+
+    node: str
+    text: str
+    source: str
+    """The log or the file that contains it."""
+    gives_reason: bool = True
+    """False if the message only reports the failure, as an exit code does."""
+
+
+class ReplayResult(StrEnum):
+    """The result of replaying a decision with `crm_simulate`."""
+
+    VERIFIED = "verified"
+    NOT_TRIED = "not-tried"
+    INPUT_MISSING = "input-missing"
+    FAILED = "failed"
+    DIFFERENT = "different"
+    """The simulation does not have the action."""
+    UNEXPLAINED = "unexplained"
+
+
+@dataclass(frozen=True, slots=True)
+class SchedulerDecision(Statement):
+    """The decision that interrupted a resource. The first line of the evidence reports the action."""
+
+    action: str
+    resource: str
+    node: str
+    target: str = ""
+    """The node that takes over the resource or its promoted role."""
+    due_to: str = ""
+    """A quotation from the log."""
+    follows_return: bool = False
+    """True if `target` had just joined."""
+    input: str = ""
+    """The path of the saved input on the DC."""
+    replay: ReplayResult = ReplayResult.NOT_TRIED
+    causes: tuple[InputChange, ...] = ()
+    """The differences from the previous input without which the simulation does not have the action."""
+    scores: Mapping[str, int] = field(default_factory=dict, hash=False)
+    obstacles: tuple[InputChange, ...] = ()
+    """What kept a stopped resource from running. The removal of any one lets the simulation run it."""
+    stickiness: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class SplitSide(Statement):
+    """Nodes that formed a membership without the others."""
+
+    nodes: tuple[str, ...]
+    has_quorum: bool
+    repeats: int = 0
+    """How often the same membership was formed again."""
+
+
+class FenceMethod(StrEnum):
+    """How a node was fenced or reset."""
+
+    DEVICE = "device"
+    SBD_DISK = "sbd-disk"
+    SBD_WATCHDOG = "sbd-watchdog"
+    PROXMOX_WATCHDOG = "proxmox-watchdog"
+    MANUAL = "manual"
+    """A person confirmed that the node is down."""
+    GUEST = "guest"
+    """Pacemaker stopped the virtual machine or container of a guest node. `Fencing.device` is its resource."""
+
+
+class FenceOutcome(StrEnum):
+    """The result of a fencing."""
+
+    SUCCEEDED = "succeeded"
+    FAILED = "failed"
+    ABANDONED = "abandoned"
+    """The scheduler decided to fence the node, but never requested the fencing."""
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True)
+class Fencing(Statement):
+    """The fencing of one node, or its reset by a watchdog. A field that the logs do not show is empty."""
+
+    target: str
+    method: FenceMethod
+    outcome: FenceOutcome
+    at: float
+    """The time of the result if there is one, otherwise of the decision."""
+    confidence: Confidence = Confidence.CERTAIN
+    """For a watchdog: CERTAIN if the node logged the reset, LIKELY if it logged the approach and then booted, and
+    UNKNOWN if the other nodes only assumed the reset."""
+    action: str = ""
+    decided_by: str = ""
+    requested_by: str = ""
+    """The program that requested the fencing, if it was not Pacemaker's controller."""
+    reason: str = ""
+    """A quotation from the log."""
+    executed_by: str = ""
+    device: str = ""
+    delay: float | None = None
+    failed_attempts: int = 0
+    error: str = ""
+    booted_at: float | None = None
+    """When the target booted afterwards. Without a boot, a device may only have cut off the node's storage."""
+    ran_until: float | None = None
+    """The time of a line which shows that the target was still running after a successful fencing."""
+
+    @property
+    def is_negative(self) -> bool:
+        return self.outcome is FenceOutcome.ABANDONED or self.ran_until is not None
+
+
+class DowntimeKind(StrEnum):
+    """What was unavailable."""
+
+    QUORUM = "quorum"
+    RESOURCE = "resource"
+    PROMOTED_ROLE = "promoted-role"
+
+
+class DowntimeEnding(StrEnum):
+    """What the logs show about the end of a downtime."""
+
+    RECOVERED = "recovered"
+    RECOVERED_BY = "recovered-by"
+    """It was running again at `end`. The logs that would show an earlier start are missing."""
+    STARTING = "starting"
+    """The start or promotion began at `end`. Its result is not in the logs."""
+    NODE_DOWN = "node-down"
+    """A node without quorum was reset or stopped at `end`."""
+    REMOVED = "removed"
+    """The resource was deleted from the configuration at `end`."""
+    ONGOING = "ongoing"
+    """It had not ended by the end of the silences."""
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True)
+class Downtime(Statement):
+    """A period in which a service was down, or nodes had no quorum."""
+
+    kind: DowntimeKind
+    start: float
+    """The last time at which it may still have worked if `at_most` is known. Otherwise, the first sign of failure."""
+    end: float | None
+    """None if the ending is `ongoing` or `unknown`."""
+    at_least: float
+    """The lower bound in seconds."""
+    at_most: float | None
+    """The upper bound in seconds, or None if the logs give none."""
+    resource: str = ""
+    nodes: tuple[str, ...] = ()
+    """The nodes without quorum, or the node on which the resource ran before."""
+    recovered_on: str = ""
+    ending: DowntimeEnding = DowntimeEnding.RECOVERED
+    may_be_clone: bool = False
+    """True if the resource may have had further instances, so that only its downtime on `nodes` is known."""
+    was_unmanaged: bool = False
+    """True if maintenance mode kept Pacemaker from recovering the resource for a part of the time."""
+
+    @property
+    def is_negative(self) -> bool:
+        return self.ending is DowntimeEnding.ONGOING
+
+
+@dataclass(frozen=True, slots=True)
+class Promotion(Statement):
+    """The promotion of a resource on a node."""
+
+    resource: str
+    node: str
+    at: float
+
+
+@dataclass(frozen=True, slots=True)
+class ClockOffset(Statement):
+    """The seconds by which a node logged a membership later than the other nodes did."""
+
+    node: str
+    seconds: float
+
+
+@dataclass(frozen=True, slots=True)
+class LinkFailures(Statement):
+    """The failures of one link between two nodes that belong to no incident."""
+
+    node: str
+    peer: str
+    """Empty for a ring of corosync 2, which fails as a whole."""
+    link: int
+    count: int
+    first: float
+    last: float
+    longest: float | None
+    """The seconds of the longest failure, or None if the logs do not show the end of every failure."""
+    is_test: bool = False
+    """True if a failover test caused these failures."""
+
+
+class EntryRole(StrEnum):
+    """How a timeline entry relates to the trigger."""
+
+    CONTEXT = "context"
+    TRIGGER = "trigger"
+    CONSEQUENCE = "consequence"
+    RECOVERY = "recovery"
+
+
+@dataclass(frozen=True, slots=True)
+class TimelineEntry:
+    """One step of an incident. `event.line` is the log line, and `event.node` the node that wrote it."""
+
+    at: float
+    role: EntryRole
+    event: LogEvent
+    repeats: int = 1
+    """How often the node logged the same event."""
+    related: tuple[LogEvent, ...] = ()
+    """Further events that the entry summarizes, such as other links that went down at the same time."""
+
+    @property
+    def events(self) -> tuple[LogEvent, ...]:
+        return (self.event, *self.related)
+
+
+class PreventionKind(StrEnum):
+    """A measure that would prevent the incident or make it shorter."""
+
+    ADD_LINK = "add-link"
+    SEPARATE_LINKS = "separate-links"
+    CHECK_INTERFACE = "check-interface"
+    CHECK_KEYS = "check-keys"
+    LIMIT_BACKUP = "limit-backup"
+    CHECK_MACHINE = "check-machine"
+    AVOID_PAUSES = "avoid-pauses"
+    LIMIT_MEMORY = "limit-memory"
+    INVESTIGATE_DAEMON = "investigate-daemon"
+    FIX_STOP = "fix-stop"
+    FIX_RESOURCE = "fix-resource"
+    RAISE_TIMEOUT = "raise-timeout"
+    CHECK_ON_FAIL = "check-on-fail"
+    CHECK_FENCE_EFFECT = "check-fence-effect"
+    CHECK_WATCHDOG = "check-watchdog"
+    CHECK_PLACEMENT = "check-placement"
+    FIX_FENCING = "fix-fencing"
+    DELAY_START = "delay-start"
+    START_ALL_NODES = "start-all-nodes"
+    ADD_SBD_DISKS = "add-sbd-disks"
+    CHECK_QDEVICE = "check-qdevice"
+    RAISE_WATCHDOG = "raise-watchdog"
+    KEEP_MAINTENANCE = "keep-maintenance"
+    STOP_CLEANLY = "stop-cleanly"
+    STOP_BEFORE_UPGRADE = "stop-before-upgrade"
+    USE_PACEMAKER = "use-pacemaker"
+    SIMULATE_CHANGE = "simulate-change"
+    RAISE_STICKINESS = "raise-stickiness"
+    START_ONLY_BY_PACEMAKER = "start-only-by-pacemaker"
+    READ_LOG = "read-log"
+    KEEP_JOURNAL = "keep-journal"
+
+
+@dataclass(frozen=True, slots=True)
+class Prevention(Statement):
+    """A measure, and the node and resource, daemon or device to which it applies."""
+
+    kind: PreventionKind
+    node: str = ""
+    subject: str = ""
+    detail: str = ""
+    """The agent's error message, the operation that timed out, or the numbers of links."""
+    seconds: float | None = None
+    """The timeout that was exceeded."""
+
+
+class UnknownKind(StrEnum):
+    """A question that the logs do not answer."""
+
+    LOG_MISSING = "log-missing"
+    LOG_BEGINS_LATE = "log-begins-late"
+    LOG_ENDS_EARLY = "log-ends-early"
+    MANAGER_LOG_MISSING = "manager-log-missing"
+    LOG_TAIL_LOST = "log-tail-lost"
+    WHY_REBOOTED = "why-rebooted"
+    WHY_SILENT = "why-silent"
+    WHY_UNREACHABLE = "why-unreachable"
+    WHY_SBD_MESSAGE = "why-sbd-message"
+    WHY_PAUSED = "why-paused"
+    WHERE_PACKETS_LOST = "where-packets-lost"
+    WHO_SENT_SIGNAL = "who-sent-signal"
+    WHICH_USER = "which-user"
+    FENCE_RESULT = "fence-result"
+    CLOCK_SKEW = "clock-skew"
+    ERRORS_UNREAD = "errors-unread"
+
+
+@dataclass(frozen=True, slots=True)
+class Unknown:
+    """An open question about a node."""
+
+    kind: UnknownKind
+    node: str = ""
+    seconds: float | None = None
+    """The clock offset, or the time between the node's last line and its next boot."""
+    at: float | None = None
+    """When the node's log begins or ends."""
+    evidence: tuple[LogEvent, ...] = ()
+    """The lines from which `seconds` was measured."""
+
+
+@dataclass(frozen=True, slots=True)
+class Incident:
+    """One trigger and its consequences."""
+
+    kind: IncidentKind
+    nodes: tuple[str, ...]
+    """The nodes that were fenced, lost or restarted, or on which a resource failed."""
+    start: float
+    end: float
+    trigger: Trigger
+    timeline: tuple[TimelineEntry, ...] = ()
+    fencings: tuple[Fencing, ...] = ()
+    downtimes: tuple[Downtime, ...] = ()
+    promotions: tuple[Promotion, ...] = ()
+    prevention: tuple[Prevention, ...] = ()
+    unknowns: tuple[Unknown, ...] = ()
+    errors: tuple[LastError, ...] = ()
+    """The most severe first."""
+    changes: tuple[LoggedChange, ...] = ()
+    """What changed before the trigger, oldest first."""
+    decisions: tuple[SchedulerDecision, ...] = ()
+    """Those that only follow from a dependency come last."""
+    sides: tuple[SplitSide, ...] = ()
+    number: int = 0
+    """The position in the report, counted from 1."""
+
+    @property
+    def result_at(self) -> float:
+        """The time of the fencing or reset that gives the incident its kind. For other kinds, the start."""
+        has_failed = self.kind is IncidentKind.FENCING_FAILED
+        if not has_failed and self.kind not in (IncidentKind.FENCED, IncidentKind.WATCHDOG_RESET):
+            return self.start
+        outcome = FenceOutcome.FAILED if has_failed else FenceOutcome.SUCCEEDED
+        times = (item.at for item in self.fencings if item.outcome is outcome and item.target in self.nodes)
+        return min(times, default=self.start)
+
+    @property
+    def planned(self) -> bool:
+        """True for a stop, restart, reboot or move that a logged command requested."""
+        return self.kind in _PLANNED_KINDS
+
+    @property
+    def is_completed_test(self) -> bool:
+        """True if a failover test caused the incident, only its target was reset, and the cluster has recovered."""
+        trigger = self.trigger
+        if trigger.kind is not TriggerKind.FAILOVER_TEST:
+            return False
+        if any(downtime.ending is DowntimeEnding.ONGOING for downtime in self.downtimes):
+            return False
+        if self.planned:
+            return True
+        is_reset = self.kind in (IncidentKind.FENCED, IncidentKind.WATCHDOG_RESET) and self.nodes == (trigger.node,)
+        has_rejoined = any(entry.event.joined and entry.at > self.result_at for entry in self.timeline)
+        return is_reset and has_rejoined and all(item.ran_until is None for item in self.fencings)
+
+    @property
+    def has_failed_to_restart(self) -> bool:
+        """True if a daemon was stopped on request, and its next start failed."""
+        is_request = self.trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE)
+        return is_request and self.kind is IncidentKind.DAEMON_FAILED
+
+    @property
+    def is_orderly(self) -> bool:
+        """True if something was stopped on request and nothing failed, whether or not the logs show who asked."""
+        is_request = self.trigger.kind is TriggerKind.ADMINISTRATOR
+        return self.planned or (is_request and self.kind in (IncidentKind.DAEMON_STOPPED, IncidentKind.ORDERLY_REBOOT))
+
+
+class OptionalRecord(StrEnum):
+    """What is collected besides the logs. The values are the sections of collect.sh, and appear in JSON output."""
+
+    FENCE_HISTORY = "history"
+    CONFIGURATION = "cib-log"
+    PACKAGES = "packages"
+    FILES = "changed-files"
+    LOGINS = "logins"
+
+
+@dataclass(frozen=True, slots=True)
+class UnreadRecord:
+    """An optional record that was not read completely because of a timeout. The node's logs are not affected."""
+
+    node: str
+    record: OptionalRecord
+    tool: str = ""
+    """The tool that timed out, or "" if the time for the whole node was used up."""
+
+
+@dataclass(frozen=True, slots=True)
+class IncidentReport:
+    """The incidents in a set of logs, and which logs were read."""
+
+    incidents: tuple[Incident, ...]
+    """Oldest first."""
+    nodes: tuple[NodeLogs, ...]
+    node_names: Mapping[int, str] = field(default_factory=dict)
+    clock_offsets: tuple[ClockOffset, ...] = ()
+    """Nodes with a correct clock are omitted."""
+    gaps: tuple[LogGap, ...] = ()
+    since: float | None = None
+    """The start of the period that was searched, or None for the whole logs."""
+    link_failures: tuple[LinkFailures, ...] = ()
+    changes: tuple[LoggedChange, ...] = ()
+    """All changes in the logs, oldest first."""
+    unread: tuple[UnreadRecord, ...] = ()
+
+    def updated(self, incidents: Iterable[Incident]) -> IncidentReport:
+        """Return the report with new versions of some incidents."""
+        by_number = {incident.number: incident for incident in incidents}
+        return replace(self, incidents=tuple(by_number.get(item.number, item) for item in self.incidents))

@@ -1,0 +1,54 @@
+"""What the console, the Markdown report and the HTML report have in common."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Iterator
+
+from corotui.cluster.phrasing import format_clock, format_datetime
+from corotui.diagnosis.incidents.downtime_text import link_failures_text
+from corotui.diagnosis.incidents.evidence import Statement
+from corotui.diagnosis.incidents.model import EntryRole, Incident, IncidentReport, Unknown
+from corotui.diagnosis.incidents.text import Sentence, line_location
+from corotui.stack.logs.model import LogEvent
+
+ROLE_LABELS = {EntryRole.CONTEXT: "before", EntryRole.TRIGGER: "cause", EntryRole.RECOVERY: "recovery"}
+"""The word beside a timeline entry. Consequences, which are the majority, have none."""
+LINK_FAILURES = "Other link failures"
+
+
+def timeline_nodes(incident: Incident) -> list[str]:
+    """Return the nodes that logged a timeline entry or were affected, in natural order (node2 before node10)."""
+    nodes = {*incident.nodes, *(entry.event.node for entry in incident.timeline)}
+    return sorted(nodes, key=lambda node: (node.rstrip("0123456789"), len(node), node))
+
+
+def period_text(incident: Incident) -> str:
+    """Return when an incident happened, in the local time zone, such as "2026-03-07 09:08:07 to 09:08:30 CET"."""
+    start = format_datetime(incident.start)
+    end = format_datetime(incident.end)
+    zone = time.strftime("%Z", time.localtime(incident.start))
+    return f"{start} to {format_clock(incident.end) if start[:10] == end[:10] else end} {zone}"
+
+
+def link_sentences(report: IncidentReport) -> list[Sentence]:
+    """Describe the link failures that belong to no incident."""
+    return [Sentence(link_failures_text(failures), failures) for failures in report.link_failures]
+
+
+def quoted_lines(events: Iterable[LogEvent]) -> Iterator[tuple[str, str]]:
+    """Yield the location and the text of each event's log line. The time is that of the node's own clock."""
+    for event in events:
+        line = event.line
+        fraction = "" if line.resolution >= 1 else f".{round(line.at * 1e6) // 1000 % 1000:03}"
+        tag = line.program if line.pid is None else f"{line.program}[{line.pid}]"
+        yield line_location(line), f"{format_datetime(line.at)}{fraction} {line.node} {tag}: {line.text.strip()}"
+
+
+def silence_notes(source: Statement | Unknown) -> list[str]:
+    """Describe the periods of the logs on which a statement relies because they have no contrary line."""
+    return [
+        f"The log of {silence.node} has no contrary line from {format_datetime(silence.start)} to "
+        f"{format_datetime(silence.end)}."
+        for silence in (source.silences if isinstance(source, Statement) else ())
+    ]

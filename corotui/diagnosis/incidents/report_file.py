@@ -1,0 +1,26 @@
+"""Write an incident report to a file, in the format that its name asks for."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from corotui.diagnosis.incidents.html import render_html
+from corotui.diagnosis.incidents.markdown import render_markdown
+from corotui.diagnosis.incidents.model import Incident, IncidentReport
+from corotui.directory.files import write_private
+from corotui.errors import UsageError
+
+_RENDERERS = {".md": render_markdown, ".markdown": render_markdown, ".html": render_html, ".htm": render_html}
+
+
+def check_report_path(path: Path) -> None:
+    """Raise UsageError unless the file name ends in a known extension."""
+    if path.suffix.lower() not in _RENDERERS:
+        raise UsageError(f"The name of the report must end in .md or .html: {path}", changed="")
+
+
+def write_report(path: Path, report: IncidentReport, incidents: Sequence[Incident]) -> None:
+    """Write a file that explains `incidents`. Only its owner can read it. Raises UsageError or WorkError."""
+    check_report_path(path)
+    write_private(path, _RENDERERS[path.suffix.lower()](report, incidents).encode("utf-8", "replace"))

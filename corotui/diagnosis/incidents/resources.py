@@ -1,0 +1,149 @@
+"""What the logs reveal about resources: their types, and which lines report a new failure."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from enum import Enum, auto
+from math import inf
+
+from corotui.patterns import regex
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.model import LogEvent
+
+PROMOTED_ROLES = ("Promoted", "Master")
+_PROMOTABLE_ROLES = (*PROMOTED_ROLES, "Unpromoted", "Slave")
+_ACTIONS = frozenset({"start", "stop", "monitor", "promote", "demote", "migrate_to", "migrate_from"})
+_FENCE_DEVICE_NAME = regex(r"(?i)fenc|stonith|kdump|(?<![a-z])(?:sbd|ipmi|ipmilan|ilo|i?drac)(?![a-z])")
+_BUNDLE_PART = regex(r"-(?:(?:bundle|podman|docker|rkt)-\d+|ip-[\d.]+)$")
+_SCHEDULER_KINDS = (LogKind.RESOURCE_ACTION, LogKind.OPERATION_FAILED, LogKind.PVE_SERVICE_RECOVERED)
+_PROMPTLY = 10.0  # seconds in which the scheduler reacts to a result
+_LONGEST_TIMEOUT = 300.0  # the scheduler dates an operation that timed out by its start
+
+
+class ResourceType(Enum):
+    """How a resource provides its service."""
+
+    PRIMITIVE = auto()
+    CLONE = auto()
+    PROMOTABLE = auto()
+    UNKNOWN = auto()
+    """Only the scheduler's messages tell a primitive from a clone."""
+    NO_SERVICE = auto()
+    """A fence device, the connection to a remote node, or a part of a bundle."""
+
+
+def resource_types(events: Sequence[LogEvent]) -> dict[str, ResourceType]:
+    """Return the type of every resource that the events mention."""
+    promotable = set()
+    clones = set()
+    scheduled = set()
+    infrastructure = set()
+    for event in events:
+        infrastructure.add(event.target)
+        if event.kind in (LogKind.FENCE_DEVICE_RESULT, LogKind.FENCE_DELAYED, LogKind.FENCE_DEVICE_ADDED):
+            infrastructure.add(event.device)
+        if event.action in ("promote", "demote") or event.role in _PROMOTABLE_ROLES or reports_promoted(event):
+            promotable.add(event.resource)
+        if event.instance is not None:
+            clones.add(event.resource)
+        if event.kind in _SCHEDULER_KINDS:
+            scheduled.add(event.resource)
+    types = {}
+    for name in {event.resource for event in events} - {""}:
+        if name in infrastructure or _FENCE_DEVICE_NAME.search(name) or _BUNDLE_PART.search(name):
+            types[name] = ResourceType.NO_SERVICE
+        elif name in promotable:
+            types[name] = ResourceType.PROMOTABLE
+        elif name in clones:
+            types[name] = ResourceType.CLONE
+        elif name in scheduled:
+            types[name] = ResourceType.PRIMITIVE
+        else:
+            types[name] = ResourceType.UNKNOWN
+    return types
+
+
+def reports_promoted(event: LogEvent) -> bool:
+    """True if a result, good or bad, or a message of the scheduler says that an instance is promoted."""
+    return event.role in PROMOTED_ROLES or event.kind is LogKind.RESOURCE_UNMANAGED
+
+
+def is_timeout(failure: LogEvent) -> bool:
+    """True for an operation that did not finish in time. It does not show that the resource was down."""
+    return re.search(r"(?i)time.?out|timed out|did not complete", failure.detail) is not None
+
+
+def new_failures(events: Sequence[LogEvent], types: Mapping[str, ResourceType]) -> list[LogEvent]:
+    """Return the events that first report a failure of a resource, oldest first."""
+    failures = []
+    running: dict[str, set[str]] = defaultdict(set)  # the resources on each node
+    stopped: set[tuple[str, str]] = set()  # each resource and node whose last result is a stop or an empty probe
+    reported: dict[tuple[str, str, str], float] = {}
+    for position, event in enumerate(events):
+        instance = event.resource, event.target
+        is_inactive = event.kind is LogKind.OPERATION_RESULT and event.detail.lower().startswith("not running")
+        if is_inactive and event.action == "monitor" and instance in stopped:
+            continue  # expected of a monitor for the role Stopped; otherwise the scheduler reports a failure
+        if (is_inactive and event.action == "probe") or (event.ok and event.action == "stop"):
+            stopped.add(instance)
+        elif event.ok or event.action in ("start", "migrate_from"):
+            stopped.discard(instance)
+        operation = (event.resource, event.target, "monitor" if event.action == "probe" else event.action)
+        if event.kind is LogKind.OPERATION_RESULT and not event.ok:
+            # In maintenance mode, only a probe finds a crash. Otherwise probes report what was never started.
+            # Fence devices and connections end with Pacemaker, without a stop.
+            was_running = (
+                event.resource in running[event.target] and types[event.resource] is not ResourceType.NO_SERVICE
+            )
+            if event.action in _ACTIONS or (event.action == "probe" and was_running):
+                failures.append(event)
+            reported[operation] = event.at
+        elif event.kind is LogKind.OPERATION_FAILED:
+            is_known = event.at - reported.get(operation, -inf) <= _repeat_period(event)
+            if not is_known and _is_recent(event, events[position + 1 : position + 40]):
+                failures.append(event)
+                reported[operation] = event.at
+        _track_running(running, event)
+    return failures
+
+
+def _track_running(running: dict[str, set[str]], event: LogEvent) -> None:
+    if event.kind is LogKind.BOOT:
+        running[event.node].clear()
+    elif event.kind in (LogKind.FENCE_RESULT, LogKind.FENCE_DEVICE_RESULT):
+        running[event.target].clear()
+    elif event.kind in (LogKind.OPERATION_STARTED, LogKind.OPERATION_RESULT) and event.action != "notify":
+        if event.ok and event.action not in ("stop", "migrate_to"):
+            running[event.target].add(event.resource)
+        elif event.ok is False or event.action == "stop":
+            running[event.target].discard(event.resource)
+
+
+def _repeat_period(record: LogEvent) -> float:
+    """Return for how many seconds after a failure a message of the scheduler is still about that failure."""
+    return _LONGEST_TIMEOUT if record.seconds is None else max(record.seconds, 0.0) + _PROMPTLY
+
+
+def _is_recent(record: LogEvent, following: Sequence[LogEvent]) -> bool:
+    """The scheduler repeats old failures in every transition. It dates them, and reacts only to a new one."""
+    limit = _LONGEST_TIMEOUT if is_timeout(record) else _PROMPTLY
+    if record.seconds is not None and -2 <= record.seconds <= limit:
+        return True
+    if record.seconds is not None and abs(record.seconds - round(record.seconds / 900) * 900) > limit:
+        return False  # no difference between time zones explains this age
+    for event in following:
+        if event.at - record.at > 1 or (event.node, event.target) != (record.node, record.target):
+            continue
+        if event.kind is LogKind.RESOURCE_ACTION and (event.action, event.resource) == ("recover", record.resource):
+            return True
+        if event.kind is LogKind.FENCE_DECIDED and failed_resource(event.detail) == record.resource:
+            return True
+    return False
+
+
+def failed_resource(reason: str) -> str:
+    """Return the resource in the scheduler's reason for a fencing, such as "db:0 failed there", or ""."""
+    match = re.fullmatch(r"(\S+?)(?::\d+)? failed there", reason)
+    return match[1] if match else ""

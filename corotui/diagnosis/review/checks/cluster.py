@@ -1,0 +1,160 @@
+"""Checks the cluster's current state, votes, links and boot settings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.phrasing import format_latency, format_list
+from corotui.cluster.text import parse_int
+from corotui.diagnosis.review.evidence import ReviewEvidence
+from corotui.diagnosis.review.fencing import detection_seconds
+from corotui.monitor.forced_quorum import QUORUM_FORCED
+from corotui.monitor.membership import unchecked_findings
+from corotui.setup.network.shared_interfaces import shared_interface_findings
+from corotui.stack.pacemaker.services import ServiceState
+
+_LAN_LATENCY_MS = 5.0
+"""The highest latency that Proxmox VE's guide recommends (pve-docs, 2026). Other vendors give no general limit."""
+_DLM_LATENCY_MS = 2.0
+"""The highest latency at which Red Hat supports DLM and GFS2 (Red Hat article 3163171)."""
+_NOT_WORKING = (ServiceState.DOWN, ServiceState.UNKNOWN)
+_MAX_TOKEN_MS = 300_000
+
+
+def cluster_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
+    """Yield the findings about corosync and the network."""
+    yield from _current_state(evidence)
+    yield from _unchecked_members(evidence)
+    yield from _forced_quorum(evidence)
+    yield from _quorum_device(evidence)
+    yield from _token(evidence)
+    yield from shared_interface_findings(evidence.facts, evidence.addresses)
+    yield from _latency(evidence)
+    yield from _boot(evidence)
+
+
+def _current_state(evidence: ReviewEvidence) -> Iterator[Finding]:
+    doctor = (Remedy("find the cause", manual="Run `corotui doctor`."),)
+    status = evidence.stack.status
+    if not evidence.ring.quorate:
+        what = "The cluster has no quorum, so further failures cannot be reviewed."
+        yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor)
+        return
+    if not evidence.ring.is_operational:
+        what = "The cluster is already degraded. The review assumes one more failure."
+        yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor)
+    omitted = [] if status is None else [item.name for item in status.services if item.state in _NOT_WORKING]
+    if omitted:
+        names = format_list(omitted, most=6)
+        what = f"The review omits what is already down or unknown in these services: {names}."
+        yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor)
+    cib = evidence.stack.cib
+    unclean = [] if status is None else [node.name for node in status.nodes if node.unclean]
+    if unclean:
+        what = (
+            f"Pacemaker is waiting for the fencing of {format_list(unclean, most=4)}, and recovers nothing until then."
+        )
+        why = "The review assumes that this fencing succeeds."
+        yield Finding(Severity.ERROR, "review-incomplete", what, why=why, remedies=doctor)
+    if status is None and cib is not None and cib.agents and not evidence.has_unread_resources:
+        what = "Pacemaker is stopped or has no coordinator yet, so the effects on its resources are unknown."
+        yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor)
+    for name in evidence.ring.members:
+        failed = [f"`{query}`" for query in evidence.stack.of(name).unreadable]
+        if failed or (evidence.is_unread(name) and name not in evidence.ring.unchecked):
+            what = f"The fencing settings of {name} could not be read."
+            why = f"{format_list(failed)} failed or timed out." if failed else "The review needs root on each node."
+            yield Finding(Severity.ERROR, "review-incomplete", what, name, why=why, remedies=doctor)
+    if cib is not None and cib.undecided_options:
+        what = f"{format_list(cib.undecided_options)} depends on a rule that corotui cannot evaluate."
+        yield Finding(
+            Severity.WARNING, "review-incomplete", what, why="The review assumes that the rule does not apply."
+        )
+
+
+def _unchecked_members(evidence: ReviewEvidence) -> Iterator[Finding]:
+    yield from unchecked_findings(evidence.ring)
+    stack = evidence.stack
+    has_own_settings = bool(stack.sbd) or stack.uses_dlm or evidence.ring.is_proxmox
+    if evidence.ring.unchecked and has_own_settings:
+        yield Finding(
+            Severity.WARNING,
+            "review-incomplete",
+            f"The fencing settings of {format_list(evidence.ring.unchecked, most=6)} were not read.",
+            why="With SBD, DLM or Proxmox HA, a node's own settings decide whether it is reset.",
+            remedies=(Remedy("review the other nodes", manual="Run `corotui review` on each node."),),
+        )
+
+
+def _forced_quorum(evidence: ReviewEvidence) -> Iterator[Finding]:
+    """The cluster directory is the reference only if no member reported the configuration that it has loaded."""
+    if any(view.settings for view in evidence.views):
+        yield from (finding for finding in evidence.ring.findings if finding.code == QUORUM_FORCED)
+        return
+    configured = evidence.configured_votes
+    running = min((view.expected_votes for view in evidence.views if view.expected_votes), default=None)
+    if configured is not None and running is not None and running < configured:
+        yield Finding(
+            Severity.ERROR,
+            QUORUM_FORCED,
+            f"The cluster expects only {running} of the {configured} votes in corosync.conf.",
+            why="The expected votes were lowered by hand. The absent nodes could form a second partition with quorum.",
+            remedies=(
+                Remedy("restore the votes", manual="Start the absent nodes, or run `corotui member remove NODE`."),
+            ),
+        )
+
+
+def _quorum_device(evidence: ReviewEvidence) -> Iterator[Finding]:
+    device = evidence.views[0].device if evidence.views else None
+    nodes = len(evidence.settings.node_ids)
+    if device is not None and nodes % 2 == 1 and (device.votes or 0) > 1:
+        yield Finding(
+            Severity.WARNING,
+            "quorum-device-critical",
+            f"The quorum device has {device.votes} votes. While it is down, the loss of any node ends quorum.",
+            why=f"{nodes} nodes tolerate a failure without a device. Proxmox VE's guide (2026) advises against a "
+            "device for an odd number of nodes.",
+        )
+
+
+def _token(evidence: ReviewEvidence) -> Iterator[Finding]:
+    token = max((parse_int(view.settings.get("totem.token")) or 0 for view in evidence.views), default=0)
+    if token > _MAX_TOKEN_MS:
+        yield Finding(
+            Severity.WARNING,
+            "token-long",
+            f"The token timeout is {token} ms, so a failed node is noticed only after {detection_seconds(evidence)} s.",
+            why=f"Red Hat supports up to {_MAX_TOKEN_MS} ms (article 3068821).",
+        )
+
+
+def _latency(evidence: ReviewEvidence) -> Iterator[Finding]:
+    limit = _DLM_LATENCY_MS if evidence.stack.uses_dlm else _LAN_LATENCY_MS
+    source = "Red Hat supports DLM up to" if evidence.stack.uses_dlm else "Proxmox VE recommends less than"
+    for link in evidence.ring.links:
+        if link.latency is not None and link.latency / 1000 > limit:
+            yield Finding(
+                Severity.WARNING,
+                "link-latency",
+                f"Link {link.link} has an average round-trip time of {format_latency(link.latency / 1000)}.",
+                why=f"Every cluster message waits for the token to pass all nodes. {source} {limit:g} ms.",
+            )
+
+
+def _boot(evidence: ReviewEvidence) -> Iterator[Finding]:
+    for unit, program in (("corosync", "corosync"), ("pacemaker", "Pacemaker")):
+        names = [name for name, fencing in evidence.fencing.items() if unit in fencing.disabled_units]
+        if unit == "pacemaker":
+            names = [name for name in names if evidence.stack.of(name).runs_pacemaker]
+        else:  # pacemaker.service starts corosync
+            names = [name for name in names if "pacemaker" in evidence.fencing[name].disabled_units]
+        if names:
+            yield Finding(
+                Severity.WARNING,
+                "not-started-at-boot",
+                f"{program} does not start at boot on {format_list(names, most=6)}.",
+                why="A node that was fenced stays out until an operator starts it. Some sites want that.",
+                remedies=(Remedy(f"enable {program}", manual=f"Run `systemctl enable {unit}` on these nodes."),),
+            )

@@ -1,0 +1,1 @@
+"""The harms of a plan, the flags that accept them, and the refusals."""

@@ -1,0 +1,223 @@
+"""Decides whether a step of a change may be taken now. Every kind of change asks here.
+
+A plan can be minutes or hours old when one of its steps is due. The guard therefore predicts the step from the present
+state, and compares the result with the harms that the operator has accepted. An obstacle is a clause that says why the
+step must not be taken, or "".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from enum import Enum, auto
+
+from corotui.classes import dataclass
+from corotui.engine.approve.harms import Accepted, Harm, HarmKind
+from corotui.engine.predict.impact_text import describe_actions
+from corotui.engine.step_effect import LiveCluster, StepEffect
+from corotui.errors import RefusedError
+from corotui.monitor.health import UNKNOWN_STATE
+from corotui.monitor.model import Ring
+from corotui.monitor.quorum import forecast_stop, loses_majority
+from corotui.stack.pacemaker.scenario import Scenario
+
+
+class Direction(Enum):
+    """Why a step is taken."""
+
+    FORWARD = auto()
+    RETURN = auto()
+    """The step brings a node into service, or lets Pacemaker manage the resources again."""
+    ROLLBACK = auto()
+    """The step reverts a change that has failed."""
+
+
+@dataclass(frozen=True, slots=True)
+class GuardedStep:
+    """A start or stop of Pacemaker, an edit of the CIB, or a reset of a node."""
+
+    scenario: Scenario
+    direction: Direction = Direction.FORWARD
+    is_unmanaged: bool = False
+    """True while the maintenance mode of this change is on. The supervisor halts the change if someone ends it."""
+    checks_standbys: bool = False
+    """True if the readiness commands must also pass on the standbys that remain."""
+    later_hosts: tuple[tuple[str, str], ...] = ()
+    """Each service and node that will take over later, without a further step that the guard could refuse."""
+
+
+@dataclass(frozen=True, slots=True)
+class Clearance:
+    """The guard's answer for one step."""
+
+    step: GuardedStep
+    obstacle: str = ""
+    harms: tuple[Harm, ...] = ()
+
+
+class Guard:
+    """Holds one change to its accepted harms. The engine creates it."""
+
+    def __init__(self, accepted: Accepted, ready_commands: Mapping[str, str], save: Callable[[], None]) -> None:
+        self.accepted = accepted
+        self.ready_commands = ready_commands
+        self._save = save
+        self._before_step = accepted
+
+    async def ask(self, step: GuardedStep, cluster: LiveCluster) -> str:
+        """Return the obstacle of a step. Without one, the step counts as taken."""
+        clearance = await self.check(step, cluster)
+        if not clearance.obstacle:
+            self.admit(clearance)
+        return clearance.obstacle
+
+    def admit(self, clearance: Clearance) -> None:
+        """Use up the harms of a checked step. The journal has them first, so a recovery cannot repeat them."""
+        if clearance.obstacle:
+            raise refused_step(clearance.obstacle)
+        self._before_step = self.accepted
+        if clearance.harms:
+            self.accepted = self.accepted.after(clearance.harms)
+            self._save()
+
+    def revoke(self) -> None:
+        """Give back the harms of the last admitted step, which certainly was not taken."""
+        self.accepted = self._before_step
+        self._save()
+
+    async def check(self, step: GuardedStep, cluster: LiveCluster) -> Clearance:
+        """Decide about a step without using anything up. `admit` must follow before the step is taken."""
+        if _causes_no_action(step, cluster):
+            return Clearance(step)
+        effect = await cluster.predict(step.scenario, self.ready_commands)
+        if effect is None:
+            return Clearance(step, self._judge_unknown(step))
+        # To keep a service down is worse than anything that the return can do to the other services.
+        if step.direction is not Direction.FORWARD and effect.restores_service:
+            return Clearance(step, harms=effect.harms)
+        clearance = await self._compare(step, effect, cluster)
+        if clearance.obstacle:
+            return clearance
+        # No flag skips a readiness command, so it must not keep a failed change in place.
+        if step.direction is Direction.ROLLBACK:
+            return clearance
+        successors = self._successors(step, effect)
+        if not successors:
+            return clearance
+        return await self._check_readiness(step, successors, cluster)
+
+    async def _compare(self, step: GuardedStep, effect: StepEffect, cluster: LiveCluster) -> Clearance:
+        if self._judge(step, effect):
+            # A refusal cannot prevent what Pacemaker will do anyway, such as the fencing of a node that has failed.
+            effect = await cluster.without_pending(effect, self.ready_commands)
+        return Clearance(step, self._judge(step, effect), effect.harms)
+
+    async def _check_readiness(
+        self, step: GuardedStep, successors: list[tuple[str, str]], cluster: LiveCluster
+    ) -> Clearance:
+        for service, node in successors:
+            failure = await cluster.run_ready_command(self.ready_commands[service], service, node)
+            if failure:
+                return Clearance(step, f"the readiness command of {service} {failure}")
+        # Each command may take half a minute, in which the replication can break or the successor can change.
+        latest = await cluster.predict(step.scenario, self.ready_commands)
+        if latest is None:
+            return Clearance(step, UNKNOWN_STATE.text)
+        if self._successors(step, latest) != successors:
+            return Clearance(step, "the nodes that would take over have changed during their readiness commands")
+        return await self._compare(step, latest, cluster)
+
+    def _successors(self, step: GuardedStep, effect: StepEffect) -> list[tuple[str, str]]:
+        """Return each service and node for which a readiness command must pass."""
+        hosts = [*effect.next_hosts, *step.later_hosts]
+        if step.checks_standbys:
+            hosts += effect.remaining_standbys
+        return [(service, node) for service, node in dict.fromkeys(hosts) if service in self.ready_commands]
+
+    def _judge_unknown(self, step: GuardedStep) -> str:
+        """Unknown is not safe, with three exceptions."""
+        if self.accepted.covers(Harm(HarmKind.UNKNOWN)):
+            return ""
+        # The failed change itself may be the reason why Pacemaker does not answer.
+        if step.direction is Direction.ROLLBACK:
+            return ""
+        # No other Pacemaker may be left, and only this start can then end the outage.
+        if step.scenario.starting and not self._expects_checked_move():
+            return ""
+        return UNKNOWN_STATE.text
+
+    def _expects_checked_move(self) -> bool:
+        return any(self.accepted.covers(Harm(HarmKind.INTERRUPTION, service)) for service in self.ready_commands)
+
+    def _judge(self, step: GuardedStep, effect: StepEffect) -> str:
+        for harm in effect.harms:
+            if not self._allows(step, harm):
+                return effect.describe(harm)
+        # Clients do not notice these stops, but they show that the cluster is no longer the one that was planned for.
+        was_predicted = not self.accepted.covers(Harm(HarmKind.UNKNOWN))
+        if step.direction is Direction.FORWARD and was_predicted and effect.unplanned_stops:
+            return f"Pacemaker would {describe_actions(effect.unplanned_stops)}, which the plan did not announce"
+        return ""
+
+    def _allows(self, step: GuardedStep, harm: Harm) -> bool:
+        if self.accepted.covers(harm):
+            return True
+        # An operator who accepts an unknown state hopes that the standby has the data. Now it is known to lack some.
+        if harm.kind is HarmKind.DATA_LOSS:
+            return False
+        # The plan has announced its rollback, which repeats the interruptions of the change.
+        if step.direction is Direction.ROLLBACK:
+            return True
+        return self.accepted.covers(Harm(HarmKind.UNKNOWN, harm.subject))
+
+    def check_corosync_stop(self, ring: Ring, nodes: Sequence[str], *, needs_quorum: bool) -> str:
+        """Return the obstacle of stopping corosync. With `needs_quorum`, the plan has promised quorum throughout."""
+        if not needs_quorum:
+            if self.accepted.covers(Harm(HarmKind.QUORUM_LOSS)):
+                return ""
+            if not ring.quorate:  # there is nothing to lose, and the restart may be the repair
+                return ""
+        forecast = forecast_stop(ring, nodes)
+        if forecast.keeps_quorum:
+            return ""
+        return forecast.sentence
+
+    def check_device_stop(self, ring: Ring) -> str:
+        """Return the obstacle of stopping corosync-qdevice on all nodes."""
+        votes = 0
+        needed = []
+        members = [view for view in ring.nodes if ring.may_be_member(view.name)]
+        for view in members:
+            if view.is_responding:  # corosync needs some seconds to notice that a member has died
+                votes += view.votes or 0
+            if view.quorum is not None:
+                needed.append(view.quorum)
+        if not members:
+            return ""
+        if needed and votes >= max(needed):
+            return ""
+        return "quorum may depend on its vote"
+
+    def check_reload(self, ring: Ring, expected_votes: int, leaving: Collection[str]) -> str:
+        """Return the obstacle of a reload. New votes count as expected immediately, but are cast only later."""
+        if loses_majority(ring, expected_votes, leaving):
+            return "the cluster would lose quorum"
+        return ""
+
+
+def _causes_no_action(step: GuardedStep, cluster: LiveCluster) -> bool:
+    if not cluster.runs_pacemaker:
+        return True
+    if step.is_unmanaged:
+        return True
+    # Maintenance mode is the operator's emergency brake, so no query may delay or refuse it.
+    if step.scenario.sets_maintenance:
+        return True
+    return step.scenario == Scenario()
+
+
+def refused_step(obstacle: str) -> RefusedError:
+    return RefusedError(
+        f"The last check before the change failed: {obstacle}.",
+        next_step="Fix that, or run the command again to see a new plan. Readiness commands are set in cluster.toml.",
+        codes=("check-failed",),
+    )

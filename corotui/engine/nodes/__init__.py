@@ -1,0 +1,1 @@
+"""Reads the state of a node, and stops and starts its daemons."""

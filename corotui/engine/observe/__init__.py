@@ -1,0 +1,1 @@
+"""Watches the cluster during a change: deviations, outages and waits."""

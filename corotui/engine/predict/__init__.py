@@ -1,0 +1,1 @@
+"""Predicts what a change does to quorum, nodes, services and data."""

@@ -1,0 +1,93 @@
+"""Finds the nodes and queries without which the impact of a change cannot be predicted. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+
+from corotui.cluster.phrasing import MAX_NAMES, format_list
+from corotui.diagnosis.resets.consequences import StackRisk
+from corotui.diagnosis.resets.model import Stack
+from corotui.diagnosis.resets.transition import Transition
+from corotui.diagnosis.resets.unknowns import stack_unknowns, unknown_impact
+from corotui.engine.nodes.snapshot import NodeSnapshot
+from corotui.monitor import tools
+from corotui.monitor.model import NodeView, Ring
+from corotui.monitor.node_report import NO_PROVIDER
+
+
+def find_unknowns(
+    snapshots: Mapping[str, NodeSnapshot],
+    ring: Ring | None,
+    stack: Stack,
+    transition: Transition,
+    killed: Collection[str],
+) -> Iterator[StackRisk]:
+    """Yield a risk for everything that could not be read. `killed` are the nodes whose corosync is known to hang.
+
+    `ring` is None if the plan does not depend on the votes that the daemons report.
+    """
+    yield from stack_unknowns(stack, transition)
+
+    joined: set[int] = set()
+    answering = set()
+    for snapshot in snapshots.values():
+        joined.update(tools.member_ids(snapshot.cmap))
+        answering.add(tools.local_node_id(snapshot.cmap))
+    node_ids = transition.before.node_ids if transition.before else {}
+
+    unreachable = []
+    for name, number in node_ids.items():
+        if number in joined and number not in answering and name not in snapshots:
+            unreachable.append(name)
+    if unreachable:
+        names = format_list(unreachable, most=MAX_NAMES)
+        yield unknown_impact(f"corotui cannot log in to the running member {names}", f"Restore SSH access to {names}.")
+
+    silent = []
+    for name in transition.members:
+        if name not in snapshots or not snapshots[name].is_silent or name in killed:
+            continue
+        # A hung daemon that the other nodes have dropped from the membership no longer has a vote.
+        if not joined or node_ids.get(name) in joined:
+            silent.append(name)
+    if silent:
+        names = format_list(silent, most=MAX_NAMES)
+        yield unknown_impact(f"corosync does not answer queries on {names}", "Run `corotui doctor` to find the reason.")
+
+    if ring is not None:
+        yield from _ring_unknowns(ring, snapshots, transition.members, killed)
+
+
+def _ring_unknowns(
+    ring: Ring, snapshots: Mapping[str, NodeSnapshot], members: Collection[str], killed: Collection[str]
+) -> Iterator[StackRisk]:
+    """Yield a risk for running nodes that answered only one of the two queries: the snapshot and the ring query."""
+    without_snapshot = []
+    without_view = []
+    for view in ring.nodes:
+        snapshot = snapshots.get(view.name)
+        if snapshot is None:
+            if view.running:
+                without_snapshot.append(view.name)
+        elif view.name in members and view.name not in killed and not snapshot.is_silent and is_unread(view):
+            without_view.append(view.name)
+    if without_snapshot:
+        names = format_list(without_snapshot, most=MAX_NAMES)
+        reason = f"the files and services of {names} could not be read"
+        yield unknown_impact(reason, "Run `corotui doctor` to find the reason.")
+    if without_view:
+        names = format_list(without_view, most=MAX_NAMES)
+        advice = f"Run `corosync-quorumtool -s` and `corosync-cmapctl` on {without_view[0]} to see the reason."
+        yield unknown_impact(f"the quorum state of {names} could not be read", advice)
+
+
+def is_unread(view: NodeView) -> bool:
+    """True if the view of a running corosync lacks something that a prediction of quorum needs."""
+    if view.error or view.left_out or not view.is_responding:
+        return True
+    if view.device is not None and not view.device.host and not view.settings:
+        return True  # only the cmap has the algorithm of the quorum device
+    if view.settings.get("quorum.provider") == "corosync_votequorum" and None in (view.quorum, view.votes):
+        return True
+    # A corosync-quorumtool that is missing, or that fails without a message, leaves no error in the view.
+    return not (view.ring_id or view.quorate or NO_PROVIDER in view.flags)

@@ -1,0 +1,1 @@
+"""The journal of a change, its copies on the nodes, and its report."""

@@ -1,0 +1,180 @@
+"""Reconstruct the events of a monitoring gap from the nodes' journals."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import sqlite3
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Final
+
+from corotui.cluster.events import Purpose
+from corotui.cluster.limits import bounded_lines
+from corotui.cluster.redaction import redact
+from corotui.directory.directory import Directory
+from corotui.errors import CorotuiError
+from corotui.monitor.event_kinds import EventSource
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.history.replay import REPLAYED_KINDS, replay
+from corotui.monitor.history.store import (
+    SAME_EVENT,
+    Gap,
+    RingHistory,
+    changes_in_gap,
+    gaps,
+    history_path,
+    read_history,
+    ring_of,
+    unrecorded,
+)
+from corotui.monitor.model import LoggedLine, Ring, RingEvent
+from corotui.patterns import regex
+from corotui.ssh.fanout import Shells, on_nodes
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, text_of
+from corotui.ssh.shell import Shell
+from corotui.stack.logs.recognize import grep_command
+
+LONGEST = 7 * 24 * 3600
+"""How far back the nodes' journals are read to reconstruct a monitoring gap, in seconds."""
+_MAX_LINES = 3_000  # the number of most recent lines that are read from each node
+_LINE = regex(
+    r"([0-9]{1,12}\.[0-9]{1,9}|[A-Z][a-z]{2} [0-9]{2} [0-9:]{8}\.[0-9]{6}) \S+ ([^:\[]+)[^:]*: +(.*)", re.ASCII
+)
+_FILTER = grep_command(REPLAYED_KINDS, ("corosync", "systemd"))
+
+# The node's clock may differ from this machine's, so the script takes an age instead of a time, and prints the clock.
+_SCRIPT = FramedScript(
+    rf"""
+export TZ=UTC
+journal() {{
+    recent_log "$1" "$(precise_form)" | {_FILTER} | tail -n {_MAX_LINES}
+}}
+section clock date +%s.%N
+section journal journal "$2"
+""",
+    name="gap",
+)
+
+
+async def fetch_journals(shells: Shells, since: float) -> Mapping[str, tuple[LoggedLine, ...]]:
+    """Return the cluster-related journal lines since `since`, oldest first, for each node with a readable journal."""
+
+    async def fetch_journal(shell: Shell) -> tuple[LoggedLine, ...] | None:
+        age = min(LONGEST, int(time.time() - since) + 1)
+        sections = await _SCRIPT.run(shell, str(1000 * age), purpose=Purpose.POLL)
+        journal = sections.get("journal", MISSING_SECTION)
+        ahead = seconds_ahead(text_of(sections, "clock"))
+        return parse_journal(shell.node, journal.text, ahead=ahead) if journal.is_complete else None
+
+    return {node: lines for node, lines in (await on_nodes(shells, fetch_journal)).ok.items() if lines is not None}
+
+
+def seconds_ahead(output: str) -> float:
+    """Return how many seconds a node's clock is ahead, given the output of a `date +%s.%N` that has just run.
+
+    Some implementations of `date` do not support %N and print it literally.
+    """
+    clock = re.match(r"[0-9]{1,12}(\.[0-9]{1,9})?", output, re.ASCII)
+    return float(clock[0]) - time.time() if clock else 0.0
+
+
+def parse_journal(node: str, text: str, *, ahead: float) -> tuple[LoggedLine, ...]:
+    """Parse the output of journalctl in its `precise_form`. `ahead` is how many seconds the node's clock is ahead."""
+    lines = []
+    for match in filter(None, map(_LINE.fullmatch, bounded_lines(text))):
+        at = _unix_time(match[1], time.time() + ahead)
+        if at is not None:
+            lines.append(LoggedLine(at - ahead, node, redact(match[3]), match[2]))
+    return tuple(lines)
+
+
+def _unix_time(stamp: str, now: float) -> float | None:
+    """Parse a Unix time, or a time in UTC that has no year and is not later than a day after `now`."""
+    if stamp[0].isdecimal():
+        return float(stamp)
+    latest = datetime.fromtimestamp(now + 86400, UTC)
+    for year in (latest.year, latest.year - 1):
+        with suppress(ValueError):
+            moment = datetime.strptime(f"{year} {stamp} +0000", "%Y %b %d %H:%M:%S.%f %z")
+            if moment <= latest:
+                return moment.timestamp()
+    return None
+
+
+_MAX_ATTEMPTS: Final = 30
+"""How many times to check, once a second, whether the newly started monitoring has written to the history."""
+
+
+async def fill_last_gap(
+    shells: Shells, directory: Directory, expected: ExpectedRing, since: float
+) -> tuple[RingEvent, ...]:
+    """Reconstruct, store and return the events of the gap that ended when monitoring resumed at `since`.
+
+    The result is empty if there was no gap or no journal is readable. In that case the history has only the differences
+    between the states before and after the gap.
+    """
+    try:
+        for _ in range(_MAX_ATTEMPTS):
+            if found := await asyncio.to_thread(_gap_before, directory, since):
+                gap, before = found
+                last_seen = min((view.taken_at for view in before.nodes if view.reachable), default=gap.began)
+                journals = await fetch_journals(shells, last_seen)
+                return await asyncio.to_thread(_fill, directory, gap, before, journals, expected) if journals else ()
+            await asyncio.sleep(1.0)
+    except (CorotuiError, sqlite3.Error):
+        pass  # `recording` reports why the history cannot be written
+    return ()
+
+
+def _gap_before(directory: Directory, since: float) -> tuple[Gap, Ring] | None:
+    """Return the gap that ended when monitoring resumed at `since`, and the last cluster state before the gap.
+
+    Return None until monitoring has written to the history, or if the cluster was never monitored before.
+    """
+    if not history_path(directory).exists():
+        return None
+    with read_history(directory) as history:
+        now = time.time()
+        found = [gap for gap in gaps(history.watched(since, now), since, now) if gap.ended is not None]
+        sample = history.sample_at(found[-1].began) if found else None
+    return (found[-1], ring_of(sample)) if sample is not None else None
+
+
+def _fill(
+    directory: Directory,
+    gap: Gap,
+    before: Ring,
+    journals: Mapping[str, Sequence[LoggedLine]],
+    expected: ExpectedRing,
+) -> tuple[RingEvent, ...]:
+    assert gap.ended is not None
+    with RingHistory(directory) as history:
+        until = gap.ended + SAME_EVENT
+        after = history.sample_at(until)
+        if after is None or after.at < gap.ended - 0.001:  # samples are stored with whole milliseconds
+            return ()
+        events, ring = replay(before, journals, expected, gap.ended)
+        found = ring_of(after)
+        # The watch has already reported the changes between the end of the gap and the sample `after`.
+        reported = [event for event in history.events(gap.ended, until) if event.source is not EventSource.INFERRED]
+        unexplained = changes_in_gap(_with_rings_of(found, ring), found, gap.ended)
+        events = (*events, *unrecorded(unexplained, reported))
+        return events if history.fill_gap(gap, events) else ()
+
+
+def _with_rings_of(after: Ring, ring: Ring) -> Ring:
+    """Return the replayed state `ring` with the ring IDs and token loss counts of the observed state `after`.
+
+    Differences in these values must not produce events: the replay has already reported each new membership, and the
+    journals do not contain the token loss counters.
+    """
+    found = {view.name: view for view in after.nodes if view.running}
+    nodes = []
+    for view in ring.nodes:
+        later = found.get(view.name, view) if view.running else view
+        nodes.append(replace(view, ring_id=later.ring_id, token_losses=later.token_losses))
+    return replace(ring, nodes=tuple(nodes))

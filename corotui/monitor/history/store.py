@@ -1,0 +1,596 @@
+"""The cluster history: events and state samples in history.db in the cluster directory.
+
+Only the process that holds the adjacent lock file writes; any process can read. The history is separate from state.db
+for three reasons: losing its last second is acceptable, so writes need no fsync; it can grow to hundreds of megabytes;
+and corruption of the history does not affect the rollout journal.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import sqlite3
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict, replace
+from itertools import pairwise
+from pathlib import Path
+from typing import Any, Final, Self
+
+from corotui.classes import dataclass
+from corotui.cluster.events import EventSink, ignore_event
+from corotui.cluster.finding import Severity
+from corotui.directory.database import Packed, StateDatabase, connect, connect_read_only, unpack
+from corotui.directory.directory import Directory
+from corotui.errors import CorotuiError
+from corotui.monitor.event_kinds import FROM_LOGS, EventFields, EventKind, EventSource
+from corotui.monitor.events import ChangeTracker
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.history.legacy import legacy_event, with_error_reason
+from corotui.monitor.json_form import from_json_form
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
+
+_EXPECTED = ("nodes", "total_votes", "expected_votes", "device_votes", "needs_device", "absent")
+"""The fields of ExpectedRing that are needed to evaluate a stored state."""
+_NODE_METRICS = ("retransmits", "token_losses")
+_LINK_METRICS = ("latency_us", "down_count", "loss_percent")
+"""JSON keys of the link metrics, whose values change with almost every sample.
+
+The values are stored in this order, separately from the cluster state, so that equal states are stored only once. All
+other keys of a node's view are part of the state.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class RingSample:
+    """The cluster state at one point in time."""
+
+    at: float
+    """The time of the sample, in Unix seconds by this machine's clock."""
+    state: Mapping[str, Any]  # Any: JSON
+    """The expected cluster state and the view of each node, excluding the metrics."""
+    state_id: int
+    """A hash of the cluster state. Equal states have the same hash."""
+    figures: Sequence[Any]  # Any: JSON
+    """The metrics of each node: report age in seconds, retransmits, lost tokens, and link latency, failures and loss.
+
+    Samples from early releases have no loss values.
+    """
+
+
+def make_sample(ring: Ring, expected: ExpectedRing, at: float) -> RingSample:
+    """Return the sample to store for a cluster state that was observed at `at`."""
+    views: list[dict[str, Any]] = []
+    figures: list[Any] = []
+    for node in ring.nodes:
+        view: dict[str, Any] = node.to_json()
+        taken_at = view.pop("taken_at")
+        age = round(at - taken_at, 1) if taken_at else None
+        node_metrics = [view.pop(key) for key in _NODE_METRICS]
+        link_metrics = [[link.pop(key) for link in view["links"]] for key in _LINK_METRICS]
+        figures.append([age, *node_metrics, *link_metrics])
+        views.append(view)
+    state = {"expected": {name: getattr(expected, name) for name in _EXPECTED}, "nodes": views}
+    digest = hashlib.sha256(json.dumps(state).encode()).digest()
+    return RingSample(at, state, int.from_bytes(digest[:8], "big") >> 1, figures)
+
+
+def ring_of(sample: RingSample) -> Ring:
+    """Return the cluster state of a sample, evaluated in the same way as a live state."""
+    wanted = sample.state["expected"]
+    expected = ExpectedRing(**{**wanted, "nodes": tuple(wanted["nodes"]), "absent": tuple(wanted["absent"])})
+    return merge_views(views_of(sample), expected)
+
+
+def views_of(sample: RingSample) -> list[NodeView]:
+    """Return the view of each node in a sample."""
+    return [
+        _view(view, figures, sample.at) for view, figures in zip(sample.state["nodes"], sample.figures, strict=True)
+    ]
+
+
+def _view(state: Mapping[str, Any], figures: Sequence[Any], at: float) -> NodeView:
+    age, *values = figures
+    links = [dict(link) for link in state["links"]]
+    for key, column in zip(_LINK_METRICS, values[len(_NODE_METRICS) :], strict=False):
+        for link, value in zip(links, column, strict=True):
+            link[key] = value
+    document = {**state, **dict(zip(_NODE_METRICS, values, strict=False))}
+    document["links"] = links
+    document["taken_at"] = 0.0 if age is None else at - age
+    return with_error_reason(from_json_form(NodeView, document))
+
+
+SAME_EVENT: Final = 10.0
+"""The maximum difference in seconds between the times at which two corotui processes detect the same event."""
+
+
+@dataclass(frozen=True, slots=True)
+class Watched:
+    """A period of uninterrupted monitoring."""
+
+    began: float
+    """The time at which monitoring started, in Unix seconds."""
+    ended: float
+    """The time of the last observation, in Unix seconds."""
+    until: float = 0.0
+    """The deadline for the next history entry, in Unix seconds. If none is written by then, monitoring has ended."""
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """A period in which the cluster was not monitored."""
+
+    began: float
+    """The time of the last observation before the gap, in Unix seconds."""
+    ended: float | None
+    """The time at which monitoring resumed, in Unix seconds; None if it has not resumed."""
+
+    def to_json(self) -> dict[str, object]:
+        """Return the gap as a JSON object."""
+        return asdict(self)
+
+
+def unrecorded(events: Iterable[RingEvent], recorded: Iterable[RingEvent]) -> list[RingEvent]:
+    """Return the events that are not in `recorded`, the last events that another corotui process wrote.
+
+    Each recorded event matches at most one of `events`, because a link may have gone down twice.
+    """
+    unmatched = sorted(recorded, key=lambda event: event.at)
+    new: list[RingEvent] = []
+    for event in events:
+        same = next((other for other in unmatched if _is_same_event(event, other)), None)
+        if same is None:
+            new.append(event)
+        else:
+            unmatched.remove(same)
+    return new
+
+
+def _is_same_event(event: RingEvent, other: RingEvent) -> bool:
+    def subject(of: RingEvent) -> object:
+        if of.kind is EventKind.UNKNOWN:
+            return of.released
+        return of.kinds, of.fields.nodes or (of.node,), of.fields.link, of.fields.resource
+
+    return abs(event.at - other.at) <= SAME_EVENT and subject(event) == subject(other)
+
+
+def changes_in_gap(before: Ring, after: Ring, at: float) -> tuple[RingEvent, ...]:
+    """Return the changes between the last state before a gap and the first state after it, observed at `at`.
+
+    A node that has not responded since the gap may still respond, so it does not count as unreachable.
+    """
+    not_reported = {view.name for view in after.nodes if not view.taken_at}
+    known = tuple(replace(view, reachable=view.reachable and view.name not in not_reported) for view in before.nodes)
+    tracker = ChangeTracker()
+    tracker.update(replace(before, nodes=known), at)
+    return tuple(map(as_inferred, tracker.update(after, at)))
+
+
+def as_inferred(event: RingEvent) -> RingEvent:
+    """Return the event, marked as inferred from the states before and after a gap."""
+    return replace(event, source=EventSource.INFERRED)
+
+
+def gaps(watched: Sequence[Watched], since: float, now: float) -> Iterator[Gap]:
+    """Yield the gaps from `since` to `now`. `watched` is sorted and includes the last period before `since`."""
+    for before, after in pairwise(watched):
+        if after.began > before.ended and after.began >= since:
+            yield Gap(before.ended, after.began)
+    if watched and now > watched[-1].until:
+        yield Gap(watched[-1].ended, None)
+
+
+LEVELS: Final = ((3600, 10), (24 * 3600, 60), (30 * 24 * 3600, 600))
+"""How old samples are thinned out, as (age, step) pairs in seconds.
+
+Among samples older than `age`, one per step and every state change are kept.
+
+All samples of the last hour are kept, one per second.
+"""
+MAX_SIZE: Final = 256 << 20
+"""The size limit of history.db in bytes. Above it, the oldest samples are removed regardless of their age."""
+MAX_EVENTS: Final = 500_000
+"""The maximum number of events in the history. This many events take about 70 MB."""
+_TABLES = {
+    "ring": (
+        """
+        CREATE TABLE event (
+            id INTEGER PRIMARY KEY,
+            at REAL NOT NULL,
+            severity TEXT NOT NULL,
+            node TEXT,
+            text TEXT NOT NULL,
+            detail TEXT NOT NULL
+        ) STRICT;
+        CREATE INDEX event_at ON event (at);
+        CREATE TABLE state (id INTEGER PRIMARY KEY, state BLOB NOT NULL) STRICT;
+        CREATE TABLE sample (
+            at INTEGER PRIMARY KEY, -- Unix milliseconds
+            state INTEGER NOT NULL,
+            figures BLOB NOT NULL
+        ) STRICT;
+        CREATE TABLE watched (
+            id INTEGER PRIMARY KEY,
+            began REAL NOT NULL,
+            ended REAL NOT NULL,
+            recorder INTEGER NOT NULL,
+            until REAL NOT NULL,
+            reached INTEGER NOT NULL
+        ) STRICT;
+        CREATE TABLE thinned (age INTEGER PRIMARY KEY, until INTEGER NOT NULL) STRICT;
+        """,
+        """
+        DROP TABLE thinned;
+        ALTER TABLE watched RENAME TO old_watched;
+        CREATE TABLE watched (
+            id INTEGER PRIMARY KEY,
+            began REAL NOT NULL,
+            ended REAL NOT NULL,
+            until REAL NOT NULL
+        ) STRICT;
+        INSERT INTO watched SELECT id, began, ended, until FROM old_watched;
+        DROP TABLE old_watched;
+        """,
+    ),
+    # A separate part, because the previous release ignores parts that it does not know and so can still use the file.
+    # The new columns are NULL in the rows that it writes.
+    "event kinds": (
+        """
+        ALTER TABLE event ADD COLUMN kind TEXT;
+        ALTER TABLE event ADD COLUMN fields TEXT;
+        ALTER TABLE event ADD COLUMN source TEXT;
+        """,
+    ),
+}
+_CLEANUP_INTERVAL = 60.0  # seconds between two rounds of thinning
+_ORPHANS_INTERVAL = 3600.0  # seconds between two searches for states without a sample; each reads all samples
+
+
+@dataclass(frozen=True, slots=True)
+class HistoryEntry:
+    """The data that is written to the history in one transaction."""
+
+    watched: Watched
+    """The current period of uninterrupted monitoring."""
+    samples: tuple[RingSample, ...] = ()
+    """The cluster states, oldest first."""
+    events: tuple[RingEvent, ...] = ()
+    """The events, oldest first."""
+
+
+class HistoryReader:
+    """A connection for reading the history of a cluster directory. Close it, or use it as a context manager.
+
+    Any thread may use the connection, but only one thread at a time.
+    """
+
+    def __init__(self, database: StateDatabase) -> None:
+        self._database = database
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Close the database."""
+        self._database.close()
+
+    def events(self, since: float, until: float) -> Iterator[RingEvent]:
+        """Yield the events between two times, oldest first."""
+        for _, event in self._numbered_events(since, until):
+            yield event
+
+    def _numbered_events(self, since: float, until: float) -> Iterator[tuple[int, RingEvent]]:
+        # All columns, because a file that only earlier releases wrote has fewer.
+        rows = self._database.execute("SELECT * FROM event WHERE at >= ? AND at <= ? ORDER BY at, id", (since, until))
+        columns = [column[0] for column in rows.description]
+        for row in rows:
+            values = dict(zip(columns, row, strict=True))
+            yield values["id"], _event(values)
+
+    def last_events(self, until: float, most: int) -> tuple[RingEvent, ...]:
+        """Return the last events up to a time, oldest first."""
+        oldest = "SELECT at FROM event WHERE at <= ? ORDER BY at DESC LIMIT 1 OFFSET ?"
+        row = self._database.execute(oldest, (until, most - 1)).fetchone()
+        return tuple(self.events(row[0] if row else 0.0, until))[-most:]
+
+    def next_change(self, at: float, *, back: bool) -> float | None:
+        """Return the time of the event after `at` (before `at` if `back` is true), or None if there is no event."""
+        query = "SELECT max(at) FROM event WHERE at < ?" if back else "SELECT min(at) FROM event WHERE at > ?"
+        found: float | None = self._database.execute(query, (at,)).fetchone()[0]
+        return found
+
+    def watched(self, since: float, until: float) -> tuple[Watched, ...]:
+        """Return the monitored periods between two times, oldest first, plus the adjacent period on each side."""
+        rows = self._database.execute(
+            "SELECT began, ended, until FROM watched"
+            " WHERE id >= coalesce((SELECT max(id) FROM watched WHERE ended < ?), 0)"
+            " AND id <= coalesce((SELECT min(id) FROM watched WHERE began > ?), 9e18) ORDER BY id",
+            (since, until),
+        )
+        return tuple(Watched(*row) for row in rows)
+
+    def sample_at(self, at: float) -> RingSample | None:
+        """Return the last sample at or before the given time, or None if all samples are newer."""
+        row = self._database.execute(
+            "SELECT sample.at, state.state, state.id, figures FROM sample JOIN state ON state.id = sample.state"
+            " WHERE sample.at <= ? ORDER BY sample.at DESC LIMIT 1",
+            (round(at * 1000),),
+        ).fetchone()
+        return RingSample(row[0] / 1000, unpack(row[1]), row[2], unpack(row[3])) if row else None
+
+
+def _event(row: Mapping[str, Any]) -> RingEvent:
+    severity = Severity(row["severity"])
+    if row.get("kind") is not None:
+        with suppress(ValueError):  # a later release may store kinds and values that this one does not know
+            fields = from_json_form(EventFields, json.loads(row["fields"]))
+            kind = EventKind(row["kind"])
+            return RingEvent(row["at"], kind, severity, row["node"], fields, EventSource(row["source"]))
+    return legacy_event(row["at"], row["text"], severity, row["node"], row["detail"])
+
+
+def _row(event: RingEvent) -> tuple[object, ...]:
+    """Return the column values of an event's database row.
+
+    An event that an earlier release stored as text cannot be rendered from its fields, so it is stored without a kind.
+    """
+    released = event.released
+    common = (event.at, event.severity, event.node, released.text, released.detail)
+    if event.stored_wording is not None:
+        return (*common, None, None, None)
+    return (*common, event.kind, event.fields_json(), event.source)
+
+
+def read_history(directory: Directory) -> HistoryReader:
+    """Open an existing history without changing it, whichever release wrote it. Raises WorkError and FileError."""
+    return HistoryReader(connect_read_only(history_path(directory), _TABLES))
+
+
+class RingHistory(HistoryReader):
+    """A read-write connection to the history database."""
+
+    def __init__(self, directory: Directory, report: EventSink = ignore_event) -> None:
+        """Open the history, and create or migrate it if necessary. Raises the same errors as `connect`."""
+        super().__init__(connect(history_path(directory), _TABLES, durable=False, report=report))
+        self._next_cleanup = 0.0
+        self._next_orphans = 0.0
+
+    def write(self, entry: HistoryEntry) -> None:
+        """Write the entry atomically."""
+        period = entry.watched
+        with self._database as database:
+            database.execute("BEGIN IMMEDIATE")
+            last = database.execute("SELECT id, ended FROM watched ORDER BY id DESC LIMIT 1").fetchone()
+            if last is not None and period.began <= last[1] <= period.ended:
+                database.execute(
+                    "UPDATE watched SET ended = ?, until = ? WHERE id = ?", (period.ended, period.until, last[0])
+                )
+            else:
+                spans = (period.began, period.ended, period.until)
+                database.execute("INSERT INTO watched (began, ended, until) VALUES (?, ?, ?)", spans)
+            self._insert_events(entry.events)
+            for sample in entry.samples:
+                if not database.execute("SELECT 1 FROM state WHERE id = ?", (sample.state_id,)).fetchone():
+                    database.execute("INSERT INTO state VALUES (?, ?)", (sample.state_id, Packed(sample.state)))
+                database.execute(
+                    "INSERT OR REPLACE INTO sample VALUES (?, ?, ?)",
+                    (round(sample.at * 1000), sample.state_id, Packed(sample.figures)),
+                )
+
+    def fill_gap(self, gap: Gap, events: Iterable[RingEvent]) -> bool:
+        """Replace the inferred events of a monitoring gap with `events`, which were reconstructed from the journals.
+
+        Returns False if the gap already has events from the journals.
+        """
+        until = (gap.ended or 0.0) + SAME_EVENT
+        with self._database as database:
+            database.execute("BEGIN IMMEDIATE")
+            sources = {
+                number: event.source
+                for number, event in self._numbered_events(gap.began, until)
+                if event.kind not in (*FROM_LOGS, EventKind.RESOURCE_PROMOTED)  # the replay does not produce these
+            }
+            if EventSource.JOURNAL in sources.values():
+                return False
+            inferred = [(number,) for number, source in sources.items() if source is EventSource.INFERRED]
+            database.executemany("DELETE FROM event WHERE id = ?", inferred)
+            self._insert_events(events)
+        return True
+
+    def revise(self, since: float, revised: Callable[[Sequence[RingEvent]], Sequence[RingEvent]]) -> None:
+        """Replace the events since a time with the result of `revised`, atomically. Unchanged rows are kept."""
+        with self._database as database:
+            database.execute("BEGIN IMMEDIATE")
+            stored = dict(self._numbered_events(since, float("inf")))
+            wanted = Counter(revised(list(stored.values())))
+            for number, event in stored.items():
+                if wanted[event]:
+                    wanted[event] -= 1
+                else:
+                    database.execute("DELETE FROM event WHERE id = ?", (number,))
+            self._insert_events(wanted.elements())
+
+    def _insert_events(self, events: Iterable[RingEvent]) -> None:
+        self._database.executemany(
+            "INSERT INTO event (at, severity, node, text, detail, kind, fields, source)"
+            " VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+            [_row(event) for event in events],
+        )
+
+    def prune(self, now: float) -> None:
+        """Thin out old samples and enforce the size limit, at most once a minute."""
+        if 0 < self._next_cleanup - now <= _CLEANUP_INTERVAL:
+            return
+        with self._database as database:
+            database.execute("BEGIN IMMEDIATE")
+            for age, interval in LEVELS:
+                self._thin(age, interval * 1000, now)
+            self._enforce_limits()
+            if now >= self._next_orphans:
+                self._remove_unused_states()
+                self._next_orphans = now + _ORPHANS_INTERVAL
+        self._next_cleanup = now + _CLEANUP_INTERVAL
+
+    def _thin(self, age: int, step: int, now: float) -> None:
+        """Thin out samples older than `age` seconds.
+
+        The first sample in each interval of `step` ms and the first sample of each new state are kept.
+        """
+        self._database.execute(
+            "DELETE FROM sample WHERE at IN (SELECT at FROM"
+            " (SELECT at, state, lag(at) OVER by_time AS last, lag(state) OVER by_time AS state_before FROM sample"
+            " WHERE at < ? WINDOW by_time AS (ORDER BY at))"
+            " WHERE state = state_before AND at / ? = last / ?)",
+            (int(now - age) * 1000 // step * step, step, step),
+        )
+
+    def _enforce_limits(self) -> None:
+        """Remove the events beyond MAX_EVENTS, and the oldest samples if the file exceeds MAX_SIZE."""
+        execute = self._database.execute
+        execute("DELETE FROM event WHERE id <= (SELECT max(id) FROM event) - ?", (MAX_EVENTS,))
+        pages = execute("PRAGMA page_count").fetchone()[0]
+        free = execute("PRAGMA freelist_count").fetchone()[0]
+        size = execute("PRAGMA page_size").fetchone()[0]
+        if (pages - free) * size > MAX_SIZE:
+            count = execute("SELECT count(*) FROM sample").fetchone()[0]
+            execute("DELETE FROM sample WHERE at IN (SELECT at FROM sample ORDER BY at LIMIT ?)", (count // 20 + 1,))
+            self._remove_unused_states()
+
+    def _remove_unused_states(self) -> None:
+        self._database.execute("DELETE FROM state WHERE id NOT IN (SELECT state FROM sample)")
+
+
+def latest_events(directory: Directory, since: float) -> tuple[RingEvent, ...]:
+    """Return the events since `since`, oldest first; empty if the history is missing or unreadable."""
+    if not history_path(directory).exists():
+        return ()
+    try:
+        with read_history(directory) as history:
+            return tuple(history.events(since, float("inf")))
+    except (CorotuiError, sqlite3.Error):
+        return ()  # `recording` reports what is wrong with the file
+
+
+def history_path(directory: Directory) -> Path:
+    """Return the path of the history database, which may not exist yet."""
+    return directory.state_dir / "history.db"
+
+
+_EVENTS: Final = 100
+"""The number of recent events that are shown for a past point in time."""
+METRIC_STEPS: Final = 24
+"""The number of steps into which a period is divided for link metrics."""
+_MAX_SAMPLE_AGE: Final = 60.0
+"""The maximum age in seconds of a sample that is used for a time step of the link metrics."""
+LinkMetrics = Mapping[tuple[int, str], Sequence[LinkView | None]]
+"""Each link's state at the end of each time step, by link number and peer; None for unmonitored steps."""
+_SPAN: Final = 24 * 3600
+"""The length of a timeline, in seconds."""
+CELLS: Final = 288
+"""The number of cells in a timeline, one per 5 minutes. Narrow screens merge adjacent cells."""
+
+
+@dataclass(frozen=True, slots=True)
+class TimeLine:
+    """A 24-hour summary of events, divided into cells."""
+
+    began: float
+    """The start of the timeline, in Unix seconds."""
+    marks: tuple[Severity | None, ...]
+    """The highest event severity in each cell; OK if there were no events, None if the period was not monitored."""
+
+    def cell_of(self, at: float, cells: int) -> int:
+        """Return the index of the cell that contains `at` if the timeline is drawn with `cells` cells."""
+        return min(cells - 1, max(0, int((at - self.began) * cells / _SPAN)))
+
+
+@dataclass(frozen=True, slots=True)
+class PastRing:
+    """The cluster state at a past point in time."""
+
+    at: float
+    """The time for which the cluster state was requested, in Unix seconds."""
+    seen_at: float
+    """The time of the last observation at or before `at`, in Unix seconds."""
+    ring: Ring
+    """The cluster state at `seen_at`."""
+    gap: Gap | None
+    """The monitoring gap that contains `at`; None if the cluster was monitored at that time."""
+    events: tuple[RingEvent, ...] = ()
+    """The last events up to `at`, oldest first."""
+
+
+@dataclass(frozen=True, slots=True)
+class Moment:
+    """A past cluster state, with the timeline of events around that time."""
+
+    past: PastRing
+    line: TimeLine
+
+
+def load_moment(directory: Directory, at: float, now: float, *, changes: int = 0) -> Moment | None:
+    """Return the cluster state at a past time; None if the history lacks that time or the requested event.
+
+    `changes` selects the time: -1 for the last event before `at`, 1 for the next event after it, 0 for `at` itself.
+    Raises the errors of `read_history`.
+    """
+    if not history_path(directory).exists():
+        return None
+    with read_history(directory) as history:
+        moment = history.next_change(at, back=changes < 0) if changes else at
+        past = None if moment is None else past_ring(history, moment, now)
+        return Moment(past, time_line(history, past.at, now)) if past else None
+
+
+def load_link_metrics(directory: Directory, node: str, since: float, until: float) -> LinkMetrics:
+    """Return a node's link states over a period, in `METRIC_STEPS` steps. Raises the errors of `read_history`."""
+    figures: dict[tuple[int, str], list[LinkView | None]] = {}
+    if not history_path(directory).exists():
+        return figures
+    step = (until - since) / METRIC_STEPS
+    with read_history(directory) as history:
+        for number in range(METRIC_STEPS):
+            sample = history.sample_at(since + (number + 1) * step)
+            if sample is None or sample.at < since + number * step - _MAX_SAMPLE_AGE:
+                continue
+            for view in views_of(sample):
+                for link in view.links if view.name == node else ():
+                    figures.setdefault((link.link, link.peer), [None] * METRIC_STEPS)[number] = link
+    return figures
+
+
+def past_ring(history: HistoryReader, at: float, now: float) -> PastRing | None:
+    """Return the cluster state at a past time; None if that time predates the history."""
+    sample = history.sample_at(at)
+    if sample is None:
+        return None
+    around = (gap for gap in gaps(history.watched(at, at), 0, now) if gap.began < at)
+    containing_gap = next((gap for gap in around if gap.ended is None or at < gap.ended), None)
+    return PastRing(at, sample.at, ring_of(sample), containing_gap, history.last_events(at, _EVENTS))
+
+
+def time_line(history: HistoryReader, at: float, now: float) -> TimeLine:
+    """Return the timeline of the last 24 hours if they include `at`, or else of the 24 hours around `at`."""
+    began = now - _SPAN if at > now - _SPAN else at - _SPAN / 2
+    step = _SPAN / CELLS
+    watched = history.watched(began, began + _SPAN)
+    all_gaps = list(gaps(watched, 0, now))
+    first = watched[0].began if watched else now
+    by_severity = sorted(history.events(began, began + _SPAN), key=lambda event: -event.severity.rank)
+    highest = {int((event.at - began) / step): event.severity for event in by_severity}
+
+    def mark(cell: int) -> Severity | None:
+        middle = began + (cell + 0.5) * step
+        if cell in highest:
+            return highest[cell]
+        is_unmonitored = middle < first or any(gap.began < middle < (gap.ended or now) for gap in all_gaps)
+        return None if is_unmonitored else Severity.OK
+
+    return TimeLine(began, tuple(mark(cell) for cell in range(CELLS)))

@@ -1,0 +1,293 @@
+"""Findings for Pacemaker and its nodes. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from corotui.cluster.commands import command
+from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity, by_severity
+from corotui.cluster.limits import MAX_LISTED
+from corotui.cluster.phrasing import format_count, format_datetime, format_list
+from corotui.monitor.model import NodeView, Ring
+from corotui.monitor.resource_findings import failure_evidence, failures_of, resource_findings, unfenced_finding
+from corotui.monitor.unfinished import MAINTENANCE
+from corotui.stack.pacemaker.commands import command_remedy
+from corotui.stack.pacemaker.query import OUTPUT_LIMIT
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus, QueryProblem
+
+STOPPED = "pacemaker-stopped"
+"""Finding code for a node on which corosync is running but Pacemaker is not."""
+
+
+def with_pacemaker(ring: Ring, state: Pacemaker | None) -> Ring:
+    """Return the cluster state with the Pacemaker state and its findings added."""
+    if state is None:
+        return ring
+    found = pacemaker_findings(state, ring)
+    highest = found[0].severity if found else Severity.OK  # the findings are sorted by severity
+    severity = Severity.OK if highest is Severity.INFO else highest
+    return replace(ring, pacemaker=state, pacemaker_severity=severity, findings=by_severity([*ring.findings, *found]))
+
+
+def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
+    """Return the findings for Pacemaker; empty until Pacemaker has elected a designated controller (DC)."""
+    if state.standing is PacemakerStatus.STARTING:
+        return ()
+    if state.standing is PacemakerStatus.UNKNOWN:
+        return (_unknown(state),)
+    if state.standing is PacemakerStatus.UNUSED:
+        what = "Pacemaker is installed but has no resources."
+        return (Finding(Severity.INFO, "pacemaker-unused", what, why="No action is needed."),)
+    if state.standing is PacemakerStatus.STOPPED:
+        nodes = [view.name for view in ring.nodes if view.has_pacemaker and view.is_responding]
+        if not nodes:  # corosync has stopped too since Pacemaker was queried, and that has its own finding
+            return ()
+        return (_stopped(Severity.ERROR, nodes, "Resources are not being started, moved or monitored."),)
+    findings = [*_unread_cib(state), *_cluster(state), *_nodes(state, ring), *resource_findings(state)]
+    return by_severity(findings)
+
+
+def _unread_cib(state: Pacemaker) -> Iterator[Finding]:
+    if state.cib_problem is not None:
+        reason = "is too large" if state.cib_problem is QueryProblem.TOO_LARGE else "could not be read"
+        yield Finding(
+            Severity.WARNING,
+            "pacemaker-unknown",
+            f"Pacemaker's configuration (the CIB) {reason} on {state.asked}.",
+            node=state.asked,
+            why="Constraints, fail counts and fence devices were not checked.",
+            remedies=(Remedy("check Pacemaker", manual=f"Run `cibadmin --query` on {state.asked}."),),
+        )
+
+
+def _unknown(state: Pacemaker) -> Finding:
+    if state.query_problem is QueryProblem.TOO_LARGE:
+        what = f"Pacemaker's status is larger than {OUTPUT_LIMIT >> 20} MiB, so the resource states are unknown."
+        remedy = Remedy("check Pacemaker", manual=f"Run `crm_mon --one-shot` on {state.asked}.")
+        return Finding(Severity.WARNING, "pacemaker-unknown", what, node=state.asked, remedies=(remedy,))
+    if state.query_problem is QueryProblem.NO_RESPONSE:
+        return Finding(
+            Severity.WARNING,
+            "pacemaker-unknown",
+            f"Pacemaker is not responding on {state.asked}, so the resource states are unknown.",
+            node=state.asked,
+            why="Pacemaker may be starting or stopping.",
+            remedies=(Remedy("check Pacemaker", manual=f"Run `systemctl status pacemaker` on {state.asked}."),),
+        )
+    manual = "Run `corotui set-login --sudo` (with a host, use --sudo), or add the SSH user to the group haclient."
+    return Finding(
+        Severity.WARNING if state.query_problem is QueryProblem.NO_ACCESS else Severity.INFO,
+        "pacemaker-unknown",
+        "The SSH user has no permission to query Pacemaker, so the resource states are unknown.",
+        why="Only root and the members of the group haclient can query Pacemaker.",
+        remedies=(Remedy("allow the user to query Pacemaker", manual=manual),),
+    )
+
+
+def _origin(state: Pacemaker, setting: str) -> tuple[Evidence, ...]:
+    """Return evidence of when and by whom a Pacemaker setting was made; empty if unknown."""
+    origin = state.origins.get(setting)
+    if origin is None:
+        return ()
+    by = f" by {origin.by}" if origin.by else ""
+    return (Evidence(f"set at {format_datetime(origin.since)}{by}", state.asked, "/var/lib/pacemaker/cib"),)
+
+
+def _stopped(severity: Severity, nodes: Sequence[str], why: str) -> Finding:
+    return Finding(
+        severity,
+        STOPPED,
+        f"Pacemaker is not running on {format_list(nodes, most=3)}, although corosync is running.",
+        node=nodes[0] if len(nodes) == 1 else None,
+        why=why,
+        remedies=tuple(
+            Remedy(
+                f"start Pacemaker on {node}",
+                node,
+                consequence="resources may move",
+                pacemaker_change=PacemakerChange.START,
+                service_commands=("systemctl start pacemaker",),
+            )
+            for node in nodes
+        ),
+    )
+
+
+def _effect_of_stop(state: Pacemaker, node: PacemakerNode) -> str:
+    if state.maintenance or node.maintenance:
+        return "If Pacemaker was stopped in maintenance mode, the node's resources are still running, unmonitored."
+    return "Resources cannot run on this node."
+
+
+def _renamed(stopped: Finding, name: str) -> Finding:
+    """Return the finding for a renamed node that Pacemaker still knows as `name`, and therefore rejects."""
+    manual = "Restore the previous node name in corosync.conf, or restart Pacemaker on all nodes simultaneously."
+    return replace(
+        stopped,
+        what=f"{stopped.node} is offline in Pacemaker, which knows it as {name}.",
+        why=(
+            f"{stopped.why} Either Pacemaker is stopped on the node, or the node was renamed in corosync.conf while "
+            "Pacemaker was running."
+        ),
+        remedies=(*stopped.remedies, Remedy("restore the name", manual=manual)),
+    )
+
+
+def _cluster(state: Pacemaker) -> Iterator[Finding]:
+    if state.maintenance:
+        remedy = command_remedy("end maintenance mode", PacemakerChange.END_MAINTENANCE, state)
+        if missing := [node.name for node in state.members if not node.online]:
+            names = format_list(missing, most=3)
+            manual = f"Bring {names} back online first. A node that is offline when maintenance mode ends is fenced."
+            remedy = Remedy(remedy.title, manual=manual)
+        yield Finding(
+            Severity.WARNING,
+            MAINTENANCE,
+            "The whole cluster is in maintenance mode.",
+            why="Resources keep running but are unmanaged, so failed resources are not restarted or moved.",
+            evidence=_origin(state, "maintenance-mode"),
+            remedies=(remedy,),
+        )
+    if state.stops_all:
+        yield Finding(
+            Severity.WARNING,
+            "resources-off",
+            "All resources are disabled.",
+            why="`stop-all-resources` is set.",
+            remedies=(command_remedy("enable the resources", PacemakerChange.ENABLE_RESOURCES, state),),
+        )
+    if state.unfenced_data:
+        yield unfenced_finding(state)
+    elif len(state.members) == 2 and not state.fences:
+        yield Finding(
+            Severity.INFO,
+            "fencing-off",
+            "Fencing is disabled in this two-node cluster.",
+            why="If the nodes lose contact, both will run every resource and write to shared data.",
+        )
+    if len(state.members) > 2 and state.no_quorum_policy == "ignore":
+        yield Finding(
+            Severity.INFO,
+            "quorum-policy",
+            "Pacemaker ignores loss of quorum (`no-quorum-policy` is ignore).",
+            why="If the cluster splits, every partition will start every resource.",
+        )
+
+
+def remembered_node(name: str, asked: str | None) -> Finding:
+    """Return the finding for a node that the Pacemaker on the node `asked` lists, but corosync.conf does not."""
+    return Finding(
+        Severity.INFO,
+        "pacemaker-remembers",
+        f"Pacemaker still lists {name}, which is not a node of this cluster.",
+        node=asked,
+        why="The node was removed only from corosync.conf. After a full restart, Pacemaker may wait for its fencing.",
+        remedies=(Remedy(f"remove {name} from Pacemaker", asked, (command("crm_node", "-R", name, "--force"),)),),
+    )
+
+
+def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
+    by_id = {view.node_id: view for view in ring.nodes}
+    by_name = {view.name: view for view in ring.nodes}
+    notable = [
+        node for node in state.nodes if node.state != "online" and not (node.is_remote and node.state == "offline")
+    ]
+    for node in notable[:MAX_LISTED]:
+        view = by_id.get(node.node_id) or by_name.get(node.name)
+        if node.unclean:
+            yield _unclean(state, node, is_member=view is not None and _is_running_member(ring, view))
+        elif view is None and node.state == "offline":
+            yield remembered_node(node.name, state.asked)
+        elif view is not None and _is_running_member(ring, view) and node.state == "offline":
+            stopped = _stopped(Severity.WARNING, [view.name], _effect_of_stop(state, node))
+            yield stopped if node.name == view.name else _renamed(stopped, node.name)
+        elif node.standby:
+            yield Finding(
+                Severity.WARNING,
+                "node-standby",
+                f"{node.name} is in standby.",
+                node=node.name,
+                why="Resources cannot run on this node, so fewer nodes are available for failover.",
+                evidence=_origin(state, f"standby {node.name}"),
+                remedies=(
+                    command_remedy(f"take {node.name} out of standby", PacemakerChange.END_STANDBY, state, node.name),
+                ),
+            )
+        elif node.maintenance:
+            yield Finding(
+                Severity.WARNING,
+                "node-maintenance",
+                f"{node.name} is in maintenance mode.",
+                node=node.name,
+                why="Failed resources on this node are not restarted or moved.",
+                evidence=_origin(state, f"maintenance {node.name}"),
+                remedies=(
+                    command_remedy(
+                        f"end maintenance mode on {node.name}", PacemakerChange.END_NODE_MAINTENANCE, state, node.name
+                    ),
+                ),
+            )
+
+
+def _is_running_member(ring: Ring, view: NodeView) -> bool:
+    return view.name in ring.members and (view.is_responding or view.name in ring.unchecked)
+
+
+def fencing_awaits_quorum(state: Pacemaker, name: str) -> bool:
+    """Without quorum, Pacemaker fences only the members of its own partition (lib/pengine/utils.c, pe_can_fence)."""
+    is_member = any(node.name == name and node.online for node in state.members)
+    return not state.quorate and state.no_quorum_policy != "ignore" and not is_member
+
+
+def is_fenced_while_online(state: Pacemaker, node: PacemakerNode) -> bool:
+    """True for an unclean node that still responds. A remote node can stay "online" after its connection has failed."""
+    hosts = [item for item in state.resources if node.is_remote and item.name in (node.name, node.host_resource)]
+    return node.unclean and node.online and all(item.is_serving for item in hosts)
+
+
+def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool) -> Finding:
+    held = [resource.name for resource in state.service_resources if node.name in resource.nodes]
+    attempts = [failure for failure in state.open_fence_failures if failure.resource == node.name]
+    manual = (
+        f"Make sure that {node.name} is powered off, then run "
+        f"`{command('stonith_admin', '--confirm', node.name)}` on {state.asked}."
+    )
+    remedies: tuple[Remedy, ...] = (Remedy(f"confirm that {node.name} is powered off", manual=manual),)
+    if node.host_resource:
+        why = f"Pacemaker fences this guest node by restarting {node.host_resource}."
+        remedies = ()
+    elif attempts:
+        reason = f": {attempts[0].reason}" if attempts[0].reason else ""
+        why = f"Fencing failed {format_count(len(attempts), 'time')}{reason}."
+    elif fencing_awaits_quorum(state, node.name):
+        why = "Pacemaker does not fence the node while the cluster has no quorum."
+    elif state.fence_devices:
+        why = "Fencing has not completed yet."
+    elif state.may_use_watchdog:
+        uses = "uses" if state.watchdog_fencing else "appears to use"
+        why = (
+            f"The cluster {uses} diskless SBD, so the node's watchdog resets it. Pacemaker continues automatically "
+            "after its watchdog timeout."
+        )
+        remedies = ()
+    else:
+        why = "No fence device is configured."
+    if held:
+        why = f"Recovery of {format_list(held, most=3)} is waiting for fencing. {why}"
+    connection_failures = failures_of(state, node.name) if node.is_remote else []
+    what = f"{node.name} is offline and has not been fenced, so Pacemaker starts no resources."
+    if is_member or is_fenced_while_online(state, node):
+        what = f"{node.name} is still running, but Pacemaker has decided to fence it."
+        remedies = ()  # a confirmation would start the node's resources a second time
+    elif held or node.is_remote:
+        what = f"{node.name} was lost without a clean shutdown. Its resources cannot move until it is fenced."
+    return Finding(
+        Severity.ERROR,
+        "node-unclean",
+        what,
+        node=node.name,
+        why=why,
+        evidence=failure_evidence([*attempts[:1], *connection_failures]),
+        remedies=remedies,
+    )

@@ -1,1 +1,0 @@
-"""Plans and runs changes that apply to all nodes or none, and recovers interrupted changes."""

@@ -1,1 +1,0 @@
-"""The lifecycle that all kinds of change share."""

@@ -1,0 +1,37 @@
+"""Finds node names that make corosync 3 take another node's entry in the nodelist for its own."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+
+from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.stack.facts.model import NodeFacts
+
+
+def own_entry_findings(facts: Mapping[str, NodeFacts], listed: Collection[str]) -> Iterator[Finding]:
+    """Yield an error for each node that would take the wrong entry. `listed` are the names in the nodelist."""
+    for node, node_facts in facts.items():
+        is_member = node_facts.corosync.running and not node_facts.corosync.sample
+        if node not in listed or is_member:
+            continue
+        matches, reason = _matching_names(node_facts, listed)
+        if matches and node not in matches:
+            other = matches[0]
+            manual = f"Give {other} another name (key e in the Nodes step), or correct the name on the machine."
+            yield Finding(
+                Severity.ERROR,
+                "name-of-other-node",
+                f"corosync on {node} would take itself for {other}, because that name {reason}.",
+                node=node,
+                why="The node would use the wrong address and node ID, and could not join.",
+                remedies=(Remedy(f"rename {other}", manual=manual),),
+            )
+
+
+def _matching_names(facts: NodeFacts, listed: Collection[str]) -> tuple[list[str], str]:
+    """corosync tries the host name first, and then the names of its addresses (totemconfig.c, find_local_node)."""
+    short = facts.hostname.partition(".")[0]
+    if by_host_name := [name for name in listed if name.partition(".")[0] == short]:
+        return by_host_name, "is its host name"
+    own = {address.ip for _, address in facts.routable_addresses()}
+    return [name for name in listed if own.intersection(facts.resolves.get(name, ()))], "resolves to its address"

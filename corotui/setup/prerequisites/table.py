@@ -1,0 +1,94 @@
+"""The prerequisites as a list of checks, so that the passed checks can be shown as well as the findings."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+
+from corotui.classes import dataclass
+from corotui.cluster.finding import NOT_ROOT, OUTPUT_TOO_LARGE, RUNNING_CLUSTER, SAMPLE_RUNNING, TOOL_HUNG, Finding
+from corotui.stack.facts.model import NodeFacts
+
+
+@dataclass(frozen=True, slots=True)
+class Prerequisite:
+    """A row of the table of prerequisites."""
+
+    title: str
+    observe: Callable[[NodeFacts], str | None]
+    """Returns a word for what a node has, or None if its facts do not allow the check."""
+    codes: Mapping[str, str]
+    """The codes of the check's findings, each with the word for a node that fails. A note has no word."""
+
+    def select(self, findings: Iterable[Finding]) -> list[Finding]:
+        """Return the findings that belong to this check."""
+        return [finding for finding in findings if finding.code in self.codes]
+
+
+def _system(facts: NodeFacts) -> str | None:
+    return facts.os.short_name or None
+
+
+def _root(facts: NodeFacts) -> str:
+    return "root" if facts.uid == 0 else "sudo"
+
+
+def _cluster(facts: NodeFacts) -> str | None:
+    is_unread = facts.corosync.running and not facts.corosync.conf
+    return None if is_unread else ""
+
+
+def _service(facts: NodeFacts) -> str:
+    return facts.service_manager.value
+
+
+def _disks(facts: NodeFacts) -> str | None:
+    return "" if facts.disks else None
+
+
+def _clock(facts: NodeFacts) -> str | None:
+    if facts.clock is None:
+        return None
+    return "synced" if facts.clock.synchronised else ""
+
+
+def _ports(facts: NodeFacts) -> str | None:
+    return "" if "ss" in facts.commands and not facts.hung else None
+
+
+def _firewall(facts: NodeFacts) -> str | None:
+    if not facts.root or facts.hung:
+        return None
+    if any(firewall.active is None or not firewall.is_whole for firewall in facts.firewalls):
+        return None
+    # Only the probe shows whether the rules pass the chosen links, so the word is not "open".
+    return next((firewall.tool for firewall in facts.firewalls if firewall.active), "none")
+
+
+_SYSTEM_CODES = {TOOL_HUNG: "tool hung", OUTPUT_TOO_LARGE: "cut off", "selinux-enforcing": ""}
+_CLUSTER_CODES = {
+    RUNNING_CLUSTER: "member",
+    "other-cluster-conf": "stopped",
+    SAMPLE_RUNNING: "",
+    "corosync-running": "",
+    "pacemaker-running": "",
+    "managed-by-proxmox": "",
+    "managed-by-pcsd": "",
+    "managed-by-crmsh": "",
+}
+_SERVICE_CODES = {
+    "service-manager-unknown": "unknown",
+    "corosync-masked": "masked",
+    "corosync-runs-twice": "runs twice",
+    "log-directory-missing": "no log dir",
+}
+PREREQUISITES = (
+    Prerequisite("system", _system, _SYSTEM_CODES),
+    Prerequisite("root access", _root, {NOT_ROOT: "none"}),
+    Prerequisite("no other cluster", _cluster, _CLUSTER_CODES),
+    Prerequisite("service", _service, _SERVICE_CODES),
+    Prerequisite("disk space", _disks, {"disk-room": "low", "disk-read-only": "read-only"}),
+    Prerequisite("clock", _clock, {"clock-offset": "wrong", "clock-not-synchronised": "", "operator-clock": ""}),
+    Prerequisite("UDP ports", _ports, {"port-in-use": "in use"}),
+    Prerequisite("firewall", _firewall, {"host-firewall": "closed"}),
+)
+PREREQUISITE_CODES = frozenset(code for check in PREREQUISITES for code in check.codes)

@@ -1,0 +1,217 @@
+"""Gather facts from all nodes in parallel, in one round trip per node. Malformed output never raises."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import hashlib
+import re
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from corotui.cluster.limits import bounded_conf
+from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
+from corotui.errors import WorkError
+from corotui.ssh.fanout import NodeResults, Shells, on_nodes
+from corotui.ssh.local import LocalShell
+from corotui.ssh.remote_script import FramedScript, describe_limits, read_script
+from corotui.ssh.shell import Shell
+from corotui.stack.facts import addresses, daemons, machine
+from corotui.stack.facts.cloud import parse_cloud
+from corotui.stack.facts.daemons import DaemonProcess
+from corotui.stack.facts.model import Corosync, NodeFacts
+from corotui.stack.facts.pmxcfs import parse_pmxcfs
+
+_TOOLS = ("corosync-cmapctl", "corosync-cfgtool", "corosync-quorumtool", "corosync-keygen", "corosync-objctl")
+
+PROXMOX = "proxmox"
+PROXMOX_HA = "proxmox-ha"
+"""The entry in `NodeFacts.managers` for a Proxmox VE node that has HA resources configured.
+
+A node with HA resources resets itself if it loses quorum.
+"""
+MANAGERS = (PROXMOX, PROXMOX_HA, "pcsd", "crmsh")
+"""The names of the other cluster management tools that the facts script can detect."""
+
+
+def parse_facts(
+    node: str, texts: Mapping[str, str], *, names: Sequence[str] = (), sent: float, received: float
+) -> NodeFacts:
+    """Build NodeFacts from the script's output. `texts` maps each section name to its text.
+
+    `names` are the host names that the script resolved, in order. `sent` and `received` are the local Unix times before
+    and after the round trip.
+    """
+
+    def text(name: str) -> str:
+        return texts.get(name, "")
+
+    unparsed: dict[str, str] = {}
+    identity = dict(machine.key_values(text("who")))
+    uid = identity.get("uid", "")
+    programs = tuple(name for name, _ in machine.key_values(text("programs")))
+    interfaces, unparsed["addresses"] = addresses.parse_interfaces(text("addresses"))
+    known_routes = machine.parse_routes(text("routes"))
+    running = daemons.processes(text("processes"))
+    disks, directories, unparsed["disks"] = machine.disks(text("disks"))
+    resolved = machine.resolver_answers(text("names"))
+    if machine.corosync_version(text("version"))[1] and not machine.corosync_version(text("version"))[0]:
+        unparsed["version"] = text("version")
+    conf, left_out = bounded_conf(texts.get("conf", "").encode("latin-1", "replace"))
+    return NodeFacts(
+        node=node,
+        taken_at=received,
+        hostname=identity.get("hostname", ""),
+        fqdn=next(iter(re.findall(r"^fqdn (\S+)$", text("names"), re.MULTILINE)), ""),
+        user=identity.get("user", ""),
+        uid=int(uid) if re.fullmatch(r"[0-9]{1,10}", uid) else None,
+        root=identity.get("euid") == "0",
+        os=machine.operating_system(
+            text("release"), machine=identity.get("machine", ""), kernel=identity.get("kernel", ""), programs=programs
+        ),
+        service_manager=daemons.service_manager(text("service")),
+        corosync=_corosync(conf, texts, programs, running),
+        pacemaker_running=bool(daemons.processes(text("processes"), "pacemakerd")),
+        pacemaker_enabled=daemons.pacemaker_enabled(text("service")),
+        pacemaker_follows=daemons.pacemaker_follows(text("service")),
+        interfaces=addresses.with_hardware(interfaces, text("links")),
+        default_route=machine.first_default(known_routes),
+        routes=known_routes,
+        own_name=resolved.get(0, ()),
+        resolves={name: resolved.get(at, ()) for at, name in enumerate(names, 1)} if text("names") else {},
+        clock=machine.clock(
+            text("begin"), text("end"), sent=sent, received=received, synchronised=text("synchronised")
+        ),
+        firewalls=machine.parse_firewalls(texts),
+        ports=machine.parse_ports(text("ports"), {str(process.pid) for process in running}),
+        disks=disks,
+        cloud=parse_cloud(text("cloud")),
+        commands=programs,
+        packages=_packages(text("packages")),
+        managers=tuple(dict.fromkeys(name for name in text("managers").split() if name in MANAGERS)),
+        pmxcfs=parse_pmxcfs(text("pmxcfs")),
+        proxmox_conf=_shared_conf(text("shared-conf")),
+        selinux=text("selinux").strip(),
+        directories=directories,
+        left_out=left_out,
+        not_understood={name: rest for name, rest in unparsed.items() if rest.strip()},
+    )
+
+
+def _corosync(
+    conf: bytes, texts: Mapping[str, str], programs: Sequence[str], processes: tuple[DaemonProcess, ...]
+) -> Corosync:
+    version, path = machine.corosync_version(texts.get("version", ""))
+    conf_file = machine.file(CONF_PATH, texts.get("conf-file", ""))
+    if conf_file is not None:
+        conf_file = replace(conf_file, sha256=hashlib.sha256(conf).hexdigest() if len(conf) == conf_file.size else "")
+    return Corosync(
+        version=version,
+        path=path,
+        running=len(processes),
+        processes=processes,
+        service=daemons.service(texts.get("service", "")),
+        conf=None if conf_file is None else conf.decode("latin-1"),
+        conf_file=conf_file,
+        authkey=machine.file(AUTHKEY_PATH, texts.get("authkey", "")),
+        tools=tuple(tool for tool in _TOOLS if tool in programs),
+        crypto=machine.crypto_models(texts.get("version", "")),
+        features=machine.corosync_features(texts.get("version", "")),
+        sample=_is_sample(conf, texts.get("sample", "")),
+    )
+
+
+def _shared_conf(encoded: str) -> str | None:
+    """Decode /etc/pve/corosync.conf from Base64. Return None if the file was not read."""
+    try:
+        conf, _ = bounded_conf(base64.b64decode(encoded))
+    except ValueError:
+        return None
+    return conf.decode("latin-1") or None
+
+
+def _is_sample(conf: bytes, text: str) -> bool:
+    """Return True if corosync.conf is the package's unmodified default file.
+
+    The file is compared with dpkg's checksum, which `text` contains as a `packaged MD5` line.
+    """
+    packaged = dict(machine.key_values(text)).get("packaged", "")
+    return packaged[:32] == hashlib.md5(conf, usedforsecurity=False).hexdigest()
+
+
+def _packages(text: str) -> dict[str, str]:
+    """Return the version of each installed package, from `NAME VERSION STATUS` (dpkg) or `NAME VERSION rpm` lines."""
+    versions: dict[str, str] = {}
+    for name, rest in machine.key_values(text):
+        version, *status = rest.split()
+        if status in (["install", "ok", "installed"], ["hold", "ok", "installed"], ["rpm"]):
+            versions[name] = version
+    return versions
+
+
+def facts_script() -> FramedScript:
+    """Return the facts script. Its arguments are the host names to resolve."""
+    return FramedScript(read_script("corotui.stack.facts", "script.sh"), name="facts", limit=4 << 20, reuse_shell=True)
+
+
+async def gather_facts(shell: Shell, *, names: Sequence[str] = ()) -> NodeFacts:
+    """Gather one node's facts as root. The node resolves `names` in addition to its own host name.
+
+    If a tool hangs, it is listed in `NodeFacts.hung` and the remaining facts are still returned. Raises the same errors
+    as `Shell.run`, and WorkError if the node's output does not come from the script.
+    """
+    return await _gather(facts_script(), shell, names)
+
+
+async def gather_identity(shell: Shell, names: Sequence[str]) -> NodeFacts:
+    """Like `gather_facts`, but gather only the names, addresses and corosync.conf, which takes much less time."""
+    return await _gather(replace(facts_script(), name="identity"), shell, names)
+
+
+async def gather_basics(shell: Shell) -> NodeFacts:
+    """Like `gather_facts`, but gather only the user, the version of corosync, and whether this is Proxmox VE."""
+    return await _gather(replace(facts_script(), name="basics"), shell, ())
+
+
+async def _gather(script: FramedScript, shell: Shell, names: Sequence[str]) -> NodeFacts:
+    # getent would treat a leading dash as an option, and no valid host name starts with one.
+    to_resolve = tuple(dict.fromkeys(name for name in names if name and not name.startswith("-") and "\0" not in name))
+    sent = time.time()
+    sections = await script.run(shell, *to_resolve)
+    received = time.time()
+
+    def parse_output() -> NodeFacts:
+        texts = {name: section.text for name, section in sections.items()}
+        facts = parse_facts(shell.node, texts, names=to_resolve, sent=sent, received=received)
+        hung, left_out = describe_limits(sections)
+        facts = replace(facts, hung=hung, left_out=(*left_out, *facts.left_out))
+        if isinstance(shell, LocalShell):
+            from corotui.stack.facts.local_interfaces import with_local_interfaces
+
+            return with_local_interfaces(facts)
+        return facts
+
+    # Always parse in a thread: even 64 KiB of output can list 1,300 interfaces, which take 0.1 s.
+    return await asyncio.to_thread(parse_output)
+
+
+async def gather_all(shells: Shells, *, names: Sequence[str] = ()) -> NodeResults[NodeFacts]:
+    """Run `gather_facts` on all nodes in parallel."""
+    return await on_nodes(shells, lambda shell: gather_facts(shell, names=names))
+
+
+def complete_conf(node: str, facts: NodeFacts) -> bytes | None:
+    """Return a node's corosync.conf, or None if it has none. Raises WorkError if the file was truncated."""
+    corosync = facts.corosync
+    if corosync.conf is None or corosync.conf_file is None:
+        return None
+    text = corosync.conf.encode("latin-1")
+    if len(text) != corosync.conf_file.size:
+        # The facts contain only the beginning of an oversized file.
+        raise WorkError(
+            f"{CONF_PATH} is too large: only {len(text):,} of its {corosync.conf_file.size:,} bytes were read.",
+            node=node,
+            next_step="Check the file on the node. Even the largest cluster does not need a file of this size.",
+        )
+    return text

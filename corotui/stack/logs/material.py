@@ -1,0 +1,188 @@
+"""Read whatever an operator has, in one pass: logs, status output, configuration files, or a text that mixes them."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from itertools import chain, islice
+from pathlib import PurePosixPath
+
+from corotui.patterns import regex
+from corotui.stack.logs.error_lines import ErrorCollector
+from corotui.stack.logs.files import LogFiles, LogInput, is_corotui_report, visit_files
+from corotui.stack.logs.formats import parse_line
+from corotui.stack.logs.layouts import FileRole, is_wanted, node_of, role_of
+from corotui.stack.logs.line_order import is_newest_first
+from corotui.stack.logs.model import GapKind, LogGap
+from corotui.stack.logs.parser import can_log_events
+from corotui.stack.logs.parts import PartKind, TextPart, split_parts
+from corotui.stack.logs.reader import LogReader
+from corotui.stack.logs.summary import LogSummarizer, LogSummary
+from corotui.stack.logs.text_input import as_utf8, decode_line, read_chunks, split_lines
+from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, OpenFile, UnreadableFile, WalkItem, describe_damage
+
+_SAMPLE = 1 << 16
+_MAX_REVERSED = 32 << 20
+"""The most bytes that are held in memory to reverse them. Of a longer log, each such part is reversed separately."""
+_CHUNKS_WITH_PARTS = 12
+_CHUNKS_OF_CIB = 65  # one more than the reader of CIBs accepts, so that it reports the excess
+_MAX_NOTE = 1 << 15
+"""A file in a directory that is not a log is searched for errors only up to this size."""
+_MAX_PARTS = 100
+_MAX_CIBS = 4
+_CIB_START = regex(rb"<cib\s+[\w-]+=|<(?:cib|configuration)>\s*<")
+_STATUS_FILE = regex(r"crm_mon.*|.*\.xml")
+
+
+class Material:
+    """What some files contain. With `events`, their logs are also scanned for incidents.
+
+    Set `has_known_layout` for a support archive, of which only the logs are wanted.
+    """
+
+    def __init__(self, events: LogFiles | None = None, *, has_known_layout: bool = False) -> None:
+        self.gaps: list[LogGap] = []
+        self.parts: list[TextPart] = []
+        self.cibs: dict[str, bytes] = {}
+        """The files that contain a CIB, with its passwords."""
+        self.logs: list[str] = []
+        """The names of the files that have log lines."""
+        self.texts: list[str] = []
+        """The names of all files that were opened."""
+        self.errors = ErrorCollector()
+        self._events = events
+        self._has_known_layout = has_known_layout
+        self._summarizer = LogSummarizer(is_complete=True)
+        self._runs = 0
+
+    def add_text(self, text: str) -> None:
+        """Read a pasted text."""
+        self._read(ArchivePlace("the text", PurePosixPath(), 0.0, is_named=True), [text.encode("utf-8", "replace")])
+
+    def add_files(self, inputs: Sequence[LogInput]) -> None:
+        """Read files, directories and archives. Raises FileError if one cannot be opened or exceeds a limit."""
+        visit_files(inputs, self._is_wanted, self._add)
+
+    def summarize(self) -> LogSummary:
+        """Return the known messages. Call this once, after all input."""
+        summary = self._summarizer.finish()
+        if self._runs <= 1 and not self.gaps:
+            return summary
+        # This conclusion rests on the absence of a line, which means something only in one whole log.
+        kept = [logged for logged in summary.messages if logged.explanation.message.key != "ring unsynchronised"]
+        return replace(summary, messages=tuple(kept))
+
+    def _is_wanted(self, path: PurePosixPath) -> bool:
+        return is_wanted(path) or (not self._has_known_layout and _STATUS_FILE.fullmatch(path.name) is not None)
+
+    def _add(self, item: WalkItem) -> None:
+        place = item.place
+        role = role_of(place.path)
+        is_date = role is FileRole.DATE and not place.is_named and self._has_known_layout
+        if isinstance(item, UnreadableFile):
+            self._add_gap(place, item.reason)
+        elif not isinstance(item, OpenFile) or is_date:
+            if self._events is not None:
+                self._events.add(item)
+        elif role is FileRole.SECRET:
+            self._add_gap(place, "it may be a secret key, and was not read")
+        else:
+            try:
+                self._read(place, read_chunks(item.read))
+            except DAMAGE as error:
+                self._add_gap(place, describe_damage(error))
+
+    def _add_gap(self, place: ArchivePlace, reason: str) -> None:
+        self.gaps.append(LogGap(GapKind.UNREADABLE, f"{place.name}: {reason}"))
+
+    def _read(self, place: ArchivePlace, content: Iterable[bytes]) -> None:
+        role = role_of(place.path)
+        takes_any_text = place.is_named or not self._has_known_layout
+        chunks = as_utf8(content)
+        first = next(chunks, b"")
+        if self._events is not None and is_corotui_report(first):
+            self._add_gap(place, "it is a corotui report; pass it alone")
+            return
+        if takes_any_text:
+            self.texts.append(place.name)
+        if role is FileRole.CONF:
+            self._add_parts([TextPart(PartKind.CONF, place.name, tuple(decode_line(first).splitlines()))])
+            return
+        chunks = chain([first], chunks)
+        if takes_any_text:
+            chunks = self._without_parts(place.name, self._without_cib(place.name, chunks))
+        reader = LogReader(chunks)
+        blocks = (
+            reader.blocks() if self._events is None else self._events.scan(place, role, reader, node_of(place.path))
+        )
+        is_note = takes_any_text and len(first) < _MAX_NOTE and b"\0" not in first and role is not FileRole.IGNORED
+        is_expected = place.is_named or role is FileRole.LOG or is_note
+        self._add_log(place.name, (block.data for block in blocks), is_expected=is_expected)
+        if reader.has_cut_lines:
+            self.gaps.append(LogGap(GapKind.CUT_LINES, place.name))
+
+    def _without_cib(self, name: str, chunks: Iterator[bytes]) -> Iterator[bytes]:
+        data = next(chunks)
+        start = _CIB_START.search(data)
+        line_start = data.rfind(b"\n", 0, start.start()) + 1 if start else 0
+        if start is None or parse_line(decode_line(data[line_start : start.end()])):  # Pacemaker logs parts of the CIB
+            return chain([data], chunks)
+        data += b"".join(islice(chunks, _CHUNKS_OF_CIB))
+        if len(self.cibs) < _MAX_CIBS:
+            self.cibs[name] = data
+        closing = max(data.rfind(b"</cib>"), data.rfind(b"</configuration>"))
+        end = data.find(b">", closing) + 1 if closing > line_start else len(data)
+        return chain([data[:line_start] + b"\n" * data.count(b"\n", line_start, end) + data[end:]], chunks)
+
+    def _without_parts(self, name: str, chunks: Iterator[bytes]) -> Iterator[bytes]:
+        for chunk in islice(chunks, _CHUNKS_WITH_PARTS):
+            parts, rest = split_parts(name, chunk)
+            self._add_parts(parts)
+            yield rest
+        yield from chunks
+
+    def _add_parts(self, parts: Sequence[TextPart]) -> None:
+        for part in parts[: _MAX_PARTS - len(self.parts)]:
+            self.parts.append(part)
+            if part.kind is PartKind.CONF and self._events is not None:
+                self._events.add_conf(part.text.encode())
+
+    def _add_log(self, name: str, blocks: Iterator[bytes], *, is_expected: bool) -> None:
+        start = b""
+        while len(start) < _SAMPLE and (block := next(blocks, b"")):
+            start += block
+        sample = [line.parsed for line in split_lines(1, start[:_SAMPLE]) if line.parsed]
+        if not is_expected and not any(can_log_events(line.program) for line in sample):
+            if sample and self._events is not None:
+                deque(blocks, maxlen=0)  # the scan for incidents may find the cluster's lines further on
+            return
+        if sample:
+            self.logs.append(name)
+        self._runs += bool(start.strip())
+        blocks = chain([start], blocks)
+        for block in self._reversed(blocks) if is_newest_first(sample) else blocks:
+            self.errors.feed(name, block, self._summarizer.feed(block))
+
+    def _reversed(self, blocks: Iterable[bytes]) -> Iterator[bytes]:
+        held: list[bytes] = []
+        size = 0
+        for block in blocks:
+            if size > _MAX_REVERSED:
+                self._runs += 1
+                yield from reversed(held)
+                held = []
+                size = 0
+            held.append(_with_log_lines_reversed(block))
+            size += len(block)
+        yield from reversed(held)
+
+
+def _with_log_lines_reversed(block: bytes) -> bytes:
+    """Reverse the log lines. Other lines keep their place."""
+    lines = block.split(b"\n")
+    places = [index for index, line in enumerate(lines) if parse_line(decode_line(line))]
+    log_lines = [lines[index] for index in places]
+    for index in places:
+        lines[index] = log_lines.pop()
+    return b"\n".join(lines)

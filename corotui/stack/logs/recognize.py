@@ -1,0 +1,62 @@
+"""Recognize single log lines with the table of events, for code that does not read whole logs."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from functools import lru_cache
+
+from corotui.cluster.commands import command
+from corotui.stack.logs.formats import parse_line
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.messages import DIAGNOSTIC_PATTERNS, PATTERNS
+from corotui.stack.logs.model import LogEvent, LogLine
+from corotui.stack.logs.parser import parse_event
+
+_UNTAGGED_PROGRAMS = ("corosync", "pacemakerd", "sbd", "corosync-qdevice", "kernel")
+"""The programs that are tried for a message without a syslog tag."""
+
+
+@lru_cache(maxsize=4096)
+def line_event(line: str) -> LogEvent | None:
+    """Return the event of a line in any log format, or of a bare message. Its time is 0 unless the line states it."""
+    parsed = parse_line(line)
+    if parsed is not None:
+        return parse_event(LogLine(parsed.stamp.exact or 0.0, parsed.host, parsed.program, parsed.text, parsed.pid))
+    for program in _UNTAGGED_PROGRAMS:
+        if event := message_event(program, line):
+            return event
+    return None
+
+
+def lines_of_kind(lines: Iterable[str], *kinds: LogKind) -> Iterator[tuple[str, LogEvent]]:
+    """Yield the lines that report one of the kinds, each with its event."""
+    for line in lines:
+        event = line_event(line)
+        if event is not None and event.kind in kinds:
+            yield line, event
+
+
+def message_event(program: str, text: str) -> LogEvent | None:
+    """Return the event of a message without its time and tag."""
+    return parse_event(LogLine(0.0, "", program, text))
+
+
+def diagnostic_event(program: str, text: str) -> LogEvent | None:
+    """Return what a message means according to `DIAGNOSTIC_PATTERNS`."""
+    return parse_event(LogLine(0.0, "", program, text), DIAGNOSTIC_PATTERNS)
+
+
+def phrases_of(kinds: Collection[LogKind], programs: Iterable[str] = PATTERNS) -> list[str]:
+    """Return literal phrases, of which each message of these kinds and programs contains at least one."""
+    phrases: set[str] = set()
+    for program in programs:
+        phrases.update(row.phrase for row in PATTERNS[program] if row.kind in kinds and row.phrase)
+    return sorted(phrases)
+
+
+def grep_command(kinds: Collection[LogKind], programs: Iterable[str]) -> str:
+    """Return a shell command that passes the lines which may report one of the kinds."""
+    words = ["grep", "-F"]
+    for phrase in phrases_of(kinds, programs):
+        words += ["-e", phrase]
+    return command(*words)

@@ -1,0 +1,122 @@
+"""The commands that change Pacemaker's settings, for the doctor's fixes and for the everyday actions. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from xml.etree import ElementTree as ET
+
+from corotui.cluster.commands import command
+from corotui.cluster.finding import PacemakerChange, Remedy
+from corotui.stack.pacemaker.cib_xml import CibCopy
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.scenario import Scenario
+from corotui.stack.pacemaker.status import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker
+from corotui.stack.pacemaker.switches import MAINTENANCE, STANDBY, transient_value
+
+_COMMANDS: Mapping[PacemakerChange, Mapping[str, str]] = {
+    PacemakerChange.END_MAINTENANCE: {
+        "pcs": "pcs property set maintenance-mode=false",
+        "crm": "crm maintenance off",
+        "": MAINTENANCE_OFF,
+    },
+    PacemakerChange.END_NODE_MAINTENANCE: {
+        "pcs": "pcs node unmaintenance",
+        "crm": "crm node ready",
+        "": "crm_attribute -n maintenance -D -N",
+    },
+    PacemakerChange.END_STANDBY: {"pcs": "pcs node unstandby", "crm": "crm node online", "": "crm_standby -D -N"},
+    PacemakerChange.CLEAN_UP: {"pcs": "pcs resource cleanup", "crm": "crm resource cleanup", "": "crm_resource -C -r"},
+    PacemakerChange.CLEAR_BANS: {"pcs": "pcs resource clear", "crm": "crm resource clear", "": "crm_resource -U -r"},
+    PacemakerChange.ENABLE_RESOURCES: {
+        "pcs": "pcs property set stop-all-resources=false",
+        "crm": "crm configure property stop-all-resources=false",
+        "": "crm_attribute -n stop-all-resources -D",
+    },
+}
+"""The command for each change, by management tool: pcs, crm, or "" for Pacemaker's own tools."""
+
+
+def command_remedy(title: str, change: PacemakerChange, state: Pacemaker, subject: str = "") -> Remedy:
+    """Return a remedy that runs the cluster's own management tool on the queried node."""
+    line = _COMMANDS[change][state.tool]
+    if subject:
+        line = f"{line} {command(subject)}"
+    return Remedy(title, state.asked, (line,), pacemaker_change=change, pacemaker_subject=subject)
+
+
+def cleanup_remedy(state: Pacemaker, resource: Resource, *, may_fail_again: bool) -> Remedy:
+    """Return a remedy that clears a resource's failures, or manual steps if their cause must be fixed first.
+
+    A simulation assumes that every action succeeds, so it cannot show the harm of a retry that fails again.
+    """
+    retry = command_remedy(f"clear the failures of {resource.name}", PacemakerChange.CLEAN_UP, state, resource.name)
+    if not may_fail_again and not resource.blocked:
+        return retry
+    manual = f"Fix the cause first, then run `{retry.commands[0]}` on {state.asked}."
+    if resource.blocked:
+        manual += " A cleanup alone only hides the failure, which will happen again."
+    elif resource.nodes and not resource.failed and not resource.is_fence_device:
+        manual += " Otherwise Pacemaker may stop the running service to try a node that is still broken."
+    return Remedy(f"remove the cause, then let Pacemaker retry {resource.name}", manual=manual)
+
+
+def maintenance_command(*, is_on: bool) -> str:
+    """Return the command that switches the cluster's maintenance mode.
+
+    It also logs the new mode for `corotui why`, because Pacemaker does not write it to the journal.
+    """
+    switch = MAINTENANCE_ON if is_on else MAINTENANCE_OFF
+    note = command("logger", "-t", "corotui", f"corotui set maintenance-mode={str(is_on).lower()}")
+    return f"{switch} && {{ {note} || true; }}"
+
+
+def scenario_commands(scenario: Scenario, cib: CibCopy, now: float) -> Iterator[str]:
+    """Yield the commands that make the changes of an everyday action. `now` is the node's time in Unix seconds.
+
+    They use Pacemaker's own tools, which every node has.
+    """
+    if scenario.sets_maintenance or scenario.ends_maintenance:
+        yield maintenance_command(is_on=scenario.sets_maintenance)
+    for node in scenario.sets_node_maintenance:
+        yield from _switch_commands(cib, node, MAINTENANCE, "--update=on")
+    for node in scenario.ends_node_maintenance:
+        yield from _switch_commands(cib, node, MAINTENANCE, "--delete")
+    for node in scenario.sets_standby:
+        yield from _switch_commands(cib, node, STANDBY, "--update=on")
+    for node in scenario.ends_standby:
+        yield from _switch_commands(cib, node, STANDBY, "--delete")
+    for name in scenario.removes_constraints:
+        yield removal_command(name)
+    yield from _cleanup_commands(scenario)
+    if scenario.adds_constraints:
+        section = ET.Element("constraints")
+        schema = cib.root.get("validate-with", "")
+        section.extend(constraint.to_xml(schema, now) for constraint in scenario.adds_constraints)
+        yield _constraint_command("--create", section)
+
+
+def _switch_commands(cib: CibCopy, node: str, switch: str, change: str) -> Iterator[str]:
+    attribute = ("crm_attribute", f"--node={node}", f"--name={switch}")
+    yield command(*attribute, "--lifetime=forever", change)
+    if transient_value(cib, node, switch):  # it would override the permanent value
+        yield command(*attribute, "--lifetime=reboot", "--delete")
+
+
+def _cleanup_commands(scenario: Scenario) -> Iterator[str]:
+    cleanup = ["crm_resource", "--cleanup"]
+    if scenario.cleanup_node:
+        cleanup.append(f"--node={scenario.cleanup_node}")
+    if scenario.cleans_up_all:
+        yield command(*cleanup)
+        return
+    for resource in scenario.cleans_up:
+        yield command(*cleanup, f"--resource={resource}")
+
+
+def removal_command(constraint: str) -> str:
+    """Return the command that removes the location constraint with this ID."""
+    return _constraint_command("--delete", ET.Element("rsc_location", id=constraint))
+
+
+def _constraint_command(operation: str, element: ET.Element) -> str:
+    return command("cibadmin", operation, "--scope=constraints", "--xml-text", ET.tostring(element, encoding="unicode"))

@@ -1,0 +1,75 @@
+"""Reads the inputs that Pacemaker's scheduler has saved. They hold passwords: never log or store them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
+from io import BytesIO
+from pathlib import PurePosixPath
+from xml.etree import ElementTree as ET
+
+from corotui.cluster.commands import command
+from corotui.cluster.events import Purpose
+from corotui.cluster.text import parse_int
+from corotui.patterns import regex
+from corotui.ssh.shell import Shell
+from corotui.stack.logs.limits import InputLimitError
+from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, WalkItem
+from corotui.stack.pacemaker.cib_secrets import remember_secrets
+from corotui.stack.pacemaker.input_diff import date_of
+from corotui.stack.pacemaker.query import OUTPUT_LIMIT
+from corotui.stack.pacemaker.values import parse_xml
+
+_NUMBERED = regex(r"(.*-)(\d{1,9})(\.bz2)")
+_MAX_PRECEDING = 10
+_MAX_UPDATES = 3  # changes of the configuration that follow each other too fast for a transition
+_ARCHIVE_SUFFIXES = frozenset({".tar", ".tgz", ".tbz", ".tbz2", ".txz", ".zip"})
+
+
+def input_name(path: str) -> str:
+    """Return a name such as "pe-input-7"."""
+    return PurePosixPath(path).name.removesuffix(".bz2")
+
+
+def preceding_paths(path: str) -> list[str]:
+    """Return the paths of the few inputs before one in its series, the latest first."""
+    match = _NUMBERED.fullmatch(path)
+    if match is None:
+        return []
+    numbers = range(int(match[2]))[::-1][:_MAX_PRECEDING]
+    return [f"{match[1]}{number}{match[3]}" for number in numbers]
+
+
+def directly_precedes(old: ET.Element, new: ET.Element) -> bool:
+    """False for a file of another node, or from before a time in which another node or series had the inputs."""
+    updates = (parse_int(new.get("epoch")) or 0) - (parse_int(old.get("epoch")) or 0)
+    return old.get("dc-uuid") == new.get("dc-uuid") and date_of(old) <= date_of(new) and 0 <= updates <= _MAX_UPDATES
+
+
+async def inputs_on_node(shell: Shell, path: str) -> list[ET.Element]:
+    """Return the input at a path, or nothing if it cannot be read. Raises the errors of `Shell.run`."""
+    line = command("cat", "--", path)
+    result = await shell.run(line, privileged=True, timeout=15, limit=OUTPUT_LIMIT, purpose=Purpose.SECRET)
+    items = FileWalk(lambda _: False).stream(BytesIO(result.stdout), ArchivePlace(path, PurePosixPath(path), 0.0))
+    return [root for _, root in _parsed(items, {input_name(path)})]
+
+
+def inputs_in_files(paths: Sequence[str], names: Collection[str]) -> dict[str, list[ET.Element]]:
+    """Return the inputs with these names in files, directories and archives. Each node can have one of each name."""
+    walk = FileWalk(lambda path: input_name(path.name) in names or not _ARCHIVE_SUFFIXES.isdisjoint(path.suffixes))
+    found: dict[str, list[ET.Element]] = {}
+    for path in paths:
+        for name, root in _parsed(walk.path(path), names):
+            found.setdefault(name, []).append(root)
+    return found
+
+
+def _parsed(items: Iterable[WalkItem], names: Collection[str]) -> Iterator[tuple[str, ET.Element]]:
+    with suppress(InputLimitError, *DAMAGE):
+        for item in items:
+            name = input_name(item.place.path.name)
+            if isinstance(item, OpenFile) and name in names:
+                data = item.read(OUTPUT_LIMIT)
+                remember_secrets(data.decode(errors="replace"))
+                if (root := parse_xml(data)) is not None:
+                    yield name, root

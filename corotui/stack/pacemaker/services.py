@@ -1,0 +1,141 @@
+"""Services: what clients use, and whether they can. Pure.
+
+A service is a primitive, a group, a clone or a bundle, together with the addresses that lead to it. The resources
+inside a guest or remote node are services of their own. `service_names.py` assigns the resources to their services.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from enum import StrEnum
+
+from corotui.classes import dataclass
+from corotui.cluster.dataclass_json import encode
+from corotui.stack.pacemaker.cib import REMOTE_AGENT
+from corotui.stack.pacemaker.resource import Resource
+
+_CONTAINER_AGENTS = (":docker", ":podman", ":rkt")
+
+
+class ServiceState(StrEnum):
+    """Whether clients can use a service, from worst to best. The values appear in JSON and in metrics."""
+
+    DOWN = "down"
+    UNKNOWN = "unknown"
+    DEGRADED = "degraded"
+    """The service works, but an instance is missing or no node could take over."""
+    UP = "up"
+    DISABLED = "disabled"
+    """The configuration keeps the service stopped."""
+
+
+@dataclass(frozen=True, slots=True)
+class PacemakerService:
+    """A service and its resources."""
+
+    name: str
+    state: ServiceState
+    resources: tuple[Resource, ...]
+    """The resources that must all work. The containers of a bundle without a primitive count as one clone."""
+    implicit: tuple[Resource, ...] = ()
+    """The containers, addresses and connections that Pacemaker creates for a bundle or a guest node."""
+
+    @property
+    def is_working(self) -> bool:
+        """True if clients can use the service."""
+        return self.state in (ServiceState.UP, ServiceState.DEGRADED)
+
+    @property
+    def lacks_primary(self) -> bool:
+        """True if the service is down and needs a promoted instance, as a replicated database does."""
+        return self.state is ServiceState.DOWN and self.main.needs_promotion
+
+    @property
+    def lacks_successor(self) -> bool:
+        """True if the service works, but no other node could take over."""
+        return self.is_working and any(item.lacks_successor and item.is_probed for item in self.resources)
+
+    @property
+    def main(self) -> Resource:
+        """The resource that tells where the service runs: the promotable one, or else the one with its name."""
+        return max(self.resources, key=lambda resource: (resource.needs_promotion, resource.name == self.name))
+
+    def to_json(self) -> dict[str, object]:
+        """Return the service as a JSON object."""
+        return {
+            "name": self.name,
+            "state": self.state.value,
+            "nodes": list(self.main.working),
+            "promoted": list(self.main.promoted),
+            "resources": [resource.name for resource in (*self.resources, *self.implicit)],
+            "replicas": {node: encode(replica) for node, replica in self.main.replicas.items()},
+        }
+
+
+def find_services(resources: Iterable[Resource], *, stops_all: bool = False) -> tuple[PacemakerService, ...]:
+    """Return the services that these resources provide. `stops_all` is the cluster option stop-all-resources."""
+    members: dict[str, list[Resource]] = {}
+    for resource in resources:
+        members.setdefault(resource.service or resource.name, []).append(resource)
+    services = []
+    for name, group in members.items():
+        implicit = [resource for resource in group if resource.is_implicit]
+        needed = [resource for resource in group if not resource.is_implicit] or [_as_clone(name, implicit)]
+        state = _service_state(needed, implicit)
+        if stops_all and state is ServiceState.DOWN:
+            state = ServiceState.DISABLED
+        services.append(PacemakerService(name, state, tuple(needed), tuple(implicit)))
+    return tuple(services)
+
+
+def resource_state(resource: Resource) -> ServiceState:
+    """Return the state of a service that consists of only this resource."""
+    if resource.is_serving:
+        is_impaired = resource.failed or resource.blocked or resource.lacks_instance or resource.lacks_successor
+        return ServiceState.DEGRADED if is_impaired else ServiceState.UP
+    has_failed = resource.failed or resource.blocked
+    if resource.is_unknown or not (resource.is_probed or has_failed or not resource.is_wanted):
+        return ServiceState.UNKNOWN
+    if resource.is_wanted or resource.blocked:
+        return ServiceState.DOWN
+    return ServiceState.DISABLED
+
+
+def _service_state(needed: Sequence[Resource], implicit: Sequence[Resource]) -> ServiceState:
+    states = {resource_state(resource) for resource in needed}
+    for state in (ServiceState.DOWN, ServiceState.UNKNOWN):
+        if state in states:
+            return state
+    if states == {ServiceState.DISABLED}:
+        return ServiceState.DISABLED
+    if states != {ServiceState.UP} or any(resource_state(part) is ServiceState.DOWN for part in implicit):
+        return ServiceState.DEGRADED
+    return ServiceState.UP
+
+
+def is_container(resource: Resource) -> bool:
+    """True if the resource is the container of one replica of a bundle."""
+    return resource.is_implicit and resource.agent.endswith(_CONTAINER_AGENTS)
+
+
+def is_connection(resource: Resource) -> bool:
+    """True if the resource connects to a remote node, a guest node or a container."""
+    return resource.agent == REMOTE_AGENT
+
+
+def _as_clone(name: str, parts: Sequence[Resource]) -> Resource:
+    containers = list(filter(is_container, parts)) or parts
+    return replace(
+        containers[0],
+        name=name,
+        is_implicit=False,
+        is_clone=True,
+        nodes=tuple(dict.fromkeys(node for container in containers for node in container.nodes)),
+        failed=any(container.failed for container in containers),
+        blocked=any(container.blocked for container in containers),
+        failed_on=tuple(node for container in containers for node in container.failed_on),
+        blocked_on=tuple(node for container in containers for node in container.blocked_on),
+        transitions={node: action for container in containers for node, action in container.transitions.items()},
+        is_stranded=all(container.is_stranded for container in containers),
+    )

@@ -1,0 +1,265 @@
+"""Plans for Proxmox VE clusters: publishing, refusals, and pausing HA."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from corotui.changes.actions.planner import plan_action
+from corotui.changes.actions.requests import StandbyRequest
+from corotui.changes.config.model import Plan
+from corotui.changes.config.plan.services import make_service_plan
+from corotui.changes.config.plan_json import plan_from_json, plan_to_json
+from corotui.changes.config.proxmox.plan import PUBLISH_COMMAND, direct_nodes, with_ha_resume
+from corotui.changes.config.proxmox.refusals import with_outdated_directory
+from corotui.changes.config.proxmox.steps import HaPause, PauseMethod
+from corotui.conf.document import config_version, parse
+from corotui.diagnosis.resets.proxmox import ArmState
+from corotui.engine.approve.refusal import Override, Refusal
+from corotui.engine.nodes.node_plan import KeyAction
+from corotui.engine.nodes.snapshot import NodeSnapshot
+from corotui.engine.predict.situation import Situation
+from corotui.engine.requests import PlanOptions, ServiceRequest
+from corotui.monitor.model import NodeView, Ring
+from corotui.ssh.fanout import Shells
+from corotui.ssh.file_scripts import sha256_of
+from corotui.stack.facts.pmxcfs import PmxcfsState
+from tests.support.rollout.plan_builder import (
+    CONF,
+    NAMES,
+    RELOADED,
+    STOPPED,
+    TOKEN,
+    codes,
+    everywhere,
+    inputs_of,
+    on_node,
+    planned,
+    ring_conf,
+    with_device,
+)
+from tests.support.rollout.proxmox import PROXMOX_FACTS, all_on_proxmox, on_proxmox
+
+CHANGED = ring_conf(extra=TOKEN)
+HEALTHY = all_on_proxmox(everywhere())
+ARMED = all_on_proxmox(everywhere(), is_armed=True)
+NO_PAUSE = PlanOptions(pause_ha=False)
+
+
+def plan(conf: bytes, nodes: Mapping[str, NodeSnapshot] = HEALTHY, **more: Any) -> Plan:
+    return planned(conf, nodes, PROXMOX_FACTS, **more)
+
+
+def service_plan(nodes: Mapping[str, NodeSnapshot], verb: Any, *names: str, **more: Any) -> Plan:
+    up = tuple(name for name, node in nodes.items() if node.running)
+    views = tuple(
+        NodeView(name, True, 0.0, running=True, quorate=len(up) > 1, members=up, votes=1, total_votes=len(up), quorum=2)
+        for name in up
+    )
+    ring = Ring(len(up) == 3, len(up) > 1, 3, up if len(up) > 1 else (), views)
+    situation = Situation(inputs_of(CONF, nodes, PROXMOX_FACTS, ring=ring, **more), ring)
+    return make_service_plan(situation, names or NAMES, ServiceRequest(verb, names))
+
+
+def proxmox_refusals(result: Plan) -> list[Refusal]:
+    return [refusal for refusal in result.refusals if refusal.code == "proxmox"]
+
+
+def publishing_nodes(result: Plan) -> list[tuple[str, ...]]:
+    return [step.nodes for step in result.report.steps if step.command == PUBLISH_COMMAND]
+
+
+def reset_nodes(result: Plan) -> list[str]:
+    return [reset.node for reset in result.impact.resets]
+
+
+def test_change_is_published_on_one_node() -> None:
+    result = plan(CHANGED)
+    assert codes(result) == []
+    assert (result.publisher, publishing_nodes(result), direct_nodes(result)) == ("node1", [("node1",)], ())
+    assert planned(CHANGED, everywhere()).publisher == ""
+
+
+def test_unchanged_cluster_has_an_empty_plan() -> None:
+    assert plan(CONF).is_empty
+
+
+def test_running_file_is_published_if_etc_pve_is_older() -> None:
+    result = plan(RELOADED, all_on_proxmox(everywhere(RELOADED), CONF))
+    assert all(node.is_noop for node in result.nodes)
+    assert not result.changes_nothing
+    assert (result.publisher, result.conf) == ("node1", RELOADED)
+    assert result.proxmox.published_before == (sha256_of(CONF),)
+    assert len(result.report.found) == 1
+
+
+def test_config_version_exceeds_that_of_a_newer_etc_pve() -> None:
+    result = plan(CONF, all_on_proxmox(everywhere(), ring_conf(version=7)))
+    assert config_version(parse(result.conf)) == 8
+
+
+def test_edited_local_file_is_replaced_directly_if_etc_pve_is_current() -> None:
+    edited = on_proxmox(on_node("node2", CONF + b"# by hand\n", CONF), CONF)
+    result = plan(CONF, HEALTHY | {"node2": edited})
+    assert (result.publisher, direct_nodes(result), codes(result)) == ("", ("node2",), [])
+
+
+@pytest.mark.parametrize("missed", [False, True])
+def test_stopped_node_gets_the_file_directly(missed: bool) -> None:
+    nodes = everywhere(RELOADED, names=NAMES[:2]) | {"node3": on_node("node3", CONF if missed else RELOADED)}
+    result = plan(ring_conf(version=2, extra=TOKEN), all_on_proxmox(nodes))
+    assert codes(result) == []
+    assert (direct_nodes(result), result.proxmox.publishes_last) == (("node3",), False)
+    assert result.proxmox.published_before == (sha256_of(RELOADED),)
+
+
+def test_differing_authkey_is_copied() -> None:
+    other = on_node("node3", CONF)
+    other = replace(other, sums={path: "other" if "authkey" in path else sha for path, sha in other.sums.items()})
+    result = plan(CONF, all_on_proxmox(everywhere(names=NAMES[:2]) | {"node3": other}))
+    assert result.node("node3").key_action is KeyAction.COPY
+    assert not proxmox_refusals(result)
+
+
+def test_file_is_published_last_if_there_is_no_quorum() -> None:
+    alone = {name: on_node(name, CONF, CONF, (number,)) for number, name in enumerate(NAMES, 1)}
+    result = plan(STOPPED, all_on_proxmox(alone, None, PmxcfsState.READ_ONLY, is_armed=True))
+    assert codes(result) == []
+    assert direct_nodes(result) == NAMES
+    assert result.report.steps[-1].command == PUBLISH_COMMAND
+
+
+def test_change_is_refused_if_it_leaves_the_cluster_without_quorum() -> None:
+    alone = all_on_proxmox({"node1": on_node("node1", CONF, CONF, (1,))}, None, PmxcfsState.READ_ONLY)
+    (refusal,) = proxmox_refusals(plan(CHANGED, alone))
+    assert "--dead" in refusal.next_step
+
+
+def test_dead_nodes_can_be_removed_without_quorum() -> None:
+    alone = all_on_proxmox({"node1": on_node("node1", CONF, CONF, (1,))}, None, PmxcfsState.READ_ONLY)
+    result = plan(ring_conf(1), alone)
+    assert not proxmox_refusals(result)
+    assert result.proxmox.publishes_last
+
+
+def test_removal_of_a_running_node_is_refused() -> None:
+    (refusal,) = proxmox_refusals(plan(ring_conf(2)))
+    assert (refusal.node, refusal.override) == ("node3", None)
+    assert "`pvecm delnode node3`" in refusal.next_step
+
+
+def test_new_node_is_refused_with_the_pvecm_command() -> None:
+    (refusal,) = proxmox_refusals(plan(ring_conf(4)))
+    assert (refusal.node, refusal.override) == ("node4", None)
+    assert "`pvecm add node1 --link0 10.0.0.4`" in refusal.next_step
+
+
+def test_creating_a_cluster_is_refused() -> None:
+    nodes = {name: replace(on_node(name, b""), conf=None) for name in NAMES}
+    (refusal,) = proxmox_refusals(plan(CONF, all_on_proxmox(nodes, None, PmxcfsState.STANDALONE)))
+    assert "`pvecm create db`" in refusal.next_step
+
+
+@pytest.mark.parametrize(
+    ("running", "new", "command"), [(CONF, with_device(CONF), "setup arbiter"), (with_device(CONF), CONF, "remove")]
+)
+def test_quorum_device_changes_are_refused(running: bytes, new: bytes, command: str) -> None:
+    (refusal,) = proxmox_refusals(plan(new, all_on_proxmox(everywhere(running))))
+    assert f"`pvecm qdevice {command}`" in refusal.next_step
+
+
+@pytest.mark.parametrize("state", ["stopped", "frozen", "blocked", "failed", "local"])
+def test_unusable_pmxcfs_refuses_publishing_and_restarts(state: str) -> None:
+    nodes = HEALTHY | {"node3": on_proxmox(HEALTHY["node3"], None, PmxcfsState(state))}
+    assert [(refusal.node, refusal.override) for refusal in proxmox_refusals(plan(CHANGED, nodes))] == [("node3", None)]
+    assert codes(service_plan(nodes, "restart", "node2")) == ["pmxcfs-unhealthy"]
+    assert codes(service_plan(nodes, "stop", "node3")) == []
+
+
+def test_directory_that_missed_a_change_by_pvecm_is_refused() -> None:
+    running = ring_conf(version=2, extra=TOKEN)
+    result = plan(CONF, all_on_proxmox(everywhere(running)))
+    (refusal,) = with_outdated_directory(result, CONF, ()).refusals
+    assert (refusal.code, refusal.override) == ("proxmox", Override.RUNNING)
+    assert not with_outdated_directory(result, running, ()).refusals, "the file was pulled"
+    assert not with_outdated_directory(result, CONF, {sha256_of(running)}).refusals, "the file was rolled out here"
+
+
+def test_outdated_directory_is_only_advised_to_pull() -> None:
+    result = plan(CONF, all_on_proxmox(everywhere(with_device(RELOADED))))
+    (advice,) = [
+        refusal.next_step for refusal in with_outdated_directory(result, CONF, ()).refusals if refusal.next_step
+    ]
+    assert "`corotui pull`" in advice
+    assert "--take-over" not in advice
+
+
+def test_full_restart_is_refused_while_watchdogs_are_armed() -> None:
+    result = plan(STOPPED, ARMED, options=NO_PAUSE)
+    assert result.impact.resets_all
+    assert [refusal.override for refusal in proxmox_refusals(result)] == [None]
+    assert not proxmox_refusals(plan(STOPPED, options=NO_PAUSE))
+
+
+def test_stopping_a_node_resets_it_only_if_its_own_watchdog_is_armed() -> None:
+    nodes = HEALTHY | {"node3": ARMED["node3"]}
+    assert reset_nodes(service_plan(nodes, "stop", "node3", options=NO_PAUSE)) == ["node3"]
+    assert reset_nodes(service_plan(nodes, "stop", "node2", options=NO_PAUSE)) == []
+    assert reset_nodes(service_plan(nodes, "stop", "node1", "node2", options=NO_PAUSE)) == ["node3"]
+
+
+def test_reload_and_rolling_restart_need_no_pause() -> None:
+    for result in (plan(CHANGED, ARMED), service_plan(ARMED, "restart")):
+        assert (codes(result), result.proxmox.ha_pause) == ([], None)
+
+
+def test_pause_replaces_the_resets_and_is_journaled() -> None:
+    result = plan(STOPPED, ARMED)
+    assert (codes(result), reset_nodes(result)) == (["quorum"], [])
+    commands = [step.command for step in result.report.steps if step.command.startswith("ha-manager")]
+    assert commands == ["ha-manager crm-command disarm-ha freeze", "ha-manager crm-command arm-ha"]
+    assert plan_from_json(plan_to_json(result), result.conf).proxmox == result.proxmox
+
+
+@pytest.mark.parametrize("ha", [{"can_disarm": False}, {"arm_state": ArmState.DISARMING}, {"is_readable": False}])
+def test_resets_remain_if_ha_cannot_be_paused(ha: dict[str, Any]) -> None:
+    result = plan(STOPPED, ARMED | {"node2": on_proxmox(HEALTHY["node2"], is_armed=True, **ha)})
+    assert (reset_nodes(result), result.proxmox.ha_pause) == (list(NAMES), None)
+
+
+def test_start_ends_the_maintenance_mode_of_an_earlier_stop() -> None:
+    stop = service_plan(ARMED, "stop", "node3").proxmox
+    assert stop.ha_pause == HaPause(PauseMethod.MAINTENANCE, ("node3",), ends=False)
+    start = service_plan(ARMED | {"node3": on_proxmox(on_node("node3", CONF), is_in_maintenance=True)}, "start")
+    resumed = with_ha_resume(start, [stop]).proxmox
+    assert resumed.ha_pause == HaPause(PauseMethod.MAINTENANCE, ("node3",), begins=False)
+    assert with_ha_resume(start, []) == start, "the operator began the maintenance mode"
+    assert with_ha_resume(start, [stop, resumed]) == start
+
+
+def test_start_arms_ha_only_when_all_nodes_run() -> None:
+    stop = service_plan(ARMED, "stop").proxmox
+    assert stop.ha_pause == HaPause(PauseMethod.DISARM, ends=False)
+    stopped = all_on_proxmox({name: on_node(name, CONF) for name in NAMES}, arm_state=ArmState.DISARMED)
+    assert with_ha_resume(service_plan(stopped, "start", "node1", "node2"), [stop]).proxmox.ha_pause is None
+    assert with_ha_resume(service_plan(stopped, "start"), [stop]).proxmox.ha_pause.ends
+    rebooted = service_plan(all_on_proxmox(everywhere(), arm_state=ArmState.DISARMED), "start")
+    assert rebooted.changes_nothing
+    assert not with_ha_resume(rebooted, [stop]).changes_nothing
+    assert with_ha_resume(service_plan(HEALTHY, "start"), [stop]).changes_nothing, "the operator has armed HA"
+
+
+def test_removed_node_is_added_again_with_pvecm() -> None:
+    alone = all_on_proxmox({"node1": on_node("node1", CONF, CONF, (1,))}, None, PmxcfsState.READ_ONLY)
+    assert "`pvecm add`" in plan(ring_conf(1), alone).report.revert
+
+
+async def test_everyday_action_is_refused() -> None:
+    situation = Situation(inputs_of(CONF, HEALTHY, PROXMOX_FACTS), Ring(True, True, 3, NAMES, ()))
+    action = await plan_action(StandbyRequest(("node1",)), situation, Shells({}))
+    assert [(refusal.code, "ha-manager" in refusal.next_step) for refusal in action.refusals] == [
+        ("no-pacemaker", True)
+    ]

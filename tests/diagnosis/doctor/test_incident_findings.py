@@ -1,0 +1,106 @@
+"""The doctor reports incidents, and uses them to explain why corosync is stopped."""
+
+from __future__ import annotations
+
+import gzip
+import io
+import json
+import tarfile
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from corotui.cli.main import main
+from corotui.cluster.finding import Finding, Severity
+from corotui.diagnosis.doctor.file_incidents import incident_results
+from corotui.diagnosis.doctor.incident_findings import RECENT, missing_logs, with_incidents
+from corotui.diagnosis.doctor.past_events import diagnose_past, examined_period, incident_at
+from corotui.diagnosis.doctor.report import Bundle, read_document, render_page
+from corotui.diagnosis.incidents.analysis import analyse
+from corotui.diagnosis.incidents.text import headline, short_cause
+from corotui.stack.logs.error_lines import ErrorCollector
+from tests.support.fencing_logs import FAILED_RESOURCE, LOST_FIRST, PLANNED_STOP
+from tests.support.incident_logs import START, log_set, only_incident, shifted
+from tests.support.recorded_evidence import CLUSTER
+
+STOPPED = Finding(Severity.ERROR, "daemon-stopped", "corosync is stopped on b.", node="b")
+NOTE = Finding(Severity.INFO, "note", "A note.")
+
+
+def test_recent_fencing_is_a_warning_after_the_errors_and_explains_the_stop() -> None:
+    incident = only_incident(FAILED_RESOURCE)
+    stopped, warning, note = with_incidents([STOPPED, NOTE], [incident], START + 200)
+    assert short_cause(incident) in stopped.why
+    assert (warning.code, warning.severity, warning.node) == ("incident", Severity.WARNING, "b")
+    assert note == NOTE
+
+
+def test_lost_node_is_reported_once_unless_it_is_lost_repeatedly() -> None:
+    incident = only_incident(LOST_FIRST)
+    lost = Finding(Severity.INFO, "lost-lately", "The node dropped out.", node=incident.nodes[0])
+    assert [finding.code for finding in with_incidents([lost], [incident], START + 200)] == ["incident"]
+    repeated = replace(lost, severity=Severity.WARNING)
+    assert with_incidents([repeated], [incident], START + 200)[1:] == (repeated,)
+    assert with_incidents([lost], [], START + 200) == (lost,)
+
+
+def test_old_incident_is_not_mentioned() -> None:
+    assert with_incidents([], [only_incident(FAILED_RESOURCE)], START + RECENT + 1000) == ()
+
+
+def test_planned_stop_names_its_user_and_is_not_a_warning() -> None:
+    [stopped] = with_incidents([STOPPED], [only_incident(PLANNED_STOP)], START + 200)
+    assert "alice" in stopped.why
+
+
+def test_past_time_selects_one_of_two_close_incidents() -> None:
+    first, second = analyse(
+        log_set(
+            PLANNED_STOP.replace(" b ", " c ").replace(" ac ", " ab ").replace("left: 2", "left: 3"),
+            shifted(LOST_FIRST, 100),
+        )
+    ).incidents
+    at = START + 205
+    assert incident_at(at, [first, second]) is second
+    assert examined_period(at, second)[0] > first.end
+    assert [(finding.code, finding.node) for finding in diagnose_past(at, (), {}, {}, second)] == [("incident", "b")]
+    assert incident_at(START + 3000, [first, second]) is None
+
+
+@pytest.mark.parametrize(("second", "codes"), [(0, []), (-7200, ["logs-missing"])])
+def test_time_before_the_logs_is_reported_as_missing(second: int, codes: list[str]) -> None:
+    assert [finding.code for finding in missing_logs(analyse(log_set(LOST_FIRST)), START + second)] == codes
+
+
+@pytest.mark.parametrize(("with_logs", "code"), [(True, "incident"), (False, "logs-missing")])
+def test_archive_never_looks_healthy_with_a_fencing_or_without_logs(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], code: str, *, with_logs: bool
+) -> None:
+    path = tmp_path / "report.tar"
+    with tarfile.open(path, "w") as archive:
+        for log in (Path(__file__).parents[2] / "fixtures/incidents/pacemaker").glob("*.log.gz"):
+            files = {"corosync.conf": b"totem {\n}\n"}
+            if with_logs:
+                files["journal.log"] = gzip.decompress(log.read_bytes())
+            for name, data in files.items():
+                member = tarfile.TarInfo(f"report/{log.name.partition('.')[0]}/{name}")
+                member.size = len(data)
+                archive.addfile(member, io.BytesIO(data))
+    main(["doctor", "--json", "--from", str(path)])
+    assert code in [finding["code"] for finding in json.loads(capsys.readouterr().out)["findings"]]
+
+
+def test_report_keeps_and_shows_its_incidents() -> None:
+    incident = only_incident(FAILED_RESOURCE)
+    page = render_page(Bundle(CLUSTER, (), made_at=START + 200, incidents=(incident,)), ())
+    assert headline(incident) in page.partition("<script")[0]
+    assert read_document(page.encode(), "report.html").incidents == (incident,)
+
+
+@pytest.mark.parametrize(("text", "expected"), [(PLANNED_STOP, []), (LOST_FIRST, [("incident", "b")])])
+def test_archive_lists_only_its_unplanned_incidents(text, expected) -> None:
+    files = Mock(log_set=lambda _: log_set(text))
+    results, _ = incident_results(files, Mock(wraps=ErrorCollector(), is_excerpt=False), ["report.tar"], ())
+    assert [(finding.code, finding.node) for finding in results.findings] == expected

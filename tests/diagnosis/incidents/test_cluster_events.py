@@ -1,0 +1,75 @@
+"""Fencings, reboots and promotions from the logs become cluster events."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from corotui.cluster.finding import Severity
+from corotui.diagnosis.incidents.cluster_events import logged_events
+from corotui.directory.directory import Directory
+from corotui.monitor.event_kinds import EventCause, EventFields, EventKind
+from corotui.monitor.history.store import RingHistory
+from corotui.monitor.hooks import Hook
+from corotui.monitor.model import RingEvent
+from tests.support.fencing_logs import CRASHED, FAILED_RESOURCE, LOST_FIRST, NOT_FENCED, PLANNED_STOP
+from tests.support.incident_logs import START, log_set
+
+
+def departure(kind: EventKind, cause: EventCause | None = None, second: float = 108.5) -> RingEvent:
+    return RingEvent(START + second, kind, Severity.INFO, "b", EventFields(nodes=("b",), cause=cause))
+
+
+def test_fencing_promotion_and_reboot_become_events() -> None:
+    fenced, promoted, rebooted = logged_events(log_set(FAILED_RESOURCE), START).events
+    assert (fenced.kind, fenced.node, fenced.at) == (EventKind.NODE_FENCED, "b", START + 101)
+    assert fenced.fields == EventFields(action="reboot", fenced_by="a", reason="db failed there")
+    assert (promoted.kind, promoted.node) == (EventKind.RESOURCE_PROMOTED, "c")
+    assert (rebooted.kind, rebooted.fields.cause) == (EventKind.NODE_REBOOTED, EventCause.NO_SHUTDOWN)
+    assert Hook(kinds=(EventKind.NODE_FENCED,), events=("b *",)).matches(fenced)
+
+
+def test_failed_fencing_keeps_its_time_when_pacemaker_retries() -> None:
+    retry = "140 a fenced Operation 'reboot' targeting b by a for pacemaker-controld.7@a: Timer expired"
+    first = logged_events(log_set(NOT_FENCED), START).events
+    assert [event.kind for event in first] == [EventKind.FENCING_FAILED]
+    assert logged_events(log_set(NOT_FENCED, retry), START).missing_from(first) == []
+
+
+def test_events_are_dated_by_the_local_clock() -> None:
+    assert logged_events(log_set(LOST_FIRST), START, ahead=60).events[0].at == START + 51
+
+
+@pytest.mark.parametrize(
+    "seen", [departure(EventKind.NODE_LEFT), departure(EventKind.NODE_LOST, EventCause.COROSYNC_EXITED)]
+)
+@pytest.mark.parametrize(
+    ("log", "cause"), [(FAILED_RESOURCE, EventCause.FENCED), (LOST_FIRST, EventCause.NO_LEAVE_MESSAGE)]
+)
+def test_fenced_node_neither_left_nor_crashed(seen: RingEvent, log: str, cause: EventCause) -> None:
+    later = departure(EventKind.NODE_LEFT, second=150)
+    lost, unchanged = logged_events(log_set(log), START).corrected([seen, later])
+    assert (lost.kind, lost.fields.cause, lost.severity) == (EventKind.NODE_LOST, cause, Severity.WARNING)
+    assert unchanged == later
+
+
+@pytest.mark.parametrize(
+    ("log", "seen"),
+    [
+        (CRASHED, departure(EventKind.NODE_LOST, EventCause.COROSYNC_EXITED)),
+        (PLANNED_STOP, departure(EventKind.NODE_LEFT)),
+    ],
+)
+def test_real_crash_or_stop_is_not_corrected(log: str, seen: RingEvent) -> None:
+    assert logged_events(log_set(log), START).corrected([seen]) == [seen]
+
+
+def test_merging_into_the_history_twice_stores_each_event_once(tmp_path: Path) -> None:
+    found = logged_events(log_set(FAILED_RESOURCE), START)
+    with RingHistory(Directory.create(tmp_path / "db", "db")) as history:
+        history.revise(START, lambda _: [departure(EventKind.NODE_LEFT)])
+        history.revise(START, found.merged)
+        history.revise(START, found.merged)
+        kinds = [event.kind.value for event in history.events(START, START + 200)]
+    assert kinds == ["node-fenced", "node-lost", "resource-promoted", "node-rebooted"]

@@ -1,0 +1,67 @@
+"""The monitoring of services: when Pacemaker is queried, on which node, and which state gives events."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from unittest.mock import AsyncMock
+
+import pytest
+
+from corotui.errors import WorkError
+from corotui.monitor import service_watch
+from corotui.monitor.service_watch import ServiceWatch
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+from tests.support import console_states
+
+RING = console_states.ring().ring
+
+
+async def until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(8):  # less than the interval of a quiet cluster
+        while not condition():  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+
+
+@asynccontextmanager
+async def watching(monkeypatch: pytest.MonkeyPatch, dead: set[str]) -> AsyncIterator[tuple[ServiceWatch, list[str]]]:
+    """Run a watch until its first answer. Yield it with the names of the queried nodes. Dead nodes never answer."""
+    queried: list[str] = []
+
+    async def query(ring, *_, started):
+        name = ring.nodes[0].name
+        queried.append(name)
+        if name in dead:
+            await asyncio.Event().wait()
+        return Pacemaker(PacemakerStatus.KNOWN, name), None
+
+    monkeypatch.setattr(service_watch, "query_pacemaker_and_cib", query)
+    monkeypatch.setattr(service_watch, "PATIENCE", 0.05)
+    watch = ServiceWatch(AsyncMock(side_effect=WorkError("No route.")), lambda: None)
+    watch.added_to(RING)
+    task = asyncio.create_task(watch.run("node1"))
+    try:
+        await until(lambda: watch.settled)
+        yield watch, queried
+    finally:
+        task.cancel()
+        await asyncio.wait([task])
+
+
+async def test_signals_cause_one_query_whose_state_gives_events_only_after_a_quiet_period(monkeypatch) -> None:
+    async with watching(monkeypatch, set()) as (watch, queried):
+        for _ in range(20):
+            watch.signal("node2")
+        await until(lambda: watch.added_to(RING).pacemaker.asked == "node2")
+        assert queried == ["node1", "node2"]
+        assert watch.settled.asked == "node1"
+        await until(lambda: watch.settled.asked == "node2")
+
+
+async def test_query_of_a_node_that_has_died_moves_to_a_node_that_signals(monkeypatch) -> None:
+    async with watching(monkeypatch, {"node2"}) as (watch, queried):
+        watch.signal("node2")
+        await until(lambda: "node2" in queried)
+        watch.signal("node3")
+        await until(lambda: watch.added_to(RING).pacemaker.asked == "node3")

@@ -1,0 +1,108 @@
+"""The glossary, and the description of every code that corotui can produce."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterator
+from itertools import pairwise
+from pathlib import Path
+
+import corotui
+from corotui.diagnosis.incidents.model import IncidentKind, TriggerKind
+from corotui.stack.messages.dictionary import load_messages
+from corotui.stack.messages.glossary import (
+    find_word,
+    load_finding_codes,
+    load_glossary,
+    load_incident_kinds,
+    load_refusal_codes,
+    load_trigger_kinds,
+)
+from tests.support.code_index import CODE_INDEX, render_code_index
+
+PACKAGE = Path(corotui.__file__).parent
+FINDING_FACTORIES = {"Finding", "_error", "_warning", "_info"}
+CODE = re.compile(r"[a-z]+(-[a-z]+)*").fullmatch
+DOCUMENTS_CODE = re.compile(r"Code of|Finding code").search
+
+
+def texts(node: ast.AST) -> Iterator[str]:
+    """Yield the strings in an expression that look like finding codes."""
+    for part in ast.walk(node):
+        if isinstance(part, ast.Constant) and isinstance(part.value, str) and CODE(part.value):
+            yield part.value
+
+
+def codes_of(tree: ast.Module) -> Iterator[str]:
+    """Yield the codes passed to finding constructors, and constants documented as codes."""
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Call) and ast.unparse(node.func) in FINDING_FACTORIES:
+            for argument in node.args[:2]:
+                yield from texts(argument)
+    for constant, doc in pairwise(tree.body):
+        if isinstance(constant, ast.Assign) and isinstance(doc, ast.Expr) and DOCUMENTS_CODE(ast.unparse(doc)):
+            yield from texts(constant.value)
+
+
+def test_every_finding_code_has_a_description() -> None:
+    paths = [path for path in PACKAGE.rglob("*.py") if path.relative_to(PACKAGE).parts[0] not in ("conf", "console")]
+    given = {code for path in paths for code in codes_of(ast.parse(path.read_text(encoding="utf-8")))}
+    given |= {code for message in load_messages() for code in message.findings}
+    assert len(given) > 100
+    assert given - set(load_finding_codes()) == set()
+
+
+def refusal_codes(tree: ast.Module, constants: dict[str, str]) -> Iterator[str]:
+    """Yield the codes passed to `Refusal` and `StackRisk`, literally or as constants."""
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Call) and ast.unparse(node.func) in ("Refusal", "StackRisk"):
+            yield from texts(node.args[0])
+            for part in ast.walk(node.args[0]):
+                if isinstance(part, ast.Name) and part.id.isupper():
+                    yield constants[part.id]
+
+
+def string_constants(tree: ast.Module) -> dict[str, str]:
+    constants = {}
+    for node in tree.body:
+        if isinstance(node, ast.Assign) and isinstance(node.value, ast.Constant):
+            constants[ast.unparse(node.targets[0])] = str(node.value.value)
+    return constants
+
+
+def test_described_refusal_codes_are_those_of_the_planners() -> None:
+    sources = [path.read_text(encoding="utf-8") for path in sorted(PACKAGE.rglob("*.py"))]
+    trees = [ast.parse(source) for source in sources]
+    all_constants: dict[str, str] = {}
+    for tree in trees:
+        all_constants |= string_constants(tree)
+    given = {code for tree in trees for code in refusal_codes(tree, all_constants | string_constants(tree))}
+    assert len(given) > 50
+    assert given - set(load_refusal_codes()) - set(load_finding_codes()) == set()
+    all_source = "".join(sources)
+    assert [code for code in load_refusal_codes() if f'"{code}"' not in all_source] == []
+    assert load_refusal_codes().keys() & load_finding_codes().keys() == set()
+
+
+def test_every_incident_kind_and_trigger_has_a_description() -> None:
+    assert set(load_incident_kinds()) == {kind.value for kind in IncidentKind}
+    assert set(load_trigger_kinds()) == {kind.value for kind in TriggerKind}
+
+
+def test_index_of_codes_in_the_manual_is_current() -> None:
+    assert CODE_INDEX.read_text(encoding="utf-8") == render_code_index(), "Run `python -m tests.support.code_index`."
+
+
+def test_terms_are_sorted_alphabetically() -> None:
+    codes = (load_finding_codes(), load_refusal_codes(), load_incident_kinds(), load_trigger_kinds())
+    for words in (load_glossary(), *codes):
+        assert list(words) == sorted(words, key=str.casefold)
+
+
+def test_term_is_found_by_alias() -> None:
+    words = load_glossary()
+    assert find_word("stonith") == ("fencing", words["fencing"])
+    assert find_word("qdevice") == ("quorum device", words["quorum device"])
+    assert find_word("split brain") == ("split brain", words["split brain"])
+    assert find_word(" ") is None

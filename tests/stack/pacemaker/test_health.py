@@ -1,0 +1,75 @@
+"""What `status` and the doctor report about a replicated database, with the real tools."""
+
+from __future__ import annotations
+
+import pytest
+
+from corotui.cli.commands.status import CheckState, check_line, check_state
+from corotui.cli.ring_output import ring_exit_code
+from corotui.cluster.finding import PacemakerChange, Severity
+from corotui.monitor.health import HealthKind, cluster_health, ring_document
+from corotui.monitor.model import NodeView, Ring
+from corotui.monitor.resources import with_pacemaker
+from tests.support.cibs import (
+    NODES,
+    PAF_CONSTRAINTS,
+    Tools,
+    ban,
+    cib,
+    edited,
+    monitored,
+    primitive,
+    promotable,
+    scores,
+    with_result,
+)
+
+pytestmark = pytest.mark.nodes
+
+RESOURCES = promotable() + primitive("vip", "ocf:heartbeat:IPaddr2") + primitive("web")
+
+
+def database(tools: Tools, standby_score: int = 1000, constraints: str = "") -> str:
+    """Return a CIB in which node1 is the primary."""
+    attributes = scores(1001, standby_score, standby_score) | {"node1": {"master-db": 1001, "shutdown": 0}}
+    options = {"maintenance-mode": "false"}
+    return tools.started(cib(RESOURCES, PAF_CONSTRAINTS + constraints, options=options, attributes=attributes), 2)
+
+
+async def status(tools: Tools, text: str) -> Ring:
+    views = tuple(NodeView(name, True, 0.0, running=True, members=NODES, has_pacemaker=True) for name in NODES)
+    return with_pacemaker(Ring(True, True, 3, NODES, views), (await tools.load(monitored(text))).state)
+
+
+@pytest.mark.parametrize(("score", "state"), [(1000, CheckState.OK), (-1000, CheckState.WARNING)])
+async def test_check_warns_if_no_standby_could_take_over(tools: Tools, score: int, state: CheckState) -> None:
+    ring = await status(tools, database(tools, score))
+    assert (check_state(ring), ring_exit_code(ring)) == (state, 0)
+    assert cluster_health(ring).has(HealthKind.NO_SUCCESSOR) == (score < 0)
+
+
+async def test_one_stopped_service_makes_the_cluster_unhealthy(tools: Tools) -> None:
+    ring = await status(tools, database(tools, constraints=ban("web", *NODES)))
+    assert (ring_document(ring)["healthy"], ring_exit_code(ring), check_state(ring)) == (False, 1, CheckState.WARNING)
+
+
+@pytest.mark.parametrize(("code", "maintenance"), [(9, "false"), (9, "true"), (7, "true")])
+async def test_failed_primary_is_critical_and_the_first_error(tools: Tools, code: int, maintenance: str) -> None:
+    text = edited(database(tools), ".//nvpair[@name='maintenance-mode']", value=maintenance)
+    text = with_result(text, "db", "node1", "monitor", code)
+    ring = await status(tools, text)
+    assert (ring_document(ring)["healthy"], ring_exit_code(ring), check_state(ring)) == (False, 1, CheckState.CRITICAL)
+    assert " db " in check_line("shop", ring)
+    first, *_ = await tools.diagnose(text)
+    assert (first.severity, first.place) == (Severity.ERROR, "db")
+    assert first.code == ("resource-failed" if code == 9 else "resource-not-promoted")
+    assert "node1" in first.what
+    ends_mode = first.remedies[0].pacemaker_change is PacemakerChange.END_MAINTENANCE
+    assert ends_mode == (maintenance == "true")
+
+
+@pytest.mark.parametrize(("score", "nodes"), [(1000, []), (-1000, ["node1"])])
+async def test_shutdown_is_blocked_only_without_a_successor(tools: Tools, score: int, nodes: list[str]) -> None:
+    text = edited(database(tools, score), ".//nvpair[@name='shutdown']", value=1_790_000_000)
+    findings = await tools.diagnose(with_result(text, "db", "node1", "demote", 0))
+    assert [finding.node for finding in findings if finding.code == "shutdown-blocked"] == nodes

@@ -1,0 +1,25 @@
+"""The releases that corotui calls tested are those that the tests run."""
+
+from __future__ import annotations
+
+import pytest
+
+from corotui.engine.predict.prediction import release_risks
+from corotui.stack.pacemaker.status_xml import parse_status
+from tests.support.cibs import cib
+from tests.support.pacemaker_tools import PINNED, run_tool
+
+pytestmark = pytest.mark.nodes
+
+
+def test_tools_have_the_pinned_release(tools):
+    assert run_tool(tools.version, "", "crm_mon", "--version").split()[:2] == ["Pacemaker", PINNED[tools.version]]
+
+
+@pytest.mark.parametrize(
+    ("version", "warnings"),
+    [("1.1.23-1.el7", 1), ("2.0.3-4b1f869f0f", 1), ("2.0.5+20201202.ba59", 0), ("3.0.3", 0), ("3.0.10", 1), ("", 0)],
+)
+def test_plan_warns_only_outside_the_tested_releases(tools, version, warnings):
+    output = run_tool(tools.version, cib("", options={"dc-version": version}), "crm_mon", "--output-as=xml")
+    assert [risk.code for risk in release_risks(parse_status(output, 0))] == ["pacemaker-untested"] * warnings
