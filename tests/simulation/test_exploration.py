@@ -29,6 +29,19 @@ def test_disturbed_change_violates_no_invariant(seed: int) -> None:
     assert not result.violations, result.describe()
 
 
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        "preferred/restart-moving/killed@58/recover+2/colleague",
+        "group/test-switchover/ssh-lost:node2@107/undo+30/colleague",
+        "maintenance/member-add/killed@87,colleague-moves:node3@between/undo+30",
+    ],
+)
+def test_recovery_is_timed_and_guarded(scenario: str) -> None:
+    result = run_scenario(scenario)
+    assert not result.violations, result.describe()
+
+
 def test_every_undisturbed_change_succeeds() -> None:
     names = [change for layout, change in all_changes() if layout == "promotable"]
     codes = {name: [item.code for item in run_safely(f"promotable/{name}").workstation.invocations] for name in names}

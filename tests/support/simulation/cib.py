@@ -105,8 +105,10 @@ class NodeRecord:
     histories: dict[str, History] = field(default_factory=dict)
     calls: dict[str, int] = field(default_factory=dict)
 
-    def record(self, action: Action, code: int, now: float, *, keeps_pending_monitor: bool = False) -> None:
-        """Record the start or the result of an operation."""
+    def record(
+        self, action: Action, code: int, now: float, *, seconds: float = 0.0, keeps_pending_monitor: bool = False
+    ) -> None:
+        """Record the start or the result of an operation. Like Pacemaker's, a result has the time of the start."""
         resource = action.resource
         key = f"{resource}_{action.task}_{action.interval}"
         names = [key if action.interval else f"{resource}_last_0"]
@@ -125,7 +127,8 @@ class NodeRecord:
                 f'<lrm_rsc_op id="{name}" operation_key="{key}" operation="{action.task}" crm_feature_set="3.16.1" '
                 f'transition-key="{transition}" transition-magic="{status}:{code};{transition}" '
                 f'on_node="{action.node}" call-id="{call}" rc-code="{code}" op-status="{status}" '
-                f'interval="{action.interval}" last-rc-change="{now:.0f}" exec-time="0" op-digest="{action.digest}"/>'
+                f'interval="{action.interval}" last-rc-change="{int(now - seconds)}" exec-time="{seconds * 1000:.0f}" '
+                f'op-digest="{action.digest}"/>'
             )
 
     def state_xml(self, name: str) -> str:

@@ -228,7 +228,8 @@ class Controller:
     def _record(self, action: Action, code: int) -> None:
         record = self.cib.nodes[action.node]
         now = self._clock.unix_time
-        record.record(action, code, now, keeps_pending_monitor=self.keeps_pending_monitors)
+        seconds = 0.0 if action.task == "monitor" else _OPERATION_SECONDS
+        record.record(action, code, now, seconds=seconds, keeps_pending_monitor=self.keeps_pending_monitors)
         text = f"{action.task} of {action.resource} on {action.node}"
         if code == action.expected_code:
             if action.task != "monitor":

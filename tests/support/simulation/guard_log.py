@@ -26,7 +26,8 @@ class GuardLog:
         self._allows_device_stop = False
         self._is_rolling_back = False
 
-    def listen(self, patch: pytest.MonkeyPatch) -> None:
+    def listen(self, patch: pytest.MonkeyPatch, words: Sequence[str]) -> None:
+        self._is_rolling_back = "--undo" in words
         admit, corosync_stop, device_stop = Guard.admit, Guard.check_corosync_stop, Guard.check_device_stop
 
         def on_admit(guard, clearance):
@@ -65,7 +66,7 @@ class GuardLog:
         if program in _FAULTS:
             return any(step.failing for step in self._steps)
         if program in _CIB_TOOLS:
-            return self._may_edit(" ".join(words))
+            return _ends_test_standby(cluster, node, words) or self._may_edit(" ".join(words))
         return True
 
     def _may_edit(self, line: str) -> bool:
@@ -89,3 +90,10 @@ class GuardLog:
         if unit == QDEVICE and program == "stop":
             return self._allows_device_stop or b"device {" not in node.loaded_conf
         return True
+
+
+def _ends_test_standby(cluster: SimulatedCluster, node, words: list[str]) -> bool:
+    """The node's timer ends the standby of a failover test anyway, unless a boot has already ended both."""
+    if "--name=standby" not in words or "--lifetime=reboot" not in words or "--delete" not in words:
+        return False
+    return bool(node.timers) or "standby" not in cluster.cib.nodes[node.name].transient

@@ -163,7 +163,7 @@ class Workstation:
         with pytest.MonkeyPatch.context() as patch, redirect_stdout(out), redirect_stderr(err):
             self._enter_simulation(patch)
             patch.setattr(gate, "approve", partial(self._approve, accepts))
-            invocation.guard.listen(patch)
+            invocation.guard.listen(patch, words)
             patch.setattr(gate, "query_health", _skip_health)
             try:
                 invocation.code = cli.main([*words, "--json"])

@@ -1,0 +1,41 @@
+"""Violations that are not fixed. Each has a row in the known risks of corotui/guide/pacemaker-changes.md."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.simulation.scenarios import run_scenario
+
+pytestmark = pytest.mark.nodes
+
+RISKS = {
+    100025: (
+        "sbd/restart/colleague-stops:node1@102,resource-crashes:node1@122/recover+2/colleague",
+        {"service held down", "missing outage"},
+    ),
+    100067: ("group/qdevice/killed@86,node-dies:node2@between/forget+2/harmless", {"leftover stopped"}),
+    100161: (
+        "preferred/start-all/killed@34,resource-crashes:node1@between/undo+30/colleague/first",
+        {"quorum loss without its flag"},
+    ),
+    100225: (
+        "sbd/restart/killed@62,colleague-ends-maintenance@between,node-dies:node2@between/recover+2/colleague/first",
+        {"missing outage"},
+    ),
+}
+"""The scenario of each seed, and the invariants that it violates."""
+
+
+class KnownRiskError(Exception):
+    """Only this error is expected, so that another violation or a crash still fails the test."""
+
+
+@pytest.mark.xfail(strict=True, raises=KnownRiskError, reason="a known risk")
+@pytest.mark.parametrize("seed", RISKS)
+def test_scenario_violates_no_invariant(seed: int) -> None:
+    scenario, known = RISKS[seed]
+    result = run_scenario(scenario)
+    violated = {violation.invariant for violation in result.violations}
+    assert violated <= known, result.describe()
+    if violated:
+        raise KnownRiskError(result.describe())
