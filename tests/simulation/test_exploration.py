@@ -35,6 +35,9 @@ def test_disturbed_change_violates_no_invariant(seed: int) -> None:
         "preferred/restart-moving/killed@58/recover+2/colleague",
         "group/test-switchover/ssh-lost:node2@107/undo+30/colleague",
         "maintenance/member-add/killed@87,colleague-moves:node3@between/undo+30",
+        "sbd/member-add/start-always-fails@106,killed@112/undo+30",
+        "group/restart-moving/killed@98/recover+2/harmless",
+        "unfenced/test-switchover/killed@53/recover+30",
     ],
 )
 def test_recovery_is_timed_and_guarded(scenario: str) -> None:

@@ -22,6 +22,7 @@ RISKS = {
         "sbd/restart/killed@62,colleague-ends-maintenance@between,node-dies:node2@between/recover+2/colleague/first",
         {"missing outage"},
     ),
+    100507: ("unfenced/link/node-crashes:node3@22,killed@38/recover+2/first", {"leftover staged file"}),
 }
 """The scenario of each seed, and the invariants that it violates."""
 

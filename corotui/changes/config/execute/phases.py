@@ -50,8 +50,10 @@ async def release_corosync(run: RolloutRun, step: str, nodes: Sequence[NodePlan]
     guarded = await _working_members(run, step, [node.name for node in stopping])
     # Pacemaker cannot move resources while corosync is hung, so stopping it would take half an hour.
     with_pacemaker = [node for node in stopping if node.pacemaker and not node.kills_corosync]
-    asked = [node for node in with_pacemaker if node.name in guarded or step == UNDO]
-    if error := await _ask_to_stop(run, asked):
+    # A node that an interrupted run took down may be back, and run services again.
+    returned = await running_pacemaker(run, [node for node in with_pacemaker if node.name in supervisor.away])
+    asked = [node for node in with_pacemaker if node.name in (*guarded, *returned) or step == UNDO]
+    if error := await ask_to_stop(run, asked):
         return NodeResults({node.name: error.for_node(node.name) for node in (asked or stopping)[:1]})
     results = await halt_unless(supervisor.check, guarded)
     if results.failed:
@@ -70,7 +72,7 @@ async def release_corosync(run: RolloutRun, step: str, nodes: Sequence[NodePlan]
     return results
 
 
-async def _ask_to_stop(run: RolloutRun, nodes: Sequence[NodePlan]) -> CorotuiError | None:
+async def ask_to_stop(run: RolloutRun, nodes: Sequence[NodePlan]) -> CorotuiError | None:
     """Return an error unless the guard lets Pacemaker stop on these members."""
     scenario = Scenario(stopping=_pacemaker_names(run, nodes))
     try:
@@ -189,7 +191,7 @@ async def start_pacemakers(
 
     `failed` are the nodes on which corosync did not start. Pacemaker is not started if it would fence a missing node.
     """
-    running = await _running_pacemaker(run, nodes)
+    running = await running_pacemaker(run, nodes)
     wanted = [node for node in nodes if node.pacemaker and node.name not in (*running, *failed)]
     if not wanted:
         return NodeResults()
@@ -210,7 +212,7 @@ async def start_pacemakers(
         errors[name] = WorkError(what, node=name, changed="")
     wanted = [node for node in wanted if node.name not in late]
     # Maintenance mode prevents fencing, and a running Pacemaker remembers which nodes were stopped cleanly.
-    if (late or failed) and not run.is_detached and not await _running_pacemaker(run, run.plan.nodes):
+    if (late or failed) and not run.is_detached and not await running_pacemaker(run, run.plan.nodes):
         what = (
             f"Pacemaker was not started, because it would fence {format_list([*failed, *late])}. To start it anyway, "
             "run `systemctl start pacemaker`"
@@ -231,7 +233,7 @@ async def _start_if_allowed(run: RolloutRun, step: str, nodes: Sequence[NodePlan
     return await _run_phase(run, step, _START_PACEMAKER, nodes)
 
 
-async def _running_pacemaker(run: RolloutRun, nodes: Sequence[NodePlan]) -> list[str]:
+async def running_pacemaker(run: RolloutRun, nodes: Sequence[NodePlan]) -> list[str]:
     """Return those of these nodes on which Pacemaker is running."""
     answers = await run.run_on_nodes_quietly([node for node in nodes if node.pacemaker], service.runs_pacemaker)
     return [name for name, is_running in answers.ok.items() if is_running]
