@@ -52,6 +52,12 @@ def test_failover_and_the_wait_after_it_are_one_recovery():
     assert len(outage_table([SWITCHOVER], log, ["db"]).rows) == 2
 
 
+def test_short_wait_may_have_followed_a_failover():
+    log = observe("x..", 23.0, [SWITCHOVER], observe(".."))
+    assert list(recovery_times([SWITCHOVER], log)) == [RecoveryTime(19.0, 22.0)]
+    assert list(recovery_times([SWITCHOVER], WriteLog())) == [RecoveryTime(19.0, 19.0)]
+
+
 def test_time_without_a_process_may_have_been_an_outage():
     log = observe("..", 100.0, saved=observe(".."))
     assert log.blind == (BlindPeriod("db", 2.0, 100.0),)

@@ -23,6 +23,7 @@ RISKS = {
         {"missing outage"},
     ),
     100507: ("unfenced/link/node-crashes:node3@22,killed@38/recover+2/first", {"leftover staged file"}),
+    100567: ("maintenance/member-remove/ssh-drops:node3@38,node-dies:node1@46/undo+2/first", {"missing outage"}),
 }
 """The scenario of each seed, and the invariants that it violates."""
 

@@ -69,8 +69,8 @@ def _released_harms(saved: Mapping[str, Any]) -> Iterator[Harm]:  # Any: JSON
 def _released_flags(saved: Mapping[str, Any]) -> list[str]:  # Any: JSON
     if "overrides" in saved or "generation" not in saved:
         return list(saved.get("overrides", ()))
-    # The first releases stored no flags with a rollout.
-    if saved.get("may_lose_quorum") and not saved.get("keeps_quorum"):
+    # The first releases stored no flags with a rollout, and two of them guarded quorum only with `keeps_quorum`.
+    if saved.get("may_lose_quorum", True) and not saved.get("keeps_quorum"):
         return [Override.PACEMAKER, Override.QUORUM]
     return [Override.PACEMAKER]
 

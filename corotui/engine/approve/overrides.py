@@ -124,9 +124,12 @@ def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
     if actions := [action for action in impact.actions if action.interrupts and action.resource]:
         is_rolling = len(impact.restarted) > 1 and impact.quorum.effect is QuorumEffect.KEPT
         subject = "As each node has its turn, Pacemaker" if is_rolling else "Pacemaker"
+        what = f"{subject} would {describe_actions(actions)}."
+        if hanging := [item.service for item in impact.services if item.writes_wait]:
+            what += f" Writes to {format_list(hanging, most=6)} would hang."
         yield Refusal(
             "pacemaker",
-            f"{subject} would {describe_actions(actions)}.",
+            what,
             node=affected[0].node if len(affected) == 1 else None,
             next_step=move_first if affected and affected[0].effect is ResourceEffect.MOVED else proceed,
             override=Override.PACEMAKER,

@@ -239,7 +239,10 @@ def recovery_times(outages: Sequence[MeasuredOutage], writes: WriteLog) -> Itera
         if outage.until is None:
             yield RecoveryTime()
             continue
-        possible.setdefault(outage.service, []).append((outage.since, outage.until))
+        latest = outage.until
+        if outage.service in writes.seen_at and not outage.writes_hung:
+            latest += _MAX_PAUSE  # a new primary waits for its standby, and the queries can miss a short wait
+        possible.setdefault(outage.service, []).append((outage.since, latest))
         if not outage.is_upper_bound:
             certain.setdefault(outage.service, []).append((outage.since, outage.until))
     for period in writes.blind:

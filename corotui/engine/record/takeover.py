@@ -19,7 +19,7 @@ from corotui.monitor.unfinished import UnfinishedChange
 
 OTHER_DIRECTORY: Final = "other-directory"
 """Refusal code for a change that only its own directory can recover."""
-READINESS_MISSING: Final = "readiness-missing"
+READINESS_MISSING = "readiness-missing"
 
 
 @dataclass(frozen=True, slots=True)

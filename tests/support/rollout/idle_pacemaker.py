@@ -11,10 +11,10 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from corotui.changes.config.execute import halting, verification
+from corotui.changes.config.execute import halting
 from corotui.engine import step_effect
 from corotui.engine.nodes import service
-from corotui.engine.observe import settling
+from corotui.engine.observe import history_check, settling
 from corotui.engine.predict import prediction
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib_xml import CibCopy
@@ -53,7 +53,7 @@ async def start_idle_pacemaker(machines: Machines, folder: Path, monkeypatch: py
     monkeypatch.setattr(service, "START_LIMIT", 1.0)
     monkeypatch.setattr(halting, "QUIET_LIMIT", 0.0)
     monkeypatch.setattr(settling, "IDLE_LIMIT", 0.0)
-    for module in (prediction, step_effect, verification):
+    for module in (prediction, step_effect, history_check):
         monkeypatch.setattr(module, "fetch_cib", AsyncMock(return_value=CibCopy(_CIB)))
     for module in (prediction, step_effect):
         monkeypatch.setattr(module, "simulate", _simulate)
