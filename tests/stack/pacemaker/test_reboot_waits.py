@@ -13,6 +13,7 @@ from corotui.changes.failover_test.record import FailoverRecord
 from corotui.changes.failover_test.restoration import Restoration
 from corotui.changes.reboot import drain
 from corotui.changes.reboot.run import RebootRun
+from corotui.engine import step_effect
 from corotui.engine.cycle.model import NodeCycle, ServiceMove
 from corotui.engine.cycle.run import SurpriseError
 from corotui.engine.observe import deadline
@@ -39,7 +40,8 @@ async def starting_forever(tools: Tools, monkeypatch: pytest.MonkeyPatch, failur
     copy = CibCopy(text.encode())
     simulation = await tools.simulate(copy)
     assert simulation.before.in_transition
-    monkeypatch.setattr(drain, "observe_first", AsyncMock(return_value=Outlook(copy, simulation, ())))
+    for module in (drain, step_effect):
+        monkeypatch.setattr(module, "observe_first", AsyncMock(return_value=Outlook(copy, simulation, ())))
     run = reboot_run(CYCLE, assumed=Assumptions(pacemaker_names={name: name for name in NODES}))
     run.supervisor.check_services = AsyncMock(return_value=Sample(simulation.before, copy))
     run.run_on_any = AsyncMock()

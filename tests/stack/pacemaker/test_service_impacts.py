@@ -79,7 +79,9 @@ async def test_stop_states_the_outcome_of_each_kind_of_service(tools: Tools) -> 
         "nowhere": "already-down",
         **dict.fromkeys(("elsewhere", "vm", "ping"), "keeps-running"),
     }
-    assert ServiceImpact("db", ServiceEffect.SWITCHES_OVER, ("node2",)) in impact.services
+    # No database answers here, so the new primary may lack a synchronous standby.
+    switchover = ServiceImpact("db", ServiceEffect.SWITCHES_OVER, ("node2",), writes_wait=True, is_wait_unknown=True)
+    assert switchover in impact.services
     assert impact.lasting_outages == (ServiceImpact("bound", ServiceEffect.STAYS_DOWN, until=("node1",)),)
     assert (impact.down_services, impact.risks) == (("bound",), ())
 
