@@ -59,8 +59,8 @@ def files_with(pattern: str) -> set[str]:
 
 
 def test_only_the_prediction_creates_an_impact() -> None:
-    folders = {str(Path(path).parent) for path in files_with(r"\bImpact\(")}
-    assert folders == {"engine/predict", "changes/config/plan"}
+    others = {path for path in files_with(r"\bImpact\(") if not path.startswith("changes/config/plan/")}
+    assert others == {"engine/predict/impact.py", "engine/predict/prediction.py", "engine/predict/settings.py"}
 
 
 def test_only_the_engine_locks_nodes_and_begins_runs() -> None:

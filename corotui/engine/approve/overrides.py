@@ -126,7 +126,7 @@ def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
         subject = "As each node has its turn, Pacemaker" if is_rolling else "Pacemaker"
         what = f"{subject} would {describe_actions(actions)}."
         if hanging := [item.service for item in impact.services if item.writes_wait]:
-            what += f" Writes to {format_list(hanging, most=6)} would hang."
+            what += f" Writes to {format_list(hanging, most=6)} could hang."
         yield Refusal(
             "pacemaker",
             what,

@@ -177,7 +177,7 @@ async def _wait_for_nodes(run: RolloutRun, limit: float) -> Hold | None:
         if not missing:
             return None
         if supervisor.downtime.ongoing and not has_reacted:
-            # Pacemaker recovers nothing during this wait, and nobody else will start the nodes that are away.
+            # Pacemaker recovers nothing during this wait, and only this change restarts the nodes that are away.
             has_reacted = True
             await bring_back(run, undoes_stop=False)
         if supervisor.away.issuperset(missing) and supervisor.nodes_with(DeviationKind.NODE_UNREACHABLE).issuperset(
