@@ -3,18 +3,27 @@
 from __future__ import annotations
 
 import argparse
+import math
+import shutil
+import sys
 from collections.abc import Sequence
+from dataclasses import replace
 
 from corotui.cli import exit_codes
-from corotui.cli.output import Output
+from corotui.cli.output import Output, finding_lines
 from corotui.cli.prose import Prose
-from corotui.cluster.finding import NODE_UNREACHABLE, PEERS_NOT_CHECKED, Finding, Severity, in_brief
-from corotui.cluster.phrasing import format_count
+from corotui.cluster.finding import NODE_UNREACHABLE, PEERS_NOT_CHECKED, Finding, Remedy, Severity, in_brief
+from corotui.cluster.phrasing import format_count, format_list
 from corotui.diagnosis.doctor.causes.services import DISABLED
 from corotui.diagnosis.doctor.diagnose import CAUSE_COUNT
+from corotui.diagnosis.doctor.next_step import NO_GUIDANCE, Guidance
 from corotui.errors import UsageError
 from corotui.monitor.health import Health, HealthState, describe_problems
 from corotui.monitor.unfinished import CHANGE_INTERRUPTED
+
+NEXT = "next"
+"""The value of --fix that takes the doctor's next steps."""
+_FRAME_ROWS = 5  # the empty lines, the reference to the manual, the summary and the shell's prompt
 
 
 def print_diagnosis(
@@ -26,16 +35,23 @@ def print_diagnosis(
     limits: Sequence[str] = (),
     shows_state: bool = True,
     health: Health | None = None,
+    guidance: Guidance = NO_GUIDANCE,
 ) -> None:
     """Print the findings, errors first. `source` describes the files that were examined, or is "" for live nodes."""
-    shown = tuple(findings) if out.verbose else in_brief(findings)
+    ordered = tuple(guidance.in_order(findings))
+    shown = ordered if out.verbose else in_brief(ordered)
     errors = [finding for finding in shown if finding.severity is Severity.ERROR]
     urgent = [finding for finding in shown if finding in errors or finding.code == CHANGE_INTERRUPTED]
+    if guidance.finding is not None and urgent and shown[0] not in urgent:
+        urgent.insert(0, shown[0])
     less_urgent = [finding for finding in shown if finding not in urgent]
     counts = {"looked_at": CAUSE_COUNT, "seconds": round(seconds, 1)}
     is_complete = not any(finding.code == "pacemaker-unknown" for finding in findings)
     is_healthy = shows_state and is_complete and not errors and (health is None or health.is_working)
-    out.document({"healthy": is_healthy, "health": health, **counts, "findings": findings, "limits": list(limits)})
+    lead = {"outage": guidance.outage, "next_step": guidance}
+    out.document(
+        {"healthy": is_healthy, "health": health, **counts, **lead, "findings": findings, "limits": list(limits)}
+    )
     summary = f"Checked {source or format_count(CAUSE_COUNT, 'possible cause')} in {seconds:.1f} s."
     has_only_notes = all(finding.severity is Severity.INFO for finding in findings)
     if has_only_notes and health is not None and health.state is not HealthState.HEALTHY:
@@ -45,13 +61,70 @@ def print_diagnosis(
         out.data(f"{out.mark('ok')} {result} {summary}")
         out.findings(findings, title="")
         return
-    out.findings(urgent, certainty=True)
-    out.findings(less_urgent, certainty=True, title="Less urgent:" if urgent else None)
+    head = [Prose(guidance.outage)] if guidance.outage else []
+    steps = _next_step_lines(guidance)
+    rows = _free_rows(out, [*head, *steps])
+    is_long = guidance.finding is not None and _rows_of(out, shown) + len(shown) + 1 > rows
+    out.lines([*head, ""] if head else [])
+    if is_long:
+        _print_next_step_only(out, shown, rows)
+    else:
+        out.findings(urgent, certainty=True)
+        out.findings(less_urgent, certainty=True, title="Less urgent:" if urgent else None)
+    out.lines(["", *steps] if steps else [])
     out.refer_to_manual([*urgent, *less_urgent])
     fixable = not source and any(remedy.is_automatic for finding in findings for remedy in finding.remedies)
-    if shown != tuple(findings):
+    if is_long or shown != ordered:
         summary += " Use -v for all evidence."
-    out.info(Prose(f"{summary} Use `--fix CODE` to review and apply a fix." if fixable else summary))
+    out.info(Prose(f"{summary} Use `--fix CODE` to review and apply a fix." if fixable and not steps else summary))
+
+
+def _next_step_lines(guidance: Guidance) -> list[str]:
+    finding = guidance.finding
+    if finding is None:
+        wait = f"Next step: wait for {guidance.awaited}. `corotui doctor --fix {NEXT}` does that, and continues."
+        return [Prose(wait)] if guidance.awaited else []
+    title = finding.remedies[0].title
+    if guidance.is_automatic:
+        return [Prose(f"Next step: {title}. Run `corotui doctor --fix {NEXT}`.")]
+    lines: list[str] = [Prose(f"Next step: {title}, as shown above. Then run `corotui doctor` again.")]
+    if guidance.alternative is not None:
+        lines.append(Prose(f"If you cannot do that, run `corotui doctor --fix {finding.code}`."))
+    return lines
+
+
+def _free_rows(out: Output, lines: Sequence[str]) -> float:
+    """Return the rows that a terminal has left for the findings. A pipe and -v get all findings in full."""
+    if out.verbose or not sys.stdout.isatty():
+        return math.inf
+    return shutil.get_terminal_size().lines - sum(map(out.rows_needed, lines)) - _FRAME_ROWS
+
+
+def _rows_of(out: Output, findings: Sequence[Finding]) -> int:
+    return sum(out.rows_needed(line) for finding in findings for line in finding_lines(finding, " ", certainty=True))
+
+
+def _print_next_step_only(out: Output, findings: Sequence[Finding], rows: float) -> None:
+    """Print the first finding, and as many headlines of the others as fit. A plan shows the commands of its fix."""
+    first, *others = findings
+    remedies = [_without_commands(remedy) if remedy.is_automatic else remedy for remedy in first.remedies[:2]]
+    first = replace(first, remedies=tuple(remedies))
+    if _rows_of(out, [first]) + 2 > rows:
+        first = replace(first, evidence=())
+    headlines = [replace(finding, why="", evidence=(), remedies=()) for finding in others]
+    while headlines and _rows_of(out, [first, *headlines]) + 2 > rows:
+        headlines.pop()
+    out.findings([first], certainty=True)
+    if others:
+        out.data()
+    for headline in headlines:
+        out.findings([headline], certainty=True)
+    if omitted := dict.fromkeys(finding.code for finding in others[len(headlines) :]):
+        out.data(Prose(f"Also: {format_list(list(omitted), most=3)}."))
+
+
+def _without_commands(remedy: Remedy) -> Remedy:
+    return replace(remedy, commands=(), manual_commands=(), undo="")
 
 
 def diagnosis_exit_code(findings: Sequence[Finding]) -> int:
@@ -65,6 +138,8 @@ def check_options(args: argparse.Namespace) -> None:
     """Raise UsageError for options that cannot be combined."""
     if args.node is not None and args.fix is None:
         raise UsageError("--node requires --fix. A diagnosis always examines all nodes.", changed="")
+    if args.node is not None and args.fix == NEXT:
+        raise UsageError(f"--node cannot be combined with --fix {NEXT}.", changed="")
     options = {"--from": args.files, "--at": args.at, "--fix": args.fix, "--prove": args.prove}
     options["--run-agents"] = args.run_agents
     options["--fence-devices"] = args.fence_devices

@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import argparse
+import time
 from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
 
 from corotui.cli import exit_codes
+from corotui.cli.diagnosis import NEXT
 from corotui.cli.gate import Change, Gate, options_from
 from corotui.cli.host import offer_to_save
 from corotui.cli.outcome import exit_code
 from corotui.cli.output import Output
 from corotui.cli.plan_output import print_plan
+from corotui.cli.prose import Prose
 from corotui.cli.session import attempt_work
-from corotui.cluster.finding import Finding, RollOut, in_brief
+from corotui.cluster.finding import Finding, PacemakerChange, Remedy, RollOut, in_brief
 from corotui.diagnosis.doctor.remedies import with_related_fixes
 from corotui.engine.outcome import Outcome
 from corotui.errors import RefusedError, UsageError
@@ -44,14 +47,42 @@ def _select_findings(findings: Sequence[Finding], code: str, node: str | None) -
     raise UsageError(f"There is no finding {code}{where}. {current}")
 
 
-async def run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> tuple[Sequence[Finding], bool, bool]:
-    """Plan the fix selected by --fix, have it approved, and run it.
+async def run_fixes(workflow: Workflow, args: argparse.Namespace, out: Output) -> tuple[bool, bool, float]:
+    """Run and verify the fix that --fix selects, or each next step that corotui can take.
+
+    Return whether a fix failed, whether a signal interrupted it, and when the last diagnosis began.
+    """
+    doctor = workflow.doctor
+    began = time.monotonic()
+    taken: list[Remedy | None] = []
+    while True:
+        if args.fix == NEXT:
+            await doctor.wait_for_progress()
+            # A step that returns has not helped, although its verification has passed.
+            if not doctor.guidance.is_automatic or doctor.guidance.remedy in taken:
+                return False, False, began
+            taken.append(doctor.guidance.remedy)
+        chosen, failed, interrupted = await _run_fix(workflow, args, out)
+        doctor.offers_failed_fixes = False
+        began = time.monotonic()
+        if failed or interrupted:
+            await doctor.diagnose()
+        else:
+            failed = not await attempt_work(doctor.verify_fix(chosen), out)
+        if failed or interrupted or args.fix != NEXT:
+            return failed, interrupted, began
+        out.data(Prose(f"{out.mark('ok')} Done: {chosen[0].chosen_remedies[0].title}."))
+        out.data()
+
+
+async def _run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> tuple[Sequence[Finding], bool, bool]:
+    """Plan one fix, have it approved, and run it.
 
     Return the findings that the fix addresses, whether it failed, and whether a signal interrupted it.
     """
     workflow.edit.set_plan_options(options_from(args))
     if not workflow.directory.is_saved:
-        _fixable_findings(workflow.state.doctor or (), args)  # without a fix, there is no reason to save
+        _fixable_findings(workflow, args)  # without a fix, there is no reason to save
         await offer_to_save(workflow, args, out)
     plans: list[FixPlan] = []
     outcomes: list[Outcome] = []
@@ -59,9 +90,9 @@ async def run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> 
     async def prepare() -> Change[FixPlan]:
         if plans:  # the previous plan is out of date, and so may be the diagnosis
             await workflow.doctor.diagnose()
-        chosen = _fixable_findings(workflow.state.doctor or (), args)
+        chosen = _fixable_findings(workflow, args)
         plans.append(await workflow.fixes.plan(chosen))
-        shown = [replace(finding, remedies=finding.chosen_remedies) for finding in chosen]
+        shown = [replace(finding, remedies=tuple(map(_without_risks, finding.chosen_remedies))) for finding in chosen]
         out.findings([in_brief([finding])[0] for finding in shown], certainty=True)
         out.data()
         print_plan(out, replace(plans[-1], commands=()))  # the findings above list the commands
@@ -78,12 +109,26 @@ async def run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> 
     return plans[-1].findings if plans else (), not succeeded, gate.interrupted
 
 
-def _fixable_findings(findings: Sequence[Finding], args: argparse.Namespace) -> tuple[Finding, ...]:
+def _without_risks(remedy: Remedy) -> Remedy:
+    """The plan has the same risks, from newer queries."""
+    is_repeated = remedy.pacemaker_change is PacemakerChange.CONFIRM_DEAD
+    return replace(remedy, consequence="") if is_repeated else remedy
+
+
+def _fixable_findings(workflow: Workflow, args: argparse.Namespace) -> tuple[Finding, ...]:
     """Return the findings that --fix selects.
 
     Raises RefusedError if there is no automatic fix, or if --node is given and the fix would change all nodes.
     """
-    chosen = with_related_fixes(_select_findings(findings, args.fix, args.node), findings)
+    findings = workflow.state.doctor or ()
+    guidance = workflow.doctor.guidance
+    if args.fix != NEXT:
+        selected = _select_findings(findings, args.fix, args.node)
+    elif guidance.finding is not None and guidance.is_automatic:
+        selected = (guidance.finding,)
+    else:
+        raise RefusedError("The cluster has changed, and so has the next step.", next_step="Run `corotui doctor`.")
+    chosen = with_related_fixes(selected, findings)
     remedies = runnable_remedies(chosen)
     if not remedies:
         manual = " ".join(remedy.manual for finding in chosen for remedy in finding.remedies if remedy.manual)

@@ -97,6 +97,7 @@ _KEYS: Mapping[str, Mapping[str, tuple[type, Callable[[Any], str]]]] = {
         "ready": (str, _no_fault),
         "probe": (str, _probe_fault),
         "probe_command": (str, _no_fault),
+        "rebuild": (str, _no_fault),
     },
     "archive": {"url": (str, path_fault), "sha256": (str, sha256_fault)},
 }
@@ -164,7 +165,7 @@ def _services(tables: list[TomlTable]) -> tuple[ServiceChecks, ...]:
             raise _InvalidValue((*where, "name"), f"{name!r} is already the name of another service")
         if "probe" in table and "probe_command" in table:
             raise _InvalidValue((*where, "probe_command"), "cannot be combined with probe")
-        for key in ("ready", "probe_command"):  # these errors must not quote the value
+        for key in ("ready", "probe_command", "rebuild"):  # these errors must not quote the value
             if key in table and (fault := operator_command_fault(table[key])):
                 raise _InvalidValue((*where, key), fault)
             if password_spans(table.get(key, "")):

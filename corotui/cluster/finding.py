@@ -90,6 +90,8 @@ SEPARATE_RINGS = "separate-rings"
 """Finding code for nodes that form several independent clusters, each with quorum."""
 SECOND_INSTANCES = ("resource-twice", "address-twice")
 """Codes of findings about something that is active on two nodes."""
+DECLARED_DEAD = "declared-dead"
+"""The code of the risk that a node that the operator declares dead is still running."""
 TRANSIENT_CODES = frozenset({UNEXPLAINED, SETTLING, OUTPUT_UNUSABLE, VIEWS_DISAGREE})
 """Codes of findings that often clear within seconds, so the check is worth repeating."""
 
@@ -112,6 +114,10 @@ class PacemakerChange(StrEnum):
     CLEAN_UP = "clean-up"
     CLEAR_BANS = "clear-bans"
     ENABLE_RESOURCES = "enable-resources"
+    HOLD = "hold"
+    REMOVE_CONSTRAINT = "remove-constraint"
+    CONFIRM_DEAD = "confirm-dead"
+    """Confirm the fencing of missing nodes, and restore quorum without them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,11 +154,14 @@ class Remedy:
     pacemaker_change: PacemakerChange | None = None
     pacemaker_subject: str = ""
     """The node or resource that `pacemaker_change` applies to, by its name in Pacemaker."""
-
+    pacemaker_nodes: tuple[str, ...] = ()
+    """The nodes of a hold, of a constraint that is removed, or that are declared dead. Also by Pacemaker's names."""
+    rebuilds: str = ""
+    """The resource whose data on `node` the operator's own command replaces."""
     starts_device: bool = False
     """True if a rollout starts corosync-qdevice after `commands`."""
-    service_commands: tuple[str, ...] = ()
-    """How an operator would start the daemons by hand. corotui only shows these commands, and uses a rollout."""
+    manual_commands: tuple[str, ...] = ()
+    """Commands that corotui only shows: how to start the daemons without a rollout, or the steps of a manual fix."""
     undo: str = ""
     """A sentence with the commands that revert the remedy. It is shown only together with `commands`."""
 
@@ -174,7 +183,7 @@ class Remedy:
     @property
     def shown_commands(self) -> tuple[str, ...]:
         """The commands with which an operator could apply the remedy by hand."""
-        return (*self.commands, *self.service_commands)
+        return (*self.commands, *self.manual_commands)
 
     @property
     def full_consequence(self) -> str:
@@ -184,7 +193,8 @@ class Remedy:
     def to_json(self) -> dict[str, object]:
         """Return the remedy as a JSON object. Its `commands` are complete, because programs may run them."""
         document: dict[str, object] = encode(self)
-        del document["starts_device"], document["service_commands"], document["undo"]
+        for name in ("starts_device", "manual_commands", "undo", "pacemaker_nodes", "rebuilds"):
+            del document[name]
         document["consequence"] = self.full_consequence
         document["commands"] = list(self.shown_commands)
         document["action"] = "" if self.action is None else self.action.to_json()

@@ -92,6 +92,8 @@ class ServiceChecks:
     probe: str = ""
     """HOST:PORT, to measure outages with connections from this machine."""
     probe_command: str = ""
+    rebuild: str = ""
+    """The command that gives a node a new copy of the primary's data."""
 
 
 @dataclass(frozen=True, slots=True)

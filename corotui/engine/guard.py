@@ -86,6 +86,11 @@ class Guard:
 
     async def check(self, step: GuardedStep, cluster: LiveCluster) -> Clearance:
         """Decide about a step without using anything up. `admit` must follow before the step is taken."""
+        # Such a start restores nothing, and with Pacemaker enabled at boot it repeats after each fencing.
+        if step.scenario.starting and not step.is_unmanaged:
+            obstacle = await cluster.find_fatal_start(step.scenario.starting)
+            if obstacle:
+                return Clearance(step, obstacle)
         if _causes_no_action(step, cluster):
             return Clearance(step)
         effect = await cluster.predict(step.scenario, self.ready_commands)

@@ -32,6 +32,8 @@ from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.services import is_connection
 from corotui.stack.pacemaker.simulation import Simulation, simulate
 from corotui.stack.replication.query import with_replication
+from corotui.stack.replication.repair import describe_fatal_start, fatal_starts
+from corotui.stack.replication.stored import query_stored
 
 _READY_LIMIT = 30.0  # seconds
 _MAX_OUTPUT = 200  # characters
@@ -196,6 +198,11 @@ class LiveCluster:
         harms = tuple(harm for harm in effect.harms if harm not in pending.harms)
         stops = tuple(action for action in effect.unplanned_stops if action not in pending.unplanned_stops)
         return replace(effect, harms=harms, unplanned_stops=stops)
+
+    async def find_fatal_start(self, nodes: Sequence[str]) -> str:
+        """Return why Pacemaker would fence one of these nodes after its start there, or ""."""
+        stored = await query_stored(self._shells, self._assumed.databases, self._assumed.all_names)
+        return next(map(describe_fatal_start, fatal_starts(stored, nodes)), "")
 
     async def run_ready_command(self, line: str, service: str, pacemaker_name: str) -> str:
         """Return a phrase that says how the command has failed, or ""."""

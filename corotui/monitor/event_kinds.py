@@ -52,6 +52,8 @@ class EventKind(StrEnum):
     RESOURCE_MOVED = "resource-moved"
     RESOURCE_PROMOTED = "resource-promoted"
     RESOURCE_DEMOTED = "resource-demoted"
+    REPLICATION_BROKEN = "replication-broken"
+    REPLICATION_RESTORED = "replication-restored"
     STANDBY_STARTED = "standby-started"
     STANDBY_ENDED = "standby-ended"
     MAINTENANCE_STARTED = "maintenance-started"
@@ -166,6 +168,10 @@ class EventFields:
     """For a reset by a watchdog: whether the node logged the reset. Otherwise it is inferred or assumed."""
     failover_test: str | None = None
     """The case of the failover test that led to the fencing, such as "isolate"."""
+    replication: str | None = None
+    """The state of a standby, such as "disconnected"."""
+    lag_bytes: int | None = None
+    """How far the standby was behind when its state changed."""
 
 
 @dataclass(frozen=True, slots=True)

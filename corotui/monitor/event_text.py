@@ -5,7 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from corotui.cluster.limits import MAX_LISTED
-from corotui.cluster.phrasing import format_count, format_datetime, format_duration, format_latency, format_list
+from corotui.cluster.phrasing import (
+    format_count,
+    format_datetime,
+    format_duration,
+    format_latency,
+    format_list,
+    format_size,
+)
 from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, EventSource, LinkScope, Wording
 
 _MAX_CHANGES = 5  # changed settings that a reload lists
@@ -51,6 +58,8 @@ _TEXTS: Mapping[EventKind, str] = {
     EventKind.RESOURCE_MOVED: "{resource} moved to {node}",
     EventKind.RESOURCE_PROMOTED: "{resource} was promoted on {node}",
     EventKind.RESOURCE_DEMOTED: "{resource} is no longer promoted on {node}",
+    EventKind.REPLICATION_BROKEN: "{resource} on {node} is {replication}",
+    EventKind.REPLICATION_RESTORED: "{resource} on {node} is in sync again",
     EventKind.STANDBY_STARTED: "{node} entered standby",
     EventKind.STANDBY_ENDED: "standby ended on {node}",
     EventKind.MAINTENANCE_STARTED: "maintenance mode started on {node}",
@@ -95,6 +104,7 @@ def current_wording(kind: EventKind, node: str | None, fields: EventFields, sour
         duration=format_duration(abs(seconds)),
         direction="forward" if seconds > 0 else "back",
         resource=fields.resource,
+        replication=fields.replication,
         title=fields.title,
         how=_fencing_method(fields),
     )
@@ -144,6 +154,8 @@ def _detail(kind: EventKind, fields: EventFields) -> str:
             return f"down for at least {format_duration(fields.seconds)}"
         case EventKind.RESOURCE_PROMOTED if fields.seconds is not None:
             return f"no primary for at least {format_duration(fields.seconds)}"
+        case EventKind.REPLICATION_BROKEN if fields.lag_bytes:
+            return f"{format_size(fields.lag_bytes)} behind"
         case EventKind.NOT_MONITORED:
             return f"until {format_datetime(fields.until) if fields.until else 'now'}"
     if fields.value is not None:

@@ -393,11 +393,7 @@ def _without_quorum(
             remedies=(
                 Remedy(
                     f"start {joined(unheard)}",
-                    manual=(
-                        f"If these nodes are permanently down, run `corotui member remove {' '.join(unheard)} "
-                        "--dead` instead. It shows whether the remaining nodes regain quorum, and prompts for "
-                        "confirmation."
-                    ),
+                    manual="If these nodes cannot return in time, `corotui doctor` offers to continue without them.",
                 ),
                 *forced,
             ),

@@ -73,7 +73,7 @@ def force_quorum_remedies(views: Sequence[NodeView], survivor: str) -> tuple[Rem
         return ()
     manual = (
         f"Only if all missing nodes are powered off and stay off, run `pvecm expected 1` on {survivor}. If they are "
-        "still running, both sides could start the same guest."
+        "still running, both sides could start the same guest. A guest with replicated storage loses its newest writes."
     )
     return (Remedy("make /etc/pve writable without the missing nodes", survivor, manual=manual),)
 

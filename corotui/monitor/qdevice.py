@@ -384,7 +384,7 @@ def _not_running(report: QdeviceReport) -> Finding:
         title="start corosync-qdevice",
         node=report.node,
         starts_device=True,
-        service_commands=("systemctl start corosync-qdevice",),
+        manual_commands=("systemctl start corosync-qdevice",),
         risk=Risk.NONE,
         consequence="the device votes on this node again",
         verify="systemctl --quiet is-active corosync-qdevice",

@@ -9,6 +9,7 @@ from math import inf
 from corotui.cluster.finding import Severity
 from corotui.monitor.event_kinds import EventCause, EventFields, EventKind
 from corotui.monitor.model import RingEvent
+from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import PendingAction, Resource
 from corotui.stack.pacemaker.services import PacemakerService, ServiceState
 from corotui.stack.pacemaker.status import Failure, Origin, Pacemaker, PacemakerStatus
@@ -30,6 +31,7 @@ class ResourceTracker:
         self._failures: dict[tuple[str, str], list[Failure]] = {}  # the last known ones, by resource and node
         self._unrecovered: dict[str, dict[str, float]] = {}  # the time of the last new failure, by resource and node
         self._last_online: dict[str, float] = {}  # when each node was last seen before it left Pacemaker
+        self._broken: dict[tuple[str, str], ReplicaState] = {}  # the faulty standbys, by resource and node
         self._cause_at = -inf  # the time of the last event that `observe` returned
 
     def observe(self, state: Pacemaker | None) -> list[RingEvent]:
@@ -39,8 +41,9 @@ class ResourceTracker:
         before = self._observed
         self._observed = state
         failures = self._new_failures(state)
+        replication = list(self._replication_events(state))
         if before is None:
-            return []
+            return replication  # the doctor needs a break that began before the monitoring, too
         if state.taken_at - before.taken_at <= _MAX_QUERY_GAP:
             self._last_online |= dict.fromkeys(_online(before) - _online(state), before.taken_at)
         changed = sorted(state.origins.keys() ^ before.origins.keys())
@@ -51,7 +54,20 @@ class ResourceTracker:
             fields = EventFields(resource=failure.resource, action=failure.task, error=failure.reason or None)
             events.append(RingEvent(at, EventKind.RESOURCE_FAILED, Severity.WARNING, failure.node, fields))
         self._cause_at = max((event.at for event in events), default=self._cause_at)
-        return sorted(events, key=lambda event: event.at)
+        return sorted([*events, *replication], key=lambda event: event.at)
+
+    def _replication_events(self, state: Pacemaker) -> Iterator[RingEvent]:
+        for resource in state.service_resources:
+            for node, replica in resource.replicas.items():
+                key = (resource.name, node)
+                fields = EventFields(resource=resource.name)
+                if replica.state.is_fault and self._broken.get(key) is not replica.state:
+                    self._broken[key] = replica.state
+                    fields = replace(fields, replication=replica.state.value, lag_bytes=replica.lag_bytes)
+                    yield RingEvent(state.taken_at, EventKind.REPLICATION_BROKEN, Severity.WARNING, node, fields)
+                elif replica.state is ReplicaState.IN_SYNC and key in self._broken:
+                    del self._broken[key]
+                    yield RingEvent(state.taken_at, EventKind.REPLICATION_RESTORED, Severity.INFO, node, fields)
 
     def update(
         self, state: Pacemaker | None, lost_at: float | None, latest: Pacemaker | None = None

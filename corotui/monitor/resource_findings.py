@@ -16,6 +16,7 @@ from corotui.stack.pacemaker.status import Failure, Pacemaker
 
 STANDBY_UNFIT = "resource-standby-unfit"
 INSTANCE_MISSING = "resource-instance-missing"
+WRITES_BLOCKED = "writes-blocked"
 _UNMANAGED = "The resource is unmanaged, so Pacemaker takes no action on it."
 
 
@@ -220,9 +221,9 @@ def replication_findings(state: Pacemaker) -> Iterator[Finding]:
         name = resource.name
         if resource.blocks_writes:
             what = f"Writes to {name} hang, because {format_list(resource.serving)} waits for a synchronous standby."
-            manual = "Bring the standby back, or correct synchronous_standby_names. An empty value turns the wait off."
+            manual = "Bring the standby back, or correct synchronous_standby_names."
             remedy = Remedy("restore the synchronous replication", manual=manual)
-            yield Finding(Severity.ERROR, "writes-blocked", what, remedies=(remedy,))
+            yield Finding(Severity.ERROR, WRITES_BLOCKED, what, place=name, remedies=(remedy,))
         for reason in dict.fromkeys(item.detail for item in resource.replicas.values() if item.is_unanswered):
             what = f"The replication of {name} is unknown, because {reason}."
             why = "The software may be hung or overloaded. A switchover needs --allow-finding data-loss."

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.commands import command
-from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity, by_severity
+from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Risk, Severity, by_severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.monitor.model import NodeView, Ring
@@ -18,6 +18,8 @@ from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerSt
 
 STOPPED = "pacemaker-stopped"
 """Finding code for a node on which corosync is running but Pacemaker is not."""
+UNCLEAN = "node-unclean"
+STILL_RUNNING_RISK = "If a node that counts as dead is still running, both sides write to the same data."
 
 
 def with_pacemaker(ring: Ring, state: Pacemaker | None) -> Ring:
@@ -107,7 +109,7 @@ def _stopped(severity: Severity, nodes: Sequence[str], why: str) -> Finding:
                 node,
                 consequence="resources may move",
                 pacemaker_change=PacemakerChange.START,
-                service_commands=("systemctl start pacemaker",),
+                manual_commands=("systemctl start pacemaker",),
             )
             for node in nodes
         ),
@@ -246,14 +248,21 @@ def is_fenced_while_online(state: Pacemaker, node: PacemakerNode) -> bool:
     return node.unclean and node.online and all(item.is_serving for item in hosts)
 
 
+def _confirmation(state: Pacemaker, node: PacemakerNode) -> Remedy:
+    """Return the manual confirmation of a fencing. For a live cluster node, the doctor replaces it with a fix."""
+    line = command("stonith_admin", "--confirm", node.name)
+    manual = (
+        f"Make sure that {node.name} is powered off, then run `{line}` on {state.asked}. {STILL_RUNNING_RISK} "
+        "A standby that is then promoted may lack acknowledged writes."
+    )
+    change = None if node.is_remote else PacemakerChange.CONFIRM_DEAD
+    return Remedy(f"confirm that {node.name} is powered off", risk=Risk.RING, manual=manual, pacemaker_change=change)
+
+
 def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool) -> Finding:
     held = [resource.name for resource in state.service_resources if node.name in resource.nodes]
     attempts = [failure for failure in state.open_fence_failures if failure.resource == node.name]
-    manual = (
-        f"Make sure that {node.name} is powered off, then run "
-        f"`{command('stonith_admin', '--confirm', node.name)}` on {state.asked}."
-    )
-    remedies: tuple[Remedy, ...] = (Remedy(f"confirm that {node.name} is powered off", manual=manual),)
+    remedies: tuple[Remedy, ...] = (_confirmation(state, node),)
     if node.host_resource:
         why = f"Pacemaker fences this guest node by restarting {node.host_resource}."
         remedies = ()
@@ -284,7 +293,7 @@ def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool) -> Findi
         what = f"{node.name} was lost without a clean shutdown. Its resources cannot move until it is fenced."
     return Finding(
         Severity.ERROR,
-        "node-unclean",
+        UNCLEAN,
         what,
         node=node.name,
         why=why,

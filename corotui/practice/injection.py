@@ -166,7 +166,7 @@ def heal(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> tuple
             instances.save(record)
             report(Note(text="Waiting for the cluster membership to recover."))
             _wait_for_ring(record)
-        if record.shape.postgresql:
+        if record.shape.postgresql and not record.shape.no_repair:
             standbys.repair_standbys(record, report)
         return healed
 

@@ -68,6 +68,8 @@ class Shape:
     """Whether the resources are replicated PostgreSQL and its virtual IP, with a client. Implies `pacemaker`."""
     bmc: bool = False
     """Whether each node has a simulated BMC that switches its power."""
+    no_repair: bool = False
+    """Whether a crashed or diverged database is left to the operator, as in production."""
 
     def validated(self) -> Shape:
         """Return this Shape with its implied settings. Raises UsageError if the size or setup is invalid."""
@@ -88,6 +90,8 @@ class Shape:
                 "--postgresql requires one --release, because different PostgreSQL versions cannot replicate.",
                 changed="",
             )
+        if self.no_repair and not self.postgresql:
+            raise UsageError("--no-repair requires --postgresql.", changed="")
         return replace(self, pacemaker=self.pacemaker or self.postgresql)
 
     def describe(self) -> str:
@@ -106,7 +110,8 @@ class Shape:
         sudo = ", sudo with a password" if self.password_sudo else ""
         qnetd = ", a qnetd host" if self.qnetd else ""
         bmc = ", simulated BMCs" if self.bmc else ""
-        return f"{nodes}, {links}, user {self.user}{sudo}{qnetd}{bmc}"
+        repair = ", no automatic repair" if self.no_repair else ""
+        return f"{nodes}, {links}, user {self.user}{sudo}{qnetd}{bmc}{repair}"
 
     @property
     def machines(self) -> int:

@@ -182,9 +182,11 @@ def set_up_postgresql(cluster: InstanceRecord, node: PracticeNode) -> None:
     address = virtual_address(cluster)
     settings = _SETTINGS_TEXT.format(access=_ACCESS, address=address, node=node.name)
     access = _ACCESS_TEXT.format(address=address, own=node.host, gateway=network.gateway(cluster.slot))
-    rejoin = _REJOIN.format(programs=_PROGRAMS, data=_DATA, address=address)
     place_file(root, _SETTINGS, settings.encode())
     place_file(root, _ACCESS, access.encode())
+    if cluster.shape.no_repair:
+        return
+    rejoin = _REJOIN.format(programs=_PROGRAMS, data=_DATA, address=address)
     place_file(root, REJOIN, rejoin.encode(), 0o755)
     unit = "practice-rejoin.service"
     place_file(root, f"{_UNITS}/{unit}", _REJOIN_UNIT.encode())

@@ -15,12 +15,15 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.causes.data import leftover_moves
 from corotui.diagnosis.doctor.diagnose import with_probe
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.examine import Examination, examine
 from corotui.diagnosis.doctor.explanations import with_changes
+from corotui.diagnosis.doctor.fencing_loops import with_fencing_loops
 from corotui.diagnosis.doctor.gather import past_logs
 from corotui.diagnosis.doctor.incident_findings import RECENT, missing_logs, unread_logs, with_incidents
+from corotui.diagnosis.doctor.next_step import NO_GUIDANCE, Guidance, guide
 from corotui.diagnosis.doctor.past_events import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
 from corotui.diagnosis.incidents.coverage_text import unread_text, unreadable_nodes
 from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents
@@ -32,7 +35,7 @@ from corotui.monitor import query as ring_query
 from corotui.monitor.change_record import damage_findings
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.health import Health, cluster_health
-from corotui.monitor.history.store import latest_events
+from corotui.monitor.history.store import latest_events, replication_history
 from corotui.monitor.resources import with_pacemaker
 from corotui.monitor.unfinished import with_unfinished_findings
 from corotui.ssh.fanout import Shells
@@ -48,6 +51,7 @@ from corotui.workflow.qnetd_host import examine_qnetd
 _VERIFY_LIMIT = 30.0  # seconds
 _NEW_SYMPTOM_LIMIT = 10.0  # seconds for which a problem that appears after a fix may be transient
 _VERIFY_INTERVAL = 2.0  # seconds between two diagnoses after a fix
+_WAIT_LIMIT = 300.0  # seconds
 _BRIEF_TIMEOUT = 15.0
 """The timeout for diagnosing a failed change before it is rolled back, in seconds."""
 _LOG_TIMEOUT = 20.0
@@ -75,6 +79,8 @@ class Doctor(Operations):
     """The changes that it found there."""
     health: Health | None = field(default=None, init=False)
     """The health of the cluster in the last complete diagnosis."""
+    guidance: Guidance = field(default=NO_GUIDANCE, init=False)
+    """The outage and the next step in the last complete diagnosis."""
     offers_failed_fixes: bool = field(default=False, init=False)
     """True if the operator has asked for a fix by name, so that an earlier failure does not withdraw it."""
     _preliminary: str = field(default="", init=False)
@@ -139,12 +145,15 @@ class Doctor(Operations):
         """Store the findings with what the logs add to them, and without the fixes that have failed."""
         if found.context is not None:
             findings = with_changes(found.context, findings, self.changes)
+            findings = with_fencing_loops(found.context, findings, self.incidents, time.time())
         findings = with_incidents(findings, self.incidents, time.time())
         forget_solved(self.directory, findings, [node.name for node in found.nodes if not node.reachable])
         if not self.offers_failed_fixes:
             offset = max((node.clock_offset for node in found.nodes), default=0.0)
             failures = read_failed_fixes(self.directory)
             findings = without_failed_fixes(findings, failures, self.changes, offset, self._unread_nodes)
+        if found.context is not None and self.health is not None:
+            self.guidance = guide(found.context, findings, self.health)
         self.store.update(doctor=findings)
 
     def _use_incidents(self, reading: asyncio.Task[IncidentReport]) -> None:
@@ -188,8 +197,10 @@ class Doctor(Operations):
             known = [node.view.changes for node in found.nodes]
             changes = find_unfinished(self.directory, known)
             findings = with_unfinished_findings((*findings, *damage_findings(known)), changes)
+            leftovers = leftover_moves(found.context) if found.context and not changes else ()
             missed = missed_change_findings(self.directory)
-            self.store.update(doctor=(*findings, *missed), evidence=found.nodes)
+            self.guidance = NO_GUIDANCE
+            self.store.update(doctor=(*findings, *leftovers, *missed), evidence=found.nodes)
 
         def show_early(found: Examination) -> None:
             show(found)
@@ -208,6 +219,7 @@ class Doctor(Operations):
             ssh_optional=state.ssh_optional,
             runs_agents=self.runs_agents,
             query_qnetd=partial(examine_qnetd, self.directory, state.cluster),
+            read_history=partial(replication_history, self.directory),
             early=show_early,
             on_gathered=on_early,
         )
@@ -274,6 +286,17 @@ class Doctor(Operations):
             else:
                 what = "The fix ran, but its result is unknown because Pacemaker has not finished its actions."
             raise WorkError(what, changed="The fix stays in effect.")
+
+    async def wait_for_progress(self) -> None:
+        """Repeat the diagnosis while the next step is to wait, for up to five minutes."""
+        deadline = time.monotonic() + _WAIT_LIMIT
+        reported = ""
+        while self.guidance.awaited and time.monotonic() < deadline:
+            if self.guidance.awaited != reported:
+                reported = self.guidance.awaited
+                self.store.report(Note(text=f"Waiting for {reported}."))
+            await asyncio.sleep(_VERIFY_INTERVAL)
+            await self.diagnose()
 
     async def examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:
         """Return the findings that are available within _BRIEF_TIMEOUT, even if some nodes have not responded."""

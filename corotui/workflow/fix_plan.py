@@ -65,8 +65,8 @@ class FixPlan:
     """The (node, command) pairs of remedies and installations, as far as they are known in advance."""
     observed: Fingerprint = field(default_factory=dict)
     """The state of the directory and of the affected nodes when the plan was made."""
-    setup_refusals: tuple[Refusal, ...] = ()
-    """The errors of the setup steps that this plan does not fix."""
+    refusals: tuple[Refusal, ...] = ()
+    """The failed checks of the remedies, or the errors of the setup steps that this plan does not fix."""
     warnings: tuple[str, ...] = ()
     assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
     """The state for which `remedy_impact` was predicted."""
@@ -89,7 +89,7 @@ class FixPlan:
     @property
     def failed_checks(self) -> tuple[Refusal, ...]:
         """The plan's refusals that are not derived from its impact, such as the refusal of an invalid configuration."""
-        return (*self.setup_refusals, *(refusal for part in self.parts for refusal in part.failed_checks))
+        return (*self.refusals, *(refusal for part in self.parts for refusal in part.failed_checks))
 
     @property
     def impact(self) -> Impact:

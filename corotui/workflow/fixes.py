@@ -10,6 +10,7 @@ from functools import partial
 from corotui.changes.config.directory_files import directory_digests, raise_if_directory_changed
 from corotui.changes.config.execute.rollback import UNCHANGED
 from corotui.changes.config.model import Plan, intent_of
+from corotui.changes.fix.checks import check_remedies
 from corotui.changes.fix.impact import (
     changes_settings,
     leftover_warnings,
@@ -25,12 +26,13 @@ from corotui.cluster.phrasing import format_list
 from corotui.conf.summary import summarize
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved, raise_refusals, verify
+from corotui.engine.approve.refusal import Refusal
 from corotui.engine.change import guard_without_journal
 from corotui.engine.guard import GuardedStep
 from corotui.engine.nodes.snapshot import take_snapshot
 from corotui.engine.outcome import Outcome
 from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
-from corotui.engine.predict.impact import NO_IMPACT, Impact
+from corotui.engine.predict.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact
 from corotui.engine.predict.situation import take_situation
 from corotui.engine.status import RolloutStatus
 from corotui.engine.step_effect import LiveCluster
@@ -47,6 +49,8 @@ from corotui.errors import (
     known_errors,
     raise_all,
 )
+from corotui.monitor.history.store import replication_history
+from corotui.monitor.model import RingEvent
 from corotui.setup.source.releases import chosen_version
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
@@ -128,7 +132,7 @@ class Fixes(Operations):
                 kind=FixKind.SETUP,
                 summary=tuple(summary),
                 commands=remedy_commands((*findings, *state.packages_missing)) + stop_commands(state),
-                setup_refusals=refusals,
+                refusals=refusals,
                 warnings=warnings,
             )
 
@@ -170,8 +174,9 @@ class Fixes(Operations):
             impact = NO_IMPACT
             assumed = NO_ASSUMPTIONS
             warnings: tuple[str, ...] = ()
+            refusals: tuple[Refusal, ...] = ()
             if any(map(changes_settings, remedies)):
-                impact, warnings, assumed = await self._predict(remedies)
+                impact, warnings, assumed, refusals = await self._predict(remedies)
 
             summary = [f"Fix on {remedy.node}: {remedy.title}." for remedy in remedies]
             summary += warnings
@@ -194,17 +199,28 @@ class Fixes(Operations):
                 summary=tuple(summary),
                 commands=remedy_commands(findings),
                 observed=observed,
+                refusals=refusals,
                 assumed=assumed,
             )
 
-    async def _predict(self, remedies: Sequence[Remedy]) -> tuple[Impact, tuple[str, ...], Assumptions]:
-        """Return the impact of the remedies that change settings, the warnings, and the assumptions."""
+    async def _predict(
+        self, remedies: Sequence[Remedy]
+    ) -> tuple[Impact, tuple[str, ...], Assumptions, tuple[Refusal, ...]]:
+        """Return the impact of the remedies that change settings, the warnings, the assumptions and the refusals."""
         shells = await self.rollout.open_with_facts()
         state = self.state
         needed = [self._node_of(remedy) for remedy in remedies]
         situation = await take_situation(shells, state.cluster, state.conf, state.facts, needed)
         impact, warnings = await predict_remedies(remedies, situation, shells, state.evidence)
-        return impact, warnings, remedy_predictor(remedies, situation).assumptions(impact)
+        assumed = remedy_predictor(remedies, situation).assumptions(impact)
+        history: tuple[RingEvent, ...] = ()
+        if scenario_of(remedies).fenced:
+            history = await asyncio.to_thread(replication_history, self.directory)
+            if not situation.current.quorate:
+                impact = replace(impact, quorum=QuorumImpact(QuorumEffect.REGAINED))
+        checks = await check_remedies(remedies, situation, shells, assumed, history)
+        impact = replace(impact, risks=(*impact.risks, *checks.risks), data=(*impact.data, *checks.data))
+        return impact, warnings, assumed, checks.refusals
 
     async def execute(self, approved: Approved[FixPlan], *, refresh: bool = True) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date.
@@ -317,7 +333,7 @@ class Fixes(Operations):
         if self.state.is_setting_up:
             await self.nodes.probe_if_needed()
         try:
-            raise_refusals(FixPlan(setup_refusals=setup_refusals(self.state)), approved.overrides)
+            raise_refusals(FixPlan(refusals=setup_refusals(self.state)), approved.overrides)
         except RefusedError as refusal:
             refusal.changed = _PREPARED
             raise

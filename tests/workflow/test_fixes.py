@@ -419,7 +419,7 @@ async def test_fix_starts_the_quorum_device_after_corosync(running: Machines) ->
 
 
 def test_remedy_as_json_lists_the_commands_that_start_the_daemons() -> None:
-    remedy = start("node1", commands=("true",), service_commands=("systemctl start corosync",))
+    remedy = start("node1", commands=("true",), manual_commands=("systemctl start corosync",))
     assert remedy.to_json()["commands"] == ["true", "systemctl start corosync"]
 
 

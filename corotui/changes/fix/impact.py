@@ -9,6 +9,7 @@ import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from corotui.changes.fix.checks import nodes_of
 from corotui.cluster.finding import SECOND_INSTANCES, Finding, PacemakerChange, Remedy, Severity
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.engine.predict.impact import Impact
@@ -19,14 +20,15 @@ from corotui.engine.predict.takeovers import former_primary_risks
 from corotui.errors import WorkError
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.cib import Cib
+from corotui.stack.pacemaker.holds import Hold
 from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.pacemaker.scenario import Scenario, with_scenario
 from corotui.stack.pacemaker.simulation import simulate
 
 
 def changes_settings(remedy: Remedy) -> bool:
-    """True if a remedy changes the settings of running daemons, or where resources run."""
-    return remedy.reloads or remedy.pacemaker_change not in (None, PacemakerChange.START)
+    """True if a remedy changes the settings of running daemons, where resources run, or their data."""
+    return remedy.reloads or bool(remedy.rebuilds) or remedy.pacemaker_change not in (None, PacemakerChange.START)
 
 
 async def predict_remedies(
@@ -86,7 +88,13 @@ def scenario_of(remedies: Sequence[Remedy]) -> Scenario:
     def subjects(change: PacemakerChange) -> tuple[str, ...]:
         return tuple(remedy.pacemaker_subject for remedy in remedies if remedy.pacemaker_change is change)
 
+    dead = nodes_of(remedies, PacemakerChange.CONFIRM_DEAD)
+    holds = [remedy for remedy in remedies if remedy.pacemaker_change is PacemakerChange.HOLD]
     return Scenario(
+        fenced=dead,
+        quorum=True if dead else None,
+        adds_holds=tuple(Hold(remedy.pacemaker_subject, remedy.pacemaker_nodes[0]) for remedy in holds),
+        removes_constraints=subjects(PacemakerChange.REMOVE_CONSTRAINT),
         ends_maintenance=bool(subjects(PacemakerChange.END_MAINTENANCE)),
         ends_node_maintenance=subjects(PacemakerChange.END_NODE_MAINTENANCE),
         ends_standby=subjects(PacemakerChange.END_STANDBY),

@@ -28,6 +28,7 @@ from corotui.stack.messages.start_reasons import AUTHKEY, causal_lines, match_re
 
 LIMIT = 1800.0
 """The timeout for one command, in seconds. A package manager on a slow connection takes many minutes."""
+_REBUILD_LIMIT = 24 * 3600.0  # seconds; the copy of a large database takes hours
 _VERIFY_LIMIT = 120.0  # seconds; the cluster forms in up to 40 s, then Pacemaker elects a coordinator in 20 s
 _UNSTAGE_LIMIT = 15.0  # seconds
 _TEST_CONF = RemoteScript(
@@ -175,8 +176,9 @@ async def _run_verify(shell: Shell, remedy: Remedy) -> CommandResult:
 
 async def _run_command(shell: Shell, line: str, remedy: Remedy) -> None:
     last: list[str] = []
+    limit = _REBUILD_LIMIT if remedy.rebuilds else LIMIT
     try:
-        async with shell.stream(line, privileged=remedy.privileged, timeout=LIMIT) as lines:
+        async with shell.stream(line, privileged=remedy.privileged, timeout=limit) as lines:
             async for text in lines:
                 if text.strip():
                     last = [*last, text][-_LAST_LINES:]

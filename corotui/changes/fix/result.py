@@ -5,10 +5,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from corotui.cluster.finding import PACKET_LOSS, TRANSIENT_CODES, Finding, Severity
+from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.context import affected_nodes
+from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.links import LINK_DOWN
+from corotui.monitor.resource_findings import WRITES_BLOCKED
+from corotui.monitor.resources import UNCLEAN
+from corotui.stack.replication.repair import Damage
 
 _LINK_SYMPTOMS = (LINK_DOWN, PACKET_LOSS, "silent-drop")
+_LATER_STEPS = (QUORUM_FORCED, WRITES_BLOCKED, WAITS_FOR_ALL, UNCLEAN, *Damage)
+"""What a correct step on the way back from a lost node brings to light."""
 
 
 def still_present(fixed: Sequence[Finding], after: Sequence[Finding]) -> list[Finding]:
@@ -29,7 +36,7 @@ def new_symptoms(before: Sequence[Finding], after: Sequence[Finding]) -> list[Fi
         finding
         for finding in after
         if finding.severity is Severity.ERROR or finding.code in _LINK_SYMPTOMS
-        if not any(_is_same(old, finding) for old in before)
+        if finding.code not in _LATER_STEPS and not any(_is_same(old, finding) for old in before)
     ]
 
 

@@ -6,7 +6,7 @@ import argparse
 import time
 
 from corotui.cli import exit_codes
-from corotui.cli.diagnosis import check_options, diagnosis_exit_code, print_diagnosis
+from corotui.cli.diagnosis import NEXT, check_options, diagnosis_exit_code, print_diagnosis
 from corotui.cli.host import open_cluster
 from corotui.cli.output import Output
 from corotui.cli.session import attempt_work
@@ -25,21 +25,15 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         if args.node is not None:
             args.node = workflow.state.cluster.name_of(args.node)
         workflow.doctor.runs_agents = args.run_agents
-        workflow.doctor.offers_failed_fixes = args.fix is not None
+        workflow.doctor.offers_failed_fixes = args.fix not in (None, NEXT)
         if args.prove:
             await attempt_work(workflow.nodes.discover(), out)
             await attempt_work(workflow.nodes.probe(), out)
         await workflow.doctor.diagnose(at)
         if args.fix is not None:
-            from corotui.cli.doctor_fix import run_fix  # a diagnosis loads no code that changes the cluster
+            from corotui.cli.doctor_fix import run_fixes  # a diagnosis loads no code that changes the cluster
 
-            chosen, failed, interrupted = await run_fix(workflow, args, out)
-            workflow.doctor.offers_failed_fixes = False
-            began = time.monotonic()
-            if failed or interrupted:
-                await workflow.doctor.diagnose()
-            else:
-                failed = not await attempt_work(workflow.doctor.verify_fix(chosen), out)
+            failed, interrupted, began = await run_fixes(workflow, args, out)
         findings = workflow.state.doctor or ()
         if args.fence_devices and not interrupted:
             findings = (*findings, *await workflow.power.findings({finding.code for finding in findings}))
@@ -49,7 +43,9 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         if not findings:
             out.data(f"The recorded history and the nodes' logs show no problem at {format_datetime(at)}.")
         return exit_codes.DONE
-    print_diagnosis(findings, time.monotonic() - began, out, health=workflow.doctor.health)
+    print_diagnosis(
+        findings, time.monotonic() - began, out, health=workflow.doctor.health, guidance=workflow.doctor.guidance
+    )
     if interrupted:
         return exit_codes.INTERRUPTED
     return diagnosis_exit_code(findings) or (exit_codes.FAILED if failed else exit_codes.DONE)

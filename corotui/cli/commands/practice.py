@@ -9,7 +9,7 @@ import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import asdict
+from dataclasses import asdict, fields
 from functools import partial
 from textwrap import wrap
 
@@ -30,7 +30,6 @@ from corotui.practice.lifecycle import NodeActivity, PracticeState
 from corotui.practice.model import BMC_OPTIONS, BMC_USER, PracticeCluster, Shape, name_flag
 from corotui.practice.writes import ClientResult
 
-_SHAPE = ("nodes", "links", "installed", "user", "password_sudo", "qnetd", "release", "pacemaker", "postgresql", "bmc")
 """The command-line arguments that correspond to fields of Shape.
 
 Arguments that were not given are absent from the argparse namespace.
@@ -75,7 +74,7 @@ def _start_cluster(args: argparse.Namespace, out: Output) -> PracticeCluster:
     given = vars(args)
     if "postgresql" in given and "bare" in given:
         raise UsageError("--postgresql cannot be used with --bare, because it preinstalls corosync.", changed="")
-    shape = Shape(**{key: given[key] for key in _SHAPE if key in given})
+    shape = Shape(**{field.name: given[field.name] for field in fields(Shape) if field.name in given})
 
     def confirm(question: str) -> bool:
         return bool(given.get("yes")) or prompt_yes_no(out, question)
@@ -193,7 +192,7 @@ def _directory(args: argparse.Namespace, out: Output) -> str:
 
     The cluster is started first if it is not running, or if options that describe the cluster were given.
     """
-    has_shape_options = set(vars(args)) & {*_SHAPE, "bare", "directory"}
+    has_shape_options = set(vars(args)) & {*(field.name for field in fields(Shape)), "bare", "directory"}
     status = None if has_shape_options else lifecycle.status(args.name)
     if status is not None and status.state is not PracticeState.STALE:
         return str(status.cluster.directory)

@@ -163,6 +163,7 @@ def _add_shape_options(parser: Parser) -> None:
         action="store_true",
         help="like --pacemaker, but run replicated PostgreSQL with a virtual IP, and a client that writes to it",
     )
+    add("--no-repair", action="store_true", help="with --postgresql, leave a crashed database to you, as in production")
     add(
         "--release",
         metavar="RELEASE",

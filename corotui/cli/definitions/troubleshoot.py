@@ -28,13 +28,14 @@ def _reads_files(args: argparse.Namespace) -> bool:
     module="doctor",
     other_modules={"doctor_files": _reads_files},
     summary="Diagnose cluster problems and optionally fix them",
-    description=f"""Examines all nodes in parallel and reports each cause with its effects and a fix. Less urgent
-findings, such as problems that take effect only at the next start, come last. Nothing is changed without --fix. If
+    description=f"""Examines all nodes in parallel. Reports what clients lack, each cause with its fix, and the
+next step: first for the service, then for the redundancy, then for leftovers. Nothing is changed without --fix. If
 large packets were lost between two nodes, the doctor sends four more to a closed port to confirm the loss.
 
 --prove first tests UDP connectivity between all pairs of nodes, as `corotui network --prove` does. This detects
 problems that leave no trace in the logs, such as dropped large packets.
 
+--fix next takes the next step, verifies it, and continues until the cluster is healthy or a step needs you.
 --fix CODE fixes the findings with that code and then diagnoses again. It also fixes other errors on the same nodes,
 because a node cannot rejoin until all of them are fixed. A fix needs a cluster directory. If you gave a host,
 corotui offers to save the cluster as one.
@@ -53,6 +54,7 @@ A CIB needs Pacemaker's tools on this machine.""",
     examples={
         "corotui doctor root@db1": "Diagnose the cluster that db1 belongs to",
         "corotui doctor": "On a node, diagnose the local cluster",
+        "corotui doctor db --fix next": "Follow the doctor's steps, each with its own plan",
         "corotui doctor db --fix host-firewall": "Fix the findings with the code host-firewall",
         "corotui doctor db --at 03:12": "Find out what happened at 03:12",
         "corotui doctor --from report.html": "Diagnose from a saved report",
@@ -72,7 +74,7 @@ def doctor(parser: Parser) -> None:
     add_flag(parser, "--run-agents", help="run the monitor action of resources that Pacemaker does not monitor")
     add_flag(parser, "--fence-devices", help=_FENCE_DEVICES)
     parser.add_argument("--at", metavar="TIME", help="diagnose the incident at TIME, such as 03:12")
-    parser.add_argument("--fix", metavar="CODE", help="apply the first suggested fix for each finding with this code")
+    parser.add_argument("--fix", metavar="CODE", help="fix the findings with this code; `next` takes the next steps")
     parser.add_argument("--node", metavar="NODE", help="with --fix, change only this node")
     add_flag(parser, "--yes", help="with --fix, do not prompt for confirmation")
     add_rollout_overrides(parser)

@@ -11,8 +11,9 @@ from corotui.console.keys import KeyBinding
 from corotui.console.panes.query import QueryPane
 from corotui.console.panes.ring import render_logs
 from corotui.console.render.findings import find_selected, render_cause, summarize_findings
-from corotui.console.render.layout import WIDE, RenderContext, Row, mark, sections
+from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.ring import render_events
+from corotui.diagnosis.doctor.next_step import NO_GUIDANCE, Guidance
 from corotui.manual import manual_hint
 from corotui.workflow.state import WorkflowState
 
@@ -21,23 +22,45 @@ _MAX_EVENTS = 10  # recent events shown below the causes
 
 
 def render_doctor(
-    state: WorkflowState, context: RenderContext, gone: Finding | None = None, *, is_brief: bool = True
+    state: WorkflowState,
+    context: RenderContext,
+    gone: Finding | None = None,
+    *,
+    is_brief: bool = True,
+    guidance: Guidance = NO_GUIDANCE,
 ) -> list[Row]:
-    """Return the diagnosed causes, most likely first. `gone` is the finding that was just fixed."""
+    """Return the outage, the next step and the causes, that of the step first. `gone` is the finding that was just fixed."""
     if state.doctor is None:
         return context.text(
             "Examining the nodes." if state.busy else "Press r to examine the nodes. This changes nothing."
         )
-    findings = in_brief(state.doctor) if is_brief else state.doctor
+    ordered = guidance.in_order(state.doctor)
+    findings = in_brief(ordered) if is_brief else ordered
     causes = [finding for finding in findings if finding.severity is not Severity.OK]
     urgent = [finding.code for finding in causes if finding.severity is not Severity.INFO]
     has_problem = any(finding.code != PEERS_NOT_CHECKED for finding in causes)
     return sections(
         [] if gone is None else context.text(f"Fixed: {gone.what}", first=mark("done")),
+        _render_guidance(guidance, context),
         [] if has_problem else context.text("The doctor found no problems."),
         *(render_cause(finding, context) for finding in causes),
         context.note(manual_hint(urgent)) if urgent else [],
     )
+
+
+def _render_guidance(guidance: Guidance, context: RenderContext) -> list[Row]:
+    rows = context.text(guidance.outage, style="needs") if guidance.outage else []
+    if guidance.awaited:
+        step = f"wait for {guidance.awaited}, then press r."
+    elif guidance.remedy is None:
+        return rows
+    elif guidance.is_automatic:
+        step = f"{guidance.remedy.title}. Press Enter."
+    elif guidance.alternative is None:
+        step = f"{guidance.remedy.title}, then press r."
+    else:
+        step = f"{guidance.remedy.title}, then press r. If you cannot do that, press f."
+    return rows + context.text(step, first=StyledLine(("Next step: ", "accent")), indent=2)
 
 
 class DoctorPane(QueryPane):
@@ -57,7 +80,8 @@ class DoctorPane(QueryPane):
         return state.doctor
 
     def render_result(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        causes = render_doctor(state, context, self._gone, is_brief=not self.shows_commands)
+        guidance = self.workflow.doctor.guidance
+        causes = render_doctor(state, context, self._gone, is_brief=not self.shows_commands, guidance=guidance)
         if self.last_size.width < WIDE:
             return causes
         background = self._render_background(state, context)[: self.last_size.height]
@@ -80,7 +104,10 @@ class DoctorPane(QueryPane):
     def enter_key(self) -> KeyBinding:
         fix, again, *_ = self.key_bindings(self.state)
         finding = find_selected(self.state.doctor or (), self.selected)
-        return replace(fix if finding and finding.chosen_remedies else again, key="enter")
+        # Enter must not lead to the declaration of a dead node while the next step is to power it on.
+        guidance = self.workflow.doctor.guidance
+        is_alternative = finding == guidance.finding and guidance.alternative is not None
+        return replace(fix if finding and finding.chosen_remedies and not is_alternative else again, key="enter")
 
     def fix(self, *findings: Finding) -> None:
         self._gone = None

@@ -55,7 +55,7 @@ def render_finding(finding: Finding, context: RenderContext, also_on: Sequence[s
 
 
 def render_cause(finding: Finding, context: RenderContext) -> list[Row]:
-    """Return a diagnosed cause with its certainty, evidence, ruled-out alternatives and fix."""
+    """Return a diagnosed cause with its certainty, evidence, ruled-out alternatives and fixes."""
     certainty = faint("certain" if finding.certain else "likely")
     prefix = f"{finding.node}: " if finding.node and finding.node not in finding.what else ""
     first, *others = mark(finding.severity).wrap(prefix + finding.what, context.width - certainty.width - 2)
@@ -66,7 +66,7 @@ def render_cause(finding: Finding, context: RenderContext) -> list[Row]:
         rows += _render_evidence(evidence, context)
     if finding.ruled_out:
         rows += context.note(", ".join(finding.ruled_out), first=faint("  ruled out: "))
-    for remedy in finding.chosen_remedies or finding.remedies[:1]:
+    for remedy in finding.remedies:
         rows += context.text(remedy_title(remedy), first="  ")
         rows += _render_remedy(remedy, context)
     return item(identity(finding), rows)
@@ -88,9 +88,9 @@ def _render_evidence(evidence: Evidence, context: RenderContext) -> list[Row]:
 
 def _render_remedy(remedy: Remedy, context: RenderContext) -> list[Row]:
     """Return the instructions for a manual fix, or the risk and, on request, the commands of an automatic one."""
-    if remedy.manual and not remedy.shown_commands:
-        return context.text(remedy.manual, first=StyledLine(("   manual fix: ", "needs")), indent=3)
     rows: list[Row] = []
+    if remedy.manual and not remedy.is_automatic:
+        rows += context.text(remedy.manual, first=StyledLine(("   manual fix: ", "needs")), indent=3)
     if context.shows_commands or not remedy.is_automatic:
         rows += context.note(*remedy.shown_commands, first=faint("   $ "))
         if remedy.undo:

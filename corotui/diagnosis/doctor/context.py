@@ -25,10 +25,11 @@ from corotui.conf.version import Version, version_or_none
 from corotui.diagnosis.doctor.evidence import NodeEvidence, resolved
 from corotui.monitor.expected import expected_ring
 from corotui.monitor.membership import merge_views
-from corotui.monitor.model import Ring
+from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.running_conf import has_complete_cmap
 from corotui.setup.source.oldest_release import release_for
 from corotui.stack.facts.model import File, Interface, IpAddress
+from corotui.stack.replication.stored import StoredData
 
 
 def affected_nodes(finding: Finding) -> set[str]:
@@ -71,6 +72,13 @@ class DiagnosisContext:
     """The findings of the checks shared with `corotui check`, computed once because several doctor checks use them."""
     found: tuple[Finding, ...] = ()
     """The findings of the checks that have already run."""
+    history: tuple[RingEvent, ...] = ()
+    """The events that the monitor has recorded. They are read only while a node is unreachable."""
+
+    @property
+    def stored(self) -> tuple[StoredData, ...]:
+        """What the files of the databases show, on all nodes."""
+        return tuple(data for node in self.nodes for data in node.stored)
 
     def node(self, name: str) -> NodeEvidence | None:
         """Return the evidence from the named node, or None if the name is unknown."""

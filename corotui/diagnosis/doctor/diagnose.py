@@ -28,6 +28,8 @@ from corotui.conf.constants import AUTHKEY_PATH
 from corotui.diagnosis.doctor.causes import (
     client_ports,
     daemon,
+    data,
+    dead_nodes,
     discarded_packets,
     failover_test,
     files,
@@ -309,6 +311,7 @@ def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
     ranked = [path_hints.with_local_suspect(context, finding) for finding in ranked]
     ranked = [path_hints.with_arp_failure(context, finding) for finding in ranked]
     ranked = [logged_errors.with_logged_reason(context, finding) for finding in ranked]
+    ranked = data.with_data_findings(context, ranked)
     if ranked and ranked[0].code == SPLIT_BRAIN:
         ranked = [replace(finding, remedies=tuple(map(_make_manual, finding.remedies))) for finding in ranked]
     ranked = [
@@ -316,7 +319,8 @@ def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
         for finding in ranked
     ]
     causes = group_by_cause(with_errors_and_differences(context, ranked))
-    return (*quorum.with_quorum_loss(context, causes), *unchecked_findings(context.ring))
+    causes = [dead_nodes.with_power_advice(context, finding) for finding in quorum.with_quorum_loss(context, causes)]
+    return (*dead_nodes.with_dead_node_fix(context, causes), *unchecked_findings(context.ring))
 
 
 def _is_duplicate(finding: Finding, found: Sequence[Finding]) -> bool:

@@ -24,6 +24,7 @@ from corotui.stack.facts.model import IpAddress, NodeFacts
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.status import Pacemaker
+from corotui.stack.replication.stored import StoredData
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +120,8 @@ class NodeEvidence:
     """What Pacemaker's tools report about a stopped resource, on the node that has `pacemaker`."""
     pacemaker_host: PacemakerHost | None = None
     """Pacemaker's service and logs on this node. None if there was no problem to explain."""
+    stored: tuple[StoredData, ...] = ()
+    """What the files of the node's databases show."""
     daemon_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The end of the last run of each stopped daemon, by unit. Empty if there was no problem to explain."""
     profile: Mapping[str, str] = field(default_factory=dict)

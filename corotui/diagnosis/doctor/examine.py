@@ -31,11 +31,15 @@ from corotui.diagnosis.doctor.pacemaker.gather import with_pacemaker_evidence
 from corotui.diagnosis.doctor.survey import survey
 from corotui.diagnosis.doctor.traffic import suspects_packet_loss
 from corotui.monitor.expected import names_from_conf
+from corotui.monitor.model import RingEvent
 from corotui.monitor.outside_changes import Baseline, Nodelist, find_outside_changes, prevailing
 from corotui.monitor.qdevice import QdeviceReport
 from corotui.monitor.qnetd import QnetdReport
 from corotui.monitor.query import PacemakerQueries, early_pacemaker_query
-from corotui.ssh.fanout import Shells
+from corotui.ssh.fanout import Shells, on_nodes
+from corotui.stack.pacemaker.cib import Cib
+from corotui.stack.pacemaker.query import fetch_cib
+from corotui.stack.replication.stored import databases_of, query_stored
 
 _SETTLING_INTERVAL = 2.0  # seconds between samples while the membership is forming
 _LOSS_INTERVAL = 7.0  # additional seconds needed to distinguish packet loss from delays
@@ -74,6 +78,7 @@ async def examine(
     ssh_optional: Sequence[str] = (),
     runs_agents: bool = False,
     query_qnetd: QnetdQuery | None = None,
+    read_history: Callable[[], tuple[RingEvent, ...]] = tuple,
     early: Callable[[Examination], None] = _ignore,
     on_gathered: Callable[[], None] = lambda: None,
     sleep: Sleep = asyncio.sleep,
@@ -106,6 +111,8 @@ async def examine(
         if is_conf_from_node and any(node.conf not in (None, conf) for node in nodes):
             wanted = (await asyncio.to_thread(build_context, cluster, nodes, None)).reference_conf or conf
         context = await asyncio.to_thread(build_context, cluster, nodes, wanted, ssh_optional)
+        if not all(node.reachable for node in nodes):
+            context = replace(context, history=await asyncio.to_thread(read_history))
         return context, await asyncio.to_thread(diagnose_against, context, baseline)
 
     async def resample(context: DiagnosisContext, after: float) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
@@ -135,6 +142,7 @@ async def examine(
         if is_inconclusive or device or trials:
             started = None  # its answer is seconds old by now
         nodes = await with_pacemaker_evidence(shells, context, nodes, sleep, runs_agents=runs_agents, started=started)
+        nodes = await _with_stored_data(shells, context, nodes)
         if nodes is not context.nodes:
             context, findings = await evaluate(nodes)
         open_cases = [subject for subject in subjects(context, findings) if subject and subject.can_be_compared]
@@ -152,6 +160,25 @@ async def examine(
     async with early_pacemaker_query(shells.for_nodes(candidates)) as started:
         on_gathered()
         return await conclude(gathered, started)
+
+
+async def _with_stored_data(
+    shells: Shells, context: DiagnosisContext, nodes: tuple[NodeEvidence, ...]
+) -> tuple[NodeEvidence, ...]:
+    """Return the evidence with the state of the databases' files. Without a database, return `nodes` itself."""
+    usable = [node for node in nodes if node.reachable and node.facts.root]
+    cibs = [node.scheduler_input for node in nodes if node.scheduler_input is not None]
+    if not cibs:  # after a power cut, only the nodes' files have the configuration
+        stopped = [node.name for node in usable if node.view.has_pacemaker and not node.facts.pacemaker_running]
+        cibs = [copy.config for copy in (await on_nodes(shells.for_nodes(stopped), fetch_cib)).ok.values()]
+    cib = max(cibs, key=lambda item: item.version, default=Cib())
+    names = {node.name: cib.node_names.get(context.node_ids.get(node.name, 0), node.name) for node in usable}
+    stored = await query_stored(shells, databases_of(cib), names)
+    if not stored:
+        return nodes
+    return tuple(
+        replace(node, stored=tuple(data for data in stored if data.node == names.get(node.name))) for node in nodes
+    )
 
 
 async def _with_qnetd(context: DiagnosisContext, device: QdeviceReport, query: QnetdQuery) -> list[NodeEvidence]:

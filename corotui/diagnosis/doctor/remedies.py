@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from corotui.cluster.commands import ServiceManager
-from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, Risk, RollOut, Severity
+from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, Risk, RollOut, Severity
 from corotui.conf.semantic_diff import SettingChange
 from corotui.diagnosis.doctor.context import DiagnosisContext, find_own_node_id, is_older
 from corotui.diagnosis.doctor.evidence import NodeEvidence
@@ -69,7 +69,7 @@ def start(
         action=action,
         starts_corosync=True,
         kills_corosync=bool(node.processes) and node.view.hung,
-        service_commands=tuple(shown),
+        manual_commands=tuple(shown),
     )
 
 
@@ -129,9 +129,15 @@ def with_related_fixes(chosen: Sequence[Finding], findings: Sequence[Finding]) -
         for finding in findings
         if finding.node in nodes and finding.severity is Severity.ERROR and finding.certain and finding not in chosen
     ]
-    needed = [finding for finding in others if any(remedy.action != RollOut() for remedy in finding.chosen_remedies)]
+    needed = [finding for finding in others if any(map(_may_be_added, finding.chosen_remedies))]
     ordered = sorted((*chosen, *needed), key=lambda finding: any(map(_waits_for_quorum, finding.chosen_remedies)))
     return tuple(ordered)
+
+
+def _may_be_added(remedy: Remedy) -> bool:
+    """The operator must choose a fix that changes all nodes, or that can lose data."""
+    is_dead = remedy.pacemaker_change is PacemakerChange.CONFIRM_DEAD
+    return remedy.action != RollOut() and not is_dead and not remedy.rebuilds
 
 
 def _waits_for_quorum(remedy: Remedy) -> bool:

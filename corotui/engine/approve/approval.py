@@ -15,6 +15,7 @@ from typing import Generic, Protocol, TypeVar
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
+from corotui.cluster.finding import DECLARED_DEAD
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.resets.consequences import IMPACT_UNKNOWN
 from corotui.engine.approve.harms import Harm, HarmKind, harms_of
@@ -25,6 +26,8 @@ from corotui.errors import NOTHING_CHANGED, PlanChangedError, RefusedError
 
 _STATE_FINDINGS = ("degraded", "proxmox-ceph", IMPACT_UNKNOWN)
 """The codes of a fault or an unknown state. To accept one does not accept a later one with the same code."""
+
+_DANGEROUS_CODES = (DATA_LOSS, IMPACT_UNKNOWN, DECLARED_DEAD)
 
 Fingerprint = Mapping[str, object]
 """A summary of a plan's inputs and actions. Comparing two summaries shows whether the plan is out of date.
@@ -106,7 +109,7 @@ def is_dangerous(plan: ChangePlan) -> bool:
         if resources.effect is ResourceEffect.LEFT_RUNNING:  # a second copy can destroy the data
             return True
     for refusal in refusals_of(plan):
-        if refusal.override in (Override.RESET, Override.QUORUM) or refusal.code in (DATA_LOSS, IMPACT_UNKNOWN):
+        if refusal.override in (Override.RESET, Override.QUORUM) or refusal.code in _DANGEROUS_CODES:
             return True
     return False
 

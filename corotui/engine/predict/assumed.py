@@ -12,6 +12,7 @@ from corotui.engine.predict.impact import Impact, QuorumEffect, ResourceEffect
 from corotui.engine.predict.resets import ChangeContext, stack_of
 from corotui.stack.pacemaker.graph import ActionKind
 from corotui.stack.pacemaker.status import Pacemaker
+from corotui.stack.replication.stored import databases_of
 
 
 def assumptions_of(impact: Impact, context: ChangeContext) -> Assumptions:
@@ -26,6 +27,9 @@ def assumptions_of(impact: Impact, context: ChangeContext) -> Assumptions:
     )
     stack = stack_of(context.snapshots)
     status = stack.status
+    # In maintenance mode, Pacemaker stops nothing, so a crashed instance cannot get its node fenced.
+    if stack.cib is not None and not (status and status.maintenance):
+        assumed = replace(assumed, databases=databases_of(stack.cib))
     if status is None:
         return assumed
     online = {node.name for node in status.members if node.online and not node.unclean}

@@ -7,6 +7,7 @@ from dataclasses import field
 
 from corotui.classes import dataclass
 from corotui.stack.pacemaker.status import Pacemaker
+from corotui.stack.replication.stored import Database
 
 Instance = tuple[str, str]
 """A resource and the Pacemaker name of a node."""
@@ -35,6 +36,8 @@ class Assumptions:
     """The nodes that the plan expects to be reset or fenced, by corotui's name."""
     stopped_names: Mapping[str, str] = field(default_factory=dict)
     """Like `pacemaker_names`, for the other nodes of the CIB."""
+    databases: tuple[Database, ...] = ()
+    """The databases whose files decide whether Pacemaker can start on a node."""
 
     @property
     def all_names(self) -> dict[str, str]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import hashlib
 import json
 import sqlite3
+import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -476,6 +477,12 @@ def latest_events(directory: Directory, since: float) -> tuple[RingEvent, ...]:
             return tuple(history.events(since, float("inf")))
     except (CorotuiError, sqlite3.Error):
         return ()  # `recording` reports what is wrong with the file
+
+
+def replication_history(directory: Directory) -> tuple[RingEvent, ...]:
+    """Return the promotions and the changes of the replication in the last week, oldest first."""
+    kinds = (EventKind.RESOURCE_PROMOTED, EventKind.REPLICATION_BROKEN, EventKind.REPLICATION_RESTORED)
+    return tuple(event for event in latest_events(directory, time.time() - 7 * 24 * 3600) if event.kind in kinds)
 
 
 def history_path(directory: Directory) -> Path:

@@ -25,7 +25,7 @@ _META = regex(
 _PUBLIC_PARAMETERS = regex(
     r"ip|ipaddr|nic|cidr_netmask|device|directory|fstype|host_list|name|config|configfile|server|port|pgdata|datadir"
     r"|interface|binary|binfile|vgname|volgrpname|drbd_resource|reconnect_interval|socket|pid|pid_?file|user|pgdba"
-    r"|log|log_?file|errlogfile|log_?dir|pgctl|psql|bindir|httpd|conf|config_?file|conffile"
+    r"|log|log_?file|errlogfile|log_?dir|pgctl|psql|bindir|httpd|conf|config_?file|conffile|system_user|repuser|pghost|pgport"
 )
 """The parameters that are known to hold no secret. All others are dropped."""
 _FENCING_OPTIONS = regex(r"pcmk_\w+|delay|timeout")

@@ -8,7 +8,9 @@ from xml.etree import ElementTree as ET
 from corotui.cluster.commands import command
 from corotui.cluster.finding import PacemakerChange, Remedy
 from corotui.stack.pacemaker.cib_xml import CibCopy
+from corotui.stack.pacemaker.holds import Hold
 from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.resource_config import Location
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.status import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker
 from corotui.stack.pacemaker.switches import MAINTENANCE, STANDBY, transient_value
@@ -58,6 +60,32 @@ def cleanup_remedy(state: Pacemaker, resource: Resource, *, may_fail_again: bool
     elif resource.nodes and not resource.failed and not resource.is_fence_device:
         manual += " Otherwise Pacemaker may stop the running service to try a node that is still broken."
     return Remedy(f"remove the cause, then let Pacemaker retry {resource.name}", manual=manual)
+
+
+def hold_remedy(state: Pacemaker, resource: Resource, node: str) -> Remedy:
+    """Return a remedy that keeps a resource off a node, even if the node boots and starts Pacemaker."""
+    hold = Hold(resource.parents[-1] if resource.parents else resource.name, node)
+    return Remedy(
+        f"keep {resource.name} off {node} until it is repaired",
+        state.asked,
+        (_constraint_command("--create", hold.to_xml()),),
+        consequence=f"Pacemaker will neither run nor check {resource.name} on {node}",
+        pacemaker_change=PacemakerChange.HOLD,
+        pacemaker_subject=hold.resource,
+        pacemaker_nodes=(node,),
+    )
+
+
+def removal_remedy(title: str, state: Pacemaker, constraint: Location) -> Remedy:
+    """Return a remedy that removes a location constraint."""
+    return Remedy(
+        title,
+        state.asked,
+        (removal_command(constraint.name),),
+        pacemaker_change=PacemakerChange.REMOVE_CONSTRAINT,
+        pacemaker_subject=constraint.name,
+        pacemaker_nodes=(constraint.node,) if constraint.node else (),
+    )
 
 
 def maintenance_command(*, is_on: bool) -> str:

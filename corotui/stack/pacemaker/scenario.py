@@ -19,6 +19,7 @@ from corotui.stack.pacemaker.cib_history import NodeAttribute, failed_resource
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.fence_edit import NO_FENCE_EDIT, FenceEdit, edit_fencing
 from corotui.stack.pacemaker.graph import Action, ActionKind
+from corotui.stack.pacemaker.holds import Hold
 from corotui.stack.pacemaker.moves import MoveConstraint
 from corotui.stack.pacemaker.resource_config import COMMAND_CONSTRAINTS
 from corotui.stack.pacemaker.switches import MAINTENANCE, STANDBY
@@ -44,6 +45,8 @@ class Scenario:
     """Nodes on which Pacemaker shuts down cleanly."""
     failing: tuple[str, ...] = ()
     """Nodes that are lost without a shutdown, and do not return. These may be remote nodes."""
+    fenced: tuple[str, ...] = ()
+    """Lost nodes whose fencing has succeeded or is confirmed."""
     starting: tuple[str, ...] = ()
     """Nodes that join. They get the transient attributes that all online nodes share, such as pingd."""
     unseen: tuple[str, ...] = ()
@@ -75,6 +78,7 @@ class Scenario:
     removes_constraints: tuple[str, ...] = ()
     """The IDs of location constraints that are removed."""
     adds_constraints: tuple[MoveConstraint, ...] = ()
+    adds_holds: tuple[Hold, ...] = ()
     clears_bans: tuple[str, ...] = ()
     """Resources whose constraints from move and ban commands are removed."""
     enables_resources: bool = False
@@ -104,6 +108,8 @@ def with_scenario(cib: CibCopy, scenario: Scenario, now: float) -> CibCopy:
             _lose_connection(root, name, now)
         else:
             _node_state(root, name).attrib.update(_LOST)
+    for name in scenario.fenced:
+        _reset(_node_state(root, name), _OFFLINE, ())
     for resource, name in scenario.demoted:
         _add_demotion(_node_state(root, name), resource, now)
     for resource, name in scenario.dead:
@@ -154,6 +160,8 @@ def _change_settings(root: ET.Element, scenario: Scenario) -> None:
         constraints[:] = [item for item in constraints if item.get("id") not in scenario.removes_constraints]
     for constraint in scenario.adds_constraints:
         _child(configuration, "constraints").append(constraint.to_xml(root.get("validate-with", "")))
+    for hold in scenario.adds_holds:
+        _child(configuration, "constraints").append(hold.to_xml())
 
 
 def with_version(cib: CibCopy, version: str) -> CibCopy:

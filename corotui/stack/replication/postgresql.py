@@ -13,6 +13,7 @@ from corotui.cluster.dataclass_json import decode
 from corotui.patterns import regex
 from corotui.stack.pacemaker.replica import Replica, ReplicaSource, ReplicaState
 from corotui.stack.replication.client import MAX_DELAY, Client, Reply
+from corotui.stack.replication.lineage import Lineage, find_divergence, parse_forks
 
 # Unlike su and runuser, chroot changes the user without logging a session for each query.
 # A standby that is merely idle confirms a first write within the pause, so that write does not look stuck.
@@ -25,8 +26,9 @@ limit "$seconds" chroot --userspec="$user" / "$psql" -XAtqw -v ON_ERROR_STOP=1 \
     ${host:+-h "$host"} -p "$port" -d "$database" <<'SQL'
 SELECT pg_is_in_recovery() AS standby, system_identifier AS system FROM pg_control_system() \gset
 \if :standby
-SELECT jsonb_build_object('is_standby', true, 'system', :'system',
-  'timeline', (SELECT left(max(name COLLATE "C"), 8) FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'),
+SELECT coalesce(left(max(name COLLATE "C"), 8), '') AS timeline FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$' \gset
+SELECT jsonb_build_object('is_standby', true, 'system', :'system', 'timeline', :'timeline',
+  'history', coalesce(pg_read_file('pg_wal/' || :'timeline' || '.history', 0, 100000, true), ''),
   'position', pg_last_wal_replay_lsn() - '0/0',
   'silence', (SELECT extract(epoch FROM now() - last_msg_receipt_time) FROM pg_stat_get_wal_receiver()),
   'age', extract(epoch FROM now() - pg_last_xact_replay_timestamp()),
@@ -52,7 +54,6 @@ SELECT jsonb_build_object('is_standby', false, 'system', :'system', 'timeline', 
 \endif
 SQL
 """
-_FORK = regex(r"^(\d+)\t([0-9A-F]+)/([0-9A-F]+)\t", re.MULTILINE)
 _REQUIRED = regex(r"\s*(?:ANY|FIRST)?\s*(\d+)\s*\(", re.IGNORECASE)
 _NAME_LENGTH = 63  # PostgreSQL cuts application_name there
 _MAX_UNTIMED_LAG = 16 << 20  # bytes; one WAL segment
@@ -95,6 +96,10 @@ class _Server:
     waiting: int = 0
     """The sessions that wait for a standby, in a statement that began more than 5 s ago."""
 
+    @property
+    def lineage(self) -> Lineage:
+        return Lineage(self.system, int(self.timeline or "0", 16), self.position, parse_forks(self.history))
+
 
 def _paf_variables(parameters: Mapping[str, str]) -> dict[str, str]:
     return {
@@ -129,7 +134,9 @@ def _evaluate(node: str, primary_node: str, replies: Mapping[str, Reply]) -> Rep
     if replies[node].exit_code != 0:
         return _with_commits(replies[node].as_unknown(node), primary, sender)
     standby = _parse(replies[node])
-    if divergence := _find_divergence(standby, primary):
+    if not standby.is_standby:
+        return Replica(ReplicaState.DIVERGED, "it runs as a second primary", commits_wait=False)
+    if divergence := find_divergence(standby.lineage, primary.lineage):
         return Replica(ReplicaState.DIVERGED, divergence, commits_wait=False)
     position = max(standby.position, (sender and sender.position) or 0)
     lag = max(0, primary.position - position)
@@ -142,23 +149,6 @@ def _evaluate(node: str, primary_node: str, replies: Mapping[str, Reply]) -> Rep
 
 def _parse(reply: Reply) -> _Server:
     return decode(_Server, json.loads(reply.lines[-1]))
-
-
-def _find_divergence(standby: _Server, primary: _Server) -> str:
-    """Return why the standby can never follow the primary, or ""."""
-    if not standby.is_standby:
-        return "it runs as a second primary"
-    if standby.system != primary.system:
-        return "its system identifier differs from the primary's"
-    if standby.timeline is None or standby.timeline == primary.timeline:
-        return ""
-    timeline = int(standby.timeline, 16)
-    if standby.timeline > (primary.timeline or ""):
-        return f"its timeline {timeline} is newer than the primary's"
-    for parent, high, low in _FORK.findall(primary.history):
-        if int(parent) == timeline and standby.position > (int(high, 16) << 32) + int(low, 16):
-            return f"it has writes on timeline {timeline} that the primary lacks"
-    return ""
 
 
 def _state(standby: _Server, sender: _Sender | None, delay: float, lag: int) -> tuple[ReplicaState, str]:

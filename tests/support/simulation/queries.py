@@ -97,6 +97,10 @@ class Queries:
             server = _POSTGRESQL["node1"] | {"senders": senders}
         return Reply(f"0\0{json.dumps(server)}\0".encode())
 
+    def stored_data(self, resource: str, *_paths: str) -> Sections:
+        """The simulated nodes have no database files."""
+        return {"jobs": "", f"data-{resource}": (1, "")}
+
     def _stat(self, path: str) -> str:
         mode, content = self._node.files.get(path, (0, None))
         return "" if content is None else f"stat {len(content)} {mode:o} root root\n{self._sum(path)}  -"

@@ -15,6 +15,7 @@ from corotui.changes.config.plan.report import (
     plan_steps,
     step_sentences,
 )
+from corotui.changes.config.plan.returning_data import with_data_checks
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import CONF_PATH
@@ -61,7 +62,8 @@ async def plan_service_change(
         needed += [copy.source for copy in repair.copies if copy.source]
     situation = await take_situation(shells, cluster, conf, facts, needed, options, request.repairs)
     plan = make_service_plan(situation, chosen, request)
-    return await with_prediction(plan, shells, plan_context(plan, situation.inputs))
+    plan = await with_prediction(plan, shells, plan_context(plan, situation.inputs))
+    return await with_data_checks(plan, shells, situation.inputs)
 
 
 def make_service_plan(situation: Situation, chosen: Sequence[str], request: ServiceRequest) -> Plan:

@@ -290,7 +290,7 @@ def running_outside_service(context: DiagnosisContext, node: NodeEvidence) -> It
         why = "If that process exits or the node reboots, the process will not be restarted."
         title = f"terminate process {pids} and start the service on {node.name}"
         remedy = remedies.start(context, node, title)
-        remedy = replace(remedy, service_commands=(f"kill {pids}", *remedy.service_commands))
+        remedy = replace(remedy, manual_commands=(f"kill {pids}", *remedy.manual_commands))
     yield Finding(
         Severity.ERROR if node.unit.has_failed or context.is_outside_ring(node.name) else Severity.WARNING,
         "already-running",

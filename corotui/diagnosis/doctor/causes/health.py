@@ -15,8 +15,10 @@ from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.monitor.health import HealthKind, cluster_health, describe_problems, pacemaker_problems
 from corotui.monitor.membership import DEVICE_NOT_VOTING
 from corotui.monitor.resource_findings import INSTANCE_MISSING, STANDBY_UNFIT, replication_findings
+from corotui.stack.pacemaker.commands import hold_remedy
 from corotui.stack.pacemaker.replica import Rating, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.replication.stored import databases_of
 
 _INSTANCES = {
     HealthKind.STANDBY_UNFIT: (STANDBY_UNFIT, "{name} has an unfit standby on {nodes}"),
@@ -76,6 +78,11 @@ def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> 
     if replica.rating is Rating.ACCEPTED and node not in resource.promoted:
         why += " The agent has not rejected this instance, so Pacemaker may still promote it."
     quotes = logged_quotes(view, resource, node)[:2]
+    remedy = Remedy(f"repair the replication to {node}", manual=_REPAIRS[replica.state])
+    is_postgresql = any(database.resource == resource.name for database in databases_of(view.cib))
+    if replica.state is ReplicaState.DIVERGED and is_postgresql and node not in resource.promoted:
+        why += " It may have writes that exist nowhere else. Once it is stopped, the doctor prints its repair."
+        remedy = hold_remedy(view.state, resource, node)
     return Finding(
         Severity.WARNING,
         STANDBY_UNFIT,
@@ -83,7 +90,7 @@ def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> 
         place=resource.name,
         why=why,
         evidence=tuple(Evidence(quote.text, node, quote.source) for quote in quotes),
-        remedies=(Remedy(f"repair the replication to {node}", manual=_REPAIRS[replica.state]),),
+        remedies=(remedy,),
     )
 
 

@@ -17,16 +17,15 @@ from corotui.diagnosis.doctor.pacemaker.obstacles import ObstacleKind, failure_o
 from corotui.diagnosis.doctor.pacemaker.reasons import lacks_fence_device
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.diagnosis.doctor.surplus_nodes import surplus_members
-from corotui.monitor.resources import STOPPED, pacemaker_findings
+from corotui.monitor.resources import STOPPED, UNCLEAN, pacemaker_findings
 from corotui.monitor.unfinished import MAINTENANCE
 from corotui.stack.pacemaker.commands import cleanup_remedy
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import PacemakerStatus
 
-_UNCLEAN = "node-unclean"
 _RESOURCE_CODES = ("resource-", "fence-device-down", "ticket-not-granted", "fencing-off")
 """The prefixes of the codes for which the CIB gives better findings than the status alone."""
-CODE_PREFIXES = (*_RESOURCE_CODES, _UNCLEAN, STOPPED, NOT_JOINED, SHUTDOWN_BLOCKED)
+CODE_PREFIXES = (*_RESOURCE_CODES, UNCLEAN, STOPPED, NOT_JOINED, SHUTDOWN_BLOCKED)
 """The prefixes of the finding codes for Pacemaker's own faults."""
 _SETTINGS = {
     ObstacleKind.STOP_ALL: "resources-off",
@@ -103,7 +102,7 @@ def explained(
         nodes = {obstacle.node for obstacle in obstacles if obstacle.kind is outage.kind}
         if outage.kind in (ObstacleKind.NO_QUORUM, ObstacleKind.UNCLEAN_NODE):
             continue
-        if any(item.code == _UNCLEAN and item.node == root.name for item in findings):
+        if any(item.code == UNCLEAN and item.node == root.name for item in findings):
             continue  # the failed connection to a remote node is the loss of that node
         if len(obstacles) == 1 and fencing.fencing_failure(view, obstacles[0].node) == (root, obstacles[0]):
             continue  # the finding for the node has this failure, and a cleanup would not prevent the fencing
@@ -126,7 +125,7 @@ def explained(
     protection = [*fencing.fencing_findings(view), *services.running_findings(view)]
     if outages and lacks_fence_device(view):
         protection = [finding for finding in protection if finding.code != "node-unfenceable"]
-    if any(finding.code == _UNCLEAN for finding in findings) or not is_quorate:
+    if any(finding.code == UNCLEAN for finding in findings) or not is_quorate:
         protection = [finding for finding in protection if finding.severity is Severity.ERROR]
     else:
         protection += health.remaining_findings(view, [*shutdowns, *findings, *outages, *protection])
@@ -152,9 +151,9 @@ def _with_outage(finding: Finding, outage: services.ServiceOutage) -> Finding:
 
 
 def _with_reason(view: PacemakerView, finding: Finding, surplus: Collection[str]) -> Finding:
-    if finding.code == _UNCLEAN and finding.node in surplus:
+    if finding.code == UNCLEAN and finding.node in surplus:
         return fencing.leftover_finding(view, finding)
-    if finding.code == _UNCLEAN:
+    if finding.code == UNCLEAN:
         return fencing.unclean_finding(view, finding)
     if finding.code == "node-standby" and (cause := standby_failure(view, finding.node or "")):
         resource, failure = cause
@@ -198,7 +197,7 @@ def in_causal_order(context: DiagnosisContext, ranked: Sequence[Finding]) -> lis
     def position(finding: Finding) -> int:
         if finding.code in (SPLIT_BRAIN, SEPARATE_RINGS):
             return 0
-        if finding.code == _UNCLEAN and view is not None and fencing.fencing_obstacle(view, finding.node or ""):
+        if finding.code == UNCLEAN and view is not None and fencing.fencing_obstacle(view, finding.node or ""):
             return 1
         if finding.severity is not Severity.ERROR:
             return 4

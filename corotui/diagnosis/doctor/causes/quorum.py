@@ -26,6 +26,7 @@ from corotui.cluster.finding import (
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.diagnosis.doctor.causes.daemon import unit_changes
+from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.causes.qnetd import with_host_state
 from corotui.diagnosis.doctor.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.evidence import NodeEvidence
@@ -410,20 +411,13 @@ def _waiting_for(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> 
         )
         yield Finding(
             Severity.ERROR,
-            "waits-for-all",
+            WAITS_FOR_ALL,
             f"{joined([node.name for node in waiting])} {'is' if len(waiting) == 1 else 'are'} waiting for "
             f"{missing} (wait_for_all).",
             node=name if len(waiting) == 1 else None,
             why=_WAIT_FOR_ALL,
             evidence=tuple(Evidence(text, node, _TOOL) for text, node in votes),
-            remedies=(
-                Remedy(
-                    f"start {missing}",
-                    manual=f"Start {missing}. To gain quorum without waiting, run `corosync-cmapctl -s "
-                    f"quorum.cancel_wait_for_all u8 1` on {name}. Do this only if you are certain that every "
-                    "missing node is powered off and will stay off.",
-                ),
-            ),
+            remedies=(Remedy(f"start {missing}", manual="Quorum returns when all nodes have joined."),),
         )
 
 

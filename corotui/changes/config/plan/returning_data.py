@@ -1,0 +1,61 @@
+"""Checks the data of the databases before Pacemaker starts on a node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from corotui.changes.config.model import Plan
+from corotui.engine.approve.refusal import Refusal
+from corotui.engine.predict.inputs import PlanInputs
+from corotui.engine.predict.resets import pacemaker_starts, stack_of
+from corotui.ssh.fanout import Shells
+from corotui.stack.pacemaker.cib import Cib
+from corotui.stack.pacemaker.data_loss import DataImpact
+from corotui.stack.replication.repair import DataProblem, data_problems, describe_fatal_start, fatal_starts
+from corotui.stack.replication.stored import DataState, StoredData, query_stored
+from corotui.stack.replication.succession import Sightings, last_primary, takeover_impact
+
+_SEE_REPAIR = "Run `corotui doctor`, which prints the repair."
+
+
+async def with_data_checks(plan: Plan, shells: Shells, inputs: PlanInputs) -> Plan:
+    """Return the plan of a start with what the files of the databases add to it."""
+    names = plan.assumed.all_names
+    own_names = [name for name in pacemaker_starts(plan.nodes) if not inputs.snapshots[name].pacemaker.running]
+    starting = [names.get(name, name) for name in own_names]
+    cib = stack_of(inputs.snapshots).cib
+    if not starting or cib is None or not plan.assumed.databases:
+        return plan
+    stored = await query_stored(shells, plan.assumed.databases, names)
+    fatal = fatal_starts(stored, starting)
+    others = [item for item in data_problems(stored) if item.data.node in starting and item not in fatal]
+    warnings = [f"{problem.reason}, so it cannot rejoin. {_SEE_REPAIR}" for problem in others]
+    impact = plan.impact
+    if plan.service_change is not None and plan.service_change.quorate:
+        present = [*plan.assumed.pacemaker_names.values(), *starting]
+        impact = replace(impact, data=(*impact.data, *first_promotions(cib, stored, present)))
+    refusals = (*plan.failed_checks, *map(refuse_fatal_start, fatal))
+    return replace(plan, impact=impact, warnings=(*plan.warnings, *warnings), failed_checks=refusals)
+
+
+def refuse_fatal_start(problem: DataProblem) -> Refusal:
+    """No flag overrides this, because the node would not stay."""
+    return Refusal(problem.damage.value, f"{describe_fatal_start(problem)}.", next_step=_SEE_REPAIR)
+
+
+def first_promotions(cib: Cib, stored: Sequence[StoredData], present: Sequence[str]) -> Iterator[DataImpact]:
+    """Yield the risk for each database without a primary that these nodes would promote without the others. Pure."""
+    missing = set(cib.node_names.values()).difference(present)
+    if not missing:
+        return
+    for resource in dict.fromkeys(data.database.resource for data in stored):
+        own = [data for data in stored if data.database.resource == resource]
+        if any(data.state is DataState.RUNNING and data.is_primary for data in own):
+            continue
+        # Any later takeover needed a majority, so one of these nodes would know of it.
+        is_majority = len(present) > len(missing)
+        has_read_all = all(data.state is not DataState.UNKNOWN for data in own)
+        if last_primary(resource, cib, stored) in present and (is_majority or has_read_all):
+            continue
+        yield takeover_impact(resource, cib, stored, present, Sightings())

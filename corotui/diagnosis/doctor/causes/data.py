@@ -1,0 +1,271 @@
+"""Checks for the data of databases: the repairs before a node returns, and the emergency settings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from corotui.cluster.commands import command
+from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
+from corotui.cluster.suggestions import verbatim
+from corotui.cluster.text import visible_line
+from corotui.diagnosis.doctor.context import DiagnosisContext
+from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.monitor.resource_findings import INSTANCE_MISSING, WRITES_BLOCKED
+from corotui.stack.pacemaker.commands import hold_remedy, removal_remedy
+from corotui.stack.pacemaker.holds import HOLD_PREFIX
+from corotui.stack.pacemaker.moves import MOVE_PREFIX
+from corotui.stack.pacemaker.resource_config import Location
+from corotui.stack.replication.repair import (
+    Damage,
+    DataProblem,
+    data_problems,
+    fatal_starts,
+    kept_directory,
+    repair_command,
+    resumption_command,
+    running_primary,
+    suspension_command,
+)
+from corotui.stack.replication.stored import DataState, StoredData
+
+DISK_FULL = "data-disk-full"
+RETURN_UNSAFE = "return-unsafe"
+HELD = "resource-held"
+SUSPENDED = "replication-suspended"
+MOVE_LEFT = "constraint-left-over"
+_EFFECTS_OF_HOLD = ("resource-no-failover", INSTANCE_MISSING)
+_CONSEQUENCES = {
+    Damage.CRASHED: "PostgreSQL must recover the data before Pacemaker looks at it.",
+    Damage.DIVERGED: "It cannot follow the primary, and may have writes that exist nowhere else.",
+    Damage.LOCKED: "The agent does not start the instance while that file exists.",
+}
+
+
+def with_data_findings(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
+    """Return the findings with those about the data, and without the fixes that must wait for a repair."""
+    view = pacemaker_view(context)
+    problems = [item for item in data_problems(context.stored) if not _is_being_recovered(view, item)]
+    added = [*_full_disks(context), *(_repair_finding(context, view, problem) for problem in problems)]
+    added += _suspensions(context, view)
+    if view is not None:
+        added += _unsafe_returns(context, view)
+        added += _own_constraints(view, problems)
+        findings = [finding for finding in findings if not _is_effect_of_hold(view, finding)]
+    waiting = {_node_of(context, problem.data).name for problem in problems if _delays_start(context, problem)}
+    others = [_with_release(context, _without_starts(finding, waiting)) for finding in findings]
+    errors = [finding for finding in added if finding.severity is Severity.ERROR]
+    warnings = [finding for finding in added if finding not in errors]
+    end = max((index for index, item in enumerate(others, 1) if item.severity is Severity.ERROR), default=0)
+    return [*others[:end], *errors, *warnings, *others[end:]]
+
+
+def _node_of(context: DiagnosisContext, data: StoredData) -> NodeEvidence:
+    return next(node for node in context.nodes if data in node.stored)
+
+
+def _is_being_recovered(view: PacemakerView | None, problem: DataProblem) -> bool:
+    """True while Pacemaker works on the instance. Its agent restarts a database that crashes under its control."""
+    if view is None or problem.damage is not Damage.CRASHED:
+        return False
+    return any(problem.data.node in resource.nodes for resource in view.members(problem.data.database.resource))
+
+
+def _delays_start(context: DiagnosisContext, problem: DataProblem) -> bool:
+    """True if Pacemaker must not start on the node yet. A hold makes its start harmless."""
+    data = problem.data
+    return data.node not in data.database.unprobed_nodes and not _node_of(context, data).facts.pacemaker_running
+
+
+def _without_starts(finding: Finding, nodes: set[str]) -> Finding:
+    def offered(remedy: Remedy) -> Remedy:
+        node = remedy.node or finding.node
+        if not remedy.starts_daemon or node not in nodes:
+            return remedy
+        return Remedy(f"first repair the database on {node}", node)
+
+    return replace(finding, remedies=tuple(map(offered, finding.remedies)))
+
+
+def _full_disks(context: DiagnosisContext) -> Iterator[Finding]:
+    for data in context.stored:
+        if data.full_path:
+            node = _node_of(context, data).name
+            manual = "Enlarge the file system, or delete files that are not the database's. Never delete WAL files."
+            usage = command("du", "-xsh", data.full_path)
+            yield Finding(
+                Severity.ERROR,
+                DISK_FULL,
+                f"The file system of {data.full_path} on {node} is full.",
+                node=node,
+                why=f"{data.database.resource} can neither write nor recover from a crash there.",
+                remedies=(Remedy(f"free space on {node}", node, manual=f"{manual} `{usage}` shows its own size."),),
+            )
+
+
+def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, problem: DataProblem) -> Finding:
+    data = problem.data
+    node = _node_of(context, data)
+    why = _CONSEQUENCES[problem.damage]
+    if fatal_starts(context.stored, [data.node]):
+        why += f" Do not start Pacemaker on {node.name} yet, because the node would be fenced."
+    remedies = _repairs(context, problem, node.name)
+    resources = view.members(data.database.resource) if view else []
+    if view and resources and node.facts.pacemaker_running and data.node not in data.database.unprobed_nodes:
+        remedies = (hold_remedy(view.state, resources[0], data.node),)  # or Pacemaker could start it during the repair
+    return Finding(
+        Severity.ERROR,
+        problem.damage.value,
+        f"{problem.reason}.",
+        node=node.name,
+        place=data.database.resource,
+        why=why,
+        evidence=(Evidence(f"the instance is on timeline {data.lineage.timeline}", node.name, "pg_controldata"),),
+        remedies=remedies,
+    )
+
+
+def _repairs(context: DiagnosisContext, problem: DataProblem, node: str) -> tuple[Remedy, ...]:
+    data = problem.data
+    name = data.database.resource
+    commands = (repair_command(problem),)
+    if problem.damage is Damage.CRASHED:
+        manual = "This replays the instance's own WAL and shuts it down. No client can connect meanwhile."
+        return (Remedy(f"recover {name} on {node}", node, manual=manual, manual_commands=commands),)
+    if problem.damage is Damage.LOCKED:
+        manual = (
+            f"Do this only if no other node was the primary after {node}. Otherwise start that node first, because "
+            "its writes would be lost."
+        )
+        return (Remedy(f"unlock {name} on {node}", node, risk=Risk.RING, manual=manual, manual_commands=commands),)
+    manual = f"The old data stays in {kept_directory(data)}, so the copy needs as much free space again."
+    copy = Remedy(f"copy {name} from {problem.primary} to {node}", node, manual=manual, manual_commands=commands)
+    rebuild = next((service.rebuild for service in context.cluster.services if service.name == name), "")
+    if not rebuild:
+        return (copy,)
+    variables = (f"COROTUI_SERVICE={name}", f"COROTUI_NODE={node}", f"COROTUI_PRIMARY={problem.primary}")
+    own = Remedy(
+        f"rebuild {name} on {node} with {verbatim(visible_line(rebuild))}",
+        node,
+        (f"cd / && {command('env', *variables, 'sh', '-c', rebuild)}",),
+        risk=Risk.NODE,
+        consequence=f"Unless that command keeps the old data, the writes that only {node} has will be lost",
+        rebuilds=name,
+    )
+    return (own, copy)
+
+
+def _with_release(context: DiagnosisContext, finding: Finding) -> Finding:
+    """Add the command that lets hanging writes continue. The agent `pgsql` manages that setting itself."""
+    primary = running_primary(context.stored, finding.place) if finding.code == WRITES_BLOCKED else None
+    if primary is None or not primary.database.is_paf or not primary.synchronous_names:
+        return finding
+    node = _node_of(context, primary).name
+    release = Remedy(
+        "let writes continue without a standby",
+        node,
+        risk=Risk.NODE,
+        manual=f"Until you restore the setting, new writes exist only on {node}, and a failover loses them.",
+        manual_commands=(suspension_command(primary),),
+    )
+    return replace(finding, remedies=(release, *finding.remedies))
+
+
+def _suspensions(context: DiagnosisContext, view: PacemakerView | None) -> Iterator[Finding]:
+    for data in context.stored:
+        if not data.suspended_names:
+            continue
+        name = data.database.resource
+        node = _node_of(context, data).name
+        remedy = Remedy(
+            f"restore the synchronous replication on {node}",
+            node,
+            manual="Commits will wait for a standby again.",
+            manual_commands=(resumption_command(data),),
+        )
+        has_standby = view is not None and any(
+            replica.can_take_over for resource in view.members(name) for replica in resource.replicas.values()
+        )
+        yield Finding(
+            Severity.WARNING,
+            SUSPENDED,
+            f"The synchronous replication of {name} is suspended on {node}.",
+            node=node,
+            place=name,
+            why="A failover can lose acknowledged writes. Restore the setting once a standby is in sync.",
+            remedies=(remedy,) if has_standby and data.state is DataState.RUNNING else (),
+        )
+
+
+def _unsafe_returns(context: DiagnosisContext, view: PacemakerView) -> Iterator[Finding]:
+    """A node that was lost as the primary keeps its promotion score, which a demotion would have lowered."""
+    if not any(node.facts.pacemaker_enabled == "enabled" for node in context.nodes):
+        return
+    read = {data.node for data in context.stored}
+    for data in context.stored:
+        database = data.database
+        if running_primary(context.stored, database.resource) is not data or not database.is_paf:
+            continue
+        top_score = view.cib.promotion_score(database.resource, data.node) or 0
+        for node in view.state.members:
+            was_primary = (view.cib.promotion_score(database.resource, node.name) or 0) >= top_score > 0
+            if not was_primary or node.online or node.name in (*read, *database.unprobed_nodes):
+                continue
+            yield Finding(
+                Severity.WARNING,
+                RETURN_UNSAFE,
+                f"{node.name} was lost as the primary of {database.resource}, and cannot return as it is.",
+                node=node.name,
+                place=database.resource,
+                why="If Pacemaker starts there at boot, it will find the crashed instance and fence the node again.",
+                remedies=tuple(hold_remedy(view.state, item, node.name) for item in view.members(database.resource)),
+            )
+
+
+def _holds(view: PacemakerView) -> list[Location]:
+    return [location for location in view.cib.locations if location.name.startswith(HOLD_PREFIX)]
+
+
+def _is_effect_of_hold(view: PacemakerView, finding: Finding) -> bool:
+    held = [resource.name for hold in _holds(view) for resource in view.members(hold.resource)]
+    return finding.code in _EFFECTS_OF_HOLD and finding.place in held
+
+
+def _own_constraints(view: PacemakerView, problems: Sequence[DataProblem]) -> Iterator[Finding]:
+    """Yield a finding for each constraint that corotui has added."""
+    for hold in _holds(view):
+        names = [resource.name for resource in view.members(hold.resource)]
+        is_broken = any(item.data.node == hold.node and item.data.database.resource in names for item in problems)
+        is_online = any(node.name == hold.node and node.online for node in view.state.nodes)
+        is_stopping = any(hold.node in resource.nodes for resource in view.members(hold.resource))
+        release = removal_remedy(f"let {hold.resource} run on {hold.node} again", view.state, hold)
+        consequence = f"If its earlier failure on {hold.node} is not corrected, it will fail again"
+        yield Finding(
+            Severity.WARNING,
+            HELD,
+            f"{hold.resource} is kept off {hold.node} for a repair.",
+            node=hold.node,
+            place=hold.resource,
+            why=f"The constraint {hold.name} stays until {hold.node} is back and repaired.",
+            remedies=(replace(release, consequence=consequence),)
+            if is_online and not (is_broken or is_stopping)
+            else (),
+        )
+
+
+def leftover_moves(context: DiagnosisContext) -> Iterator[Finding]:
+    """`constraint-left-over`: the constraint of a move has returned with an older CIB. No change may be running."""
+    view = pacemaker_view(context)
+    if view is None:
+        return
+    for location in view.cib.locations:
+        if location.name.startswith(MOVE_PREFIX):
+            yield Finding(
+                Severity.WARNING,
+                MOVE_LEFT,
+                f"The constraint {location.name} is left over from a move.",
+                place=location.resource,
+                why="It decides where the resource runs for up to an hour after that move began.",
+                remedies=(removal_remedy(f"remove {location.name}", view.state, location),),
+            )

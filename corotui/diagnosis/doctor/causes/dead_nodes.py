@@ -1,0 +1,182 @@
+"""Offers the one fix for "the other node is dead": confirm its fencing, and restore quorum without it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from corotui.cluster.commands import command
+from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk
+from corotui.cluster.phrasing import format_datetime, format_list, format_size
+from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
+from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes
+from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
+from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
+from corotui.monitor.model import NodeView, RingEvent
+from corotui.monitor.resources import STILL_RUNNING_RISK, UNCLEAN
+from corotui.stack.pacemaker.agents import holds_data
+from corotui.stack.pacemaker.cib import Cib
+from corotui.stack.pacemaker.data_loss import DataImpact, describe_data
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.stack.replication.stored import StoredData
+from corotui.stack.replication.succession import Sightings, takeover_impact
+
+WAITS_FOR_ALL = "waits-for-all"
+_CARRIERS = (WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN)
+"""The findings that can carry the fix, best first. Each of them ends with it."""
+
+
+def with_dead_node_fix(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
+    """Return the findings, of which one has the fix if the cluster waits for nodes that may be dead."""
+    if context.is_proxmox:  # its own tool forces quorum
+        return list(findings)
+    # The commands that `status` prints would bypass the checks of the fix.
+    findings = [replace(item, remedies=tuple(filter(_keeps_checks, item.remedies))) for item in findings]
+    view = pacemaker_view(context)
+    dead = _awaited_nodes(context, view)
+    remedy = _dead_node_remedy(context, view, dead) if dead else None
+    if remedy is None:
+        return findings
+    lost = [finding for finding in context.ring.findings if finding.code == MAJORITY_LOST]
+    carriers = [finding for code in _CARRIERS for finding in findings if finding.code == code] or lost
+    if not carriers:
+        return findings
+    carrier = carriers[0]
+    first = carrier.remedies[:1] if context.ring.quorate else (_power_on(context, dead),)
+    carrying = replace(carrier, remedies=(*first, remedy))
+    if carrier not in findings:
+        return [*findings, carrying]
+    return [carrying if finding is carrier else finding for finding in findings]
+
+
+def _keeps_checks(remedy: Remedy) -> bool:
+    return remedy.is_automatic or remedy.pacemaker_change is not PacemakerChange.CONFIRM_DEAD
+
+
+def with_power_advice(context: DiagnosisContext, finding: Finding) -> Finding:
+    """A node that has also left a running cluster needs more than a working sshd."""
+    names = sorted(affected_nodes(finding).intersection(context.ring.unreachable))
+    members = {name for node in context.nodes for name in node.view.members}
+    has_answered = any(node.view.login_failed for node in context.nodes if node.name in names)
+    if finding.code != NODE_UNREACHABLE or not names or not members or members.intersection(names) or has_answered:
+        return finding
+    return replace(finding, remedies=(_power_on(context, names), *finding.remedies))
+
+
+def _power_on(context: DiagnosisContext, names: Sequence[str]) -> Remedy:
+    manual = "Use the BMC or the console. If the machine is on, check its network. A boot can take some minutes."
+    if len(names) > 1 and context.ring.quorate:
+        manual += " Start one node at a time, because nodes that reach only each other can form a second cluster."
+    starts_at_boot = any(node.facts.pacemaker_enabled == "enabled" for node in context.nodes)
+    exposed = [data for data in context.stored if data.database.is_paf and not data.is_primary]
+    risk = Risk.NONE
+    if starts_at_boot and exposed and not context.ring.quorate:
+        manual += " If Pacemaker finds a crashed database there, it may fence that node."
+        risk = Risk.NODE
+    return Remedy(f"power on {format_list(names, most=4)}", privileged=False, risk=risk, manual=manual)
+
+
+def _awaited_nodes(context: DiagnosisContext, view: PacemakerView | None) -> list[str]:
+    """Return the unreachable nodes without which the services cannot continue."""
+    partitions = {frozenset(node.view.members) for node in context.nodes if node.is_running}
+    if len(partitions) != 1:
+        return []
+    (members,) = partitions
+    missing = [node for node in context.nodes if node.name not in members]
+    if any(node.is_pending for node in missing):
+        return []
+    if not context.ring.quorate:
+        # A node that responds can be started, which is safer and may be enough.
+        return [] if any(node.reachable for node in missing) else [node.name for node in missing]
+    if view is None:
+        return []
+    unclean = [node.name for node in view.state.members if node.unclean]
+    dead = []
+    for node in missing:
+        name = _pacemaker_name(context, view, node.name)
+        if not node.reachable and name in unclean and fencing_obstacle(view, name):
+            dead.append(node.name)
+    return dead
+
+
+def _pacemaker_name(context: DiagnosisContext, view: PacemakerView | None, name: str) -> str:
+    return name if view is None else view.cib.node_names.get(context.node_ids.get(name, 0), name)
+
+
+def _dead_node_remedy(context: DiagnosisContext, view: PacemakerView | None, dead: Sequence[str]) -> Remedy | None:
+    """Return None until Pacemaker has a DC. Without one, it would later fence the nodes after all."""
+    state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
+    uses_pacemaker = state is not None and state.standing is not PacemakerStatus.UNUSED
+    if uses_pacemaker and (view is None or view.state.standing is not PacemakerStatus.KNOWN):
+        return None
+    survivor = next(node for node in context.nodes if node.is_running and (not state or node.name == state.asked))
+    names = tuple(_pacemaker_name(context, view, name) for name in dead)
+    commands = []
+    risks = [STILL_RUNNING_RISK]
+    if view is not None:
+        unclean = [node.name for node in view.state.members if node.unclean]
+        commands += [command("stonith_admin", "--confirm", name) for name in names if name in unclean]
+        impacts = data_at_stake(view.state, view.cib, context.stored, context.history)
+        risks += [f"{describe_data(impact)}." for impact in impacts]
+    if not context.ring.quorate:
+        commands += quorum_commands(survivor.view)
+    return Remedy(
+        f"declare {format_list(dead, most=4)} dead, and continue without {'it' if len(dead) == 1 else 'them'}",
+        survivor.name,
+        tuple(commands),
+        risk=Risk.RING,
+        consequence=" ".join(risks),
+        verify=WAIT_FOR_QUORUM,
+        pacemaker_change=PacemakerChange.CONFIRM_DEAD,
+        pacemaker_nodes=names,
+    )
+
+
+def quorum_commands(view: NodeView) -> Iterator[str]:
+    """Yield the commands that give this node's partition quorum, until corosync restarts."""
+    lacking = (view.quorum or 0) - (view.total_votes or 0)
+    if lacking > 0 and view.device is not None:
+        # corosync keeps expecting the votes of a quorum device, whatever `corosync-quorumtool -e` sets.
+        yield command("corosync-quorumtool", "-v", str((view.votes or 0) + lacking))
+    elif lacking > 0:
+        yield command("corosync-quorumtool", "-e", str(view.total_votes))
+    if "WaitForAll" in view.flags:
+        yield command("corosync-cmapctl", "-s", "quorum.cancel_wait_for_all", "u8", "1")
+
+
+def data_at_stake(
+    state: Pacemaker, cib: Cib, stored: Sequence[StoredData], history: Sequence[RingEvent]
+) -> Iterator[DataImpact]:
+    """Yield what each replicated service can lose if the online nodes continue alone."""
+    present = [node.name for node in state.members if node.online]
+    for resource in state.needed_resources:
+        if not resource.needs_promotion or not holds_data(resource.agent, is_promotable=True):
+            continue
+        if not set(resource.serving).isdisjoint(present):
+            continue  # the primary has survived
+        seen = _sightings(resource.name, history)
+        lost_primaries = [node for node in resource.promoted if node not in present]
+        if len(lost_primaries) == 1:
+            seen = replace(seen, primary=lost_primaries[0])
+        impact = takeover_impact(resource.name, cib, stored, present, seen)
+        yield replace(impact, service=state.service_of(resource).name)
+
+
+def _sightings(resource: str, history: Sequence[RingEvent]) -> Sightings:
+    primary = ""
+    faults = {}
+    for event in history:
+        fields = event.fields
+        if fields.resource != resource or event.node is None:
+            continue
+        if event.kind is EventKind.REPLICATION_BROKEN:
+            lag = f" and {format_size(fields.lag_bytes)} behind" if fields.lag_bytes else ""
+            faults[event.node] = f"{event.node} was {fields.replication}{lag} at {format_datetime(event.at)}"
+        elif event.kind is EventKind.REPLICATION_RESTORED:
+            faults.pop(event.node, None)
+        elif event.kind is EventKind.RESOURCE_PROMOTED:
+            faults.pop(event.node, None)
+            primary = event.node
+    return Sightings(recorded_primary=primary, faults=faults)

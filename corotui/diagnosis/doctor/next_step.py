@@ -1,0 +1,220 @@
+"""Chooses the doctor's next step: first the service, then the redundancy, then the leftovers. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from enum import IntEnum, auto
+
+from corotui.classes import dataclass
+from corotui.cluster.finding import (
+    NODE_UNREACHABLE,
+    SEPARATE_RINGS,
+    SETTLING,
+    SPLIT_BRAIN,
+    Finding,
+    PacemakerChange,
+    Remedy,
+    Severity,
+)
+from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.causes import data
+from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
+from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
+from corotui.diagnosis.doctor.context import DiagnosisContext
+from corotui.diagnosis.doctor.fencing_loops import FENCING_LOOP
+from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.monitor.forced_quorum import QUORUM_FORCED
+from corotui.monitor.health import Health, HealthState
+from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
+from corotui.monitor.resource_findings import WRITES_BLOCKED
+from corotui.monitor.resources import STOPPED, UNCLEAN
+from corotui.monitor.unfinished import CHANGE_INTERRUPTED
+from corotui.stack.pacemaker.replica import ReplicaState
+from corotui.stack.pacemaker.services import ServiceState
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.stack.replication.repair import Damage
+
+_PAST = ("incident", "lost-lately")
+"""The codes of findings about what is over."""
+
+
+class _Urgency(IntEnum):
+    HARM = auto()
+    """Further damage is being done."""
+    DATA = auto()
+    """A repair that takes a moment, or without which no other repair works."""
+    DEAD_NODE = auto()
+    ERROR = auto()
+    MISSING_NODES = auto()
+    """The cluster waits for nodes that only physical work can bring back."""
+    WRITES = auto()
+    PROTECTION = auto()
+    """A node must be prepared before it is brought back."""
+    COPY = auto()
+    POWER = auto()
+    WARNING = auto()
+    LEFTOVER = auto()
+
+
+_URGENCIES = {
+    **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, CHANGE_INTERRUPTED, FENCING_LOOP), _Urgency.HARM),
+    **dict.fromkeys((data.DISK_FULL, Damage.CRASHED), _Urgency.DATA),
+    **dict.fromkeys((WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN), _Urgency.MISSING_NODES),
+    **dict.fromkeys((QUORUM_FORCED, data.SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
+    **dict.fromkeys((Damage.DIVERGED, Damage.LOCKED), _Urgency.COPY),
+    # These bring a standby back within seconds, which is better than to give up the synchronous replication.
+    **dict.fromkeys((STOPPED, data.HELD), _Urgency.ERROR),
+    WRITES_BLOCKED: _Urgency.WRITES,
+    data.RETURN_UNSAFE: _Urgency.PROTECTION,
+    NODE_UNREACHABLE: _Urgency.POWER,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Guidance:
+    """What the doctor says first and last."""
+
+    outage: str = ""
+    """The sentences about what clients lack, and about what Pacemaker is waiting for."""
+    finding: Finding | None = None
+    """The finding whose first remedy is the next step. Its other remedies are alternatives."""
+    awaited: str = ""
+    """What will probably happen without help, if the next step is to wait for that."""
+
+    @property
+    def remedy(self) -> Remedy | None:
+        return None if self.finding is None else self.finding.remedies[0]
+
+    @property
+    def is_automatic(self) -> bool:
+        """True if corotui can take the next step."""
+        return self.remedy is not None and self.remedy.is_automatic
+
+    @property
+    def alternative(self) -> Remedy | None:
+        """The fix that corotui can run if the operator cannot take the next step."""
+        if self.finding is None or self.is_automatic:
+            return None
+        return next(iter(self.finding.chosen_remedies), None)
+
+    def in_order(self, findings: Sequence[Finding]) -> list[Finding]:
+        """Return the findings with that of the next step first."""
+        return sorted(findings, key=lambda finding: finding != self.finding)
+
+    def to_json(self) -> dict[str, object] | None:
+        if self.finding is None:
+            return {"wait_for": self.awaited} if self.awaited else None
+        finding = self.finding
+        return {
+            "code": finding.code,
+            "node": finding.node,
+            "automatic": self.is_automatic,
+            "has_alternative": self.alternative is not None,
+            "remedies": [remedy.to_json() for remedy in finding.remedies],
+        }
+
+
+NO_GUIDANCE = Guidance()
+
+
+def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health) -> Guidance:
+    """Return the outage and the next step."""
+    state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
+    view = pacemaker_view(context)
+    outage = " ".join((*_lacks(context, state), *_blockers(context, state, view)))
+    is_healthy = health.state in (HealthState.HEALTHY, HealthState.AT_RISK)
+    candidates = [finding for finding in findings if _has_step(finding, is_healthy=is_healthy)]
+    chosen = min(candidates, key=_urgency, default=None)
+    if chosen is not None and _urgency(chosen) <= _Urgency.DEAD_NODE:
+        return Guidance(outage, chosen)
+    awaited = _progress(context, findings, state, view)
+    if awaited and not (chosen is not None and chosen.remedies[0].starts_daemon):
+        return Guidance(outage, awaited=awaited)
+    return Guidance(outage, chosen)
+
+
+def _has_step(finding: Finding, *, is_healthy: bool) -> bool:
+    if finding.severity not in (Severity.ERROR, Severity.WARNING) or finding.code in _PAST or not finding.remedies:
+        return False
+    first = finding.remedies[0]
+    if first.is_automatic or first.manual_commands:
+        return True
+    # General advice for a cluster that works is not a step, because nothing would show that it was followed.
+    return bool(first.manual) and (finding.severity is Severity.ERROR or not is_healthy)
+
+
+def _urgency(finding: Finding) -> _Urgency:
+    changes = [remedy.pacemaker_change for remedy in finding.remedies]
+    if PacemakerChange.CONFIRM_DEAD in changes:
+        return _Urgency.DEAD_NODE
+    if finding.code in _URGENCIES:
+        return _URGENCIES[finding.code]
+    if finding.severity is Severity.ERROR or PacemakerChange.END_STANDBY in changes:
+        return _Urgency.ERROR
+    return _Urgency.WARNING
+
+
+def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
+    """Yield what clients lack. Without quorum, unreachable nodes may be providing the services."""
+    if state is None or state.standing is not PacemakerStatus.KNOWN:
+        return
+    where = " on the reachable nodes" if context.ring.unheard else ""
+    online = {node.name for node in state.nodes if node.online}
+    down = []
+    for service in state.services:
+        lost = [node for node in service.main.serving or service.main.nodes if node not in online]
+        if service.state is ServiceState.DOWN and service.main.needs_promotion and service.main.working:
+            yield f"{service.name} has no primary{where}."
+        elif service.state is ServiceState.DOWN:
+            down.append(service.name)
+        elif lost and online.isdisjoint(service.main.serving):
+            yield f"{service.name} was running on {format_list(lost, most=2)}, which is lost."
+        elif service.main.blocks_writes:
+            yield f"Writes to {service.name} hang."
+    if down:
+        yield f"{format_list(down, most=4)} {'is' if len(down) == 1 else 'are'} down{where}."
+
+
+def _blockers(context: DiagnosisContext, state: Pacemaker | None, view: PacemakerView | None) -> Iterator[str]:
+    """Yield what Pacemaker is waiting for."""
+    reachable = [node for node in context.nodes if node.reachable]
+    if context.stored and not any(node.facts.pacemaker_running for node in reachable):
+        yield "Pacemaker is not running on any reachable node, so no service is started."
+    if state is None or state.standing is not PacemakerStatus.KNOWN:
+        return
+    unclean = [node.name for node in state.nodes if node.unclean]
+    pending = view.cib.pending if view else ()
+    if not state.quorate and state.no_quorum_policy != "ignore":
+        yield "Pacemaker is waiting for quorum."
+    elif unclean:
+        yield f"Pacemaker is waiting for the fencing of {format_list(unclean, most=4)}."
+    elif pending and state.problems:
+        yield f"Pacemaker is waiting for the {pending[0].task} of {pending[0].resource} on {pending[0].node}."
+
+
+def _progress(
+    context: DiagnosisContext, findings: Sequence[Finding], state: Pacemaker | None, view: PacemakerView | None
+) -> str:
+    """Return what the cluster is doing by itself. Advice for the state in between would be outdated when it is read."""
+    codes = {finding.code for finding in findings}
+    if SETTLING in codes:
+        return "the new membership"
+    if changing := [node.name for node in context.nodes if node.is_changing and not node.awaited_units]:
+        return f"the start or stop of corosync on {format_list(changing, most=4)}"
+    if state is None or codes.intersection(("pacemaker-not-joined", "resource-action-slow", "shutdown-blocked")):
+        return ""
+    if state.standing is PacemakerStatus.STARTING:
+        return "Pacemaker's election of a DC"
+    if view is None or not state.quorate:
+        return ""
+    if unclean := [node.name for node in state.nodes if node.unclean]:
+        can_succeed = not any(fencing_obstacle(view, name) for name in unclean)
+        return f"the fencing of {format_list(unclean, most=4)}" if can_succeed else ""
+    has_planned = any(not action.is_blocked for action in view.scheduler.actions)
+    if state.in_transition or (has_planned and not state.maintenance):
+        return "Pacemaker's actions"
+    for resource in state.service_resources:
+        for node, replica in resource.replicas.items():
+            if replica.state is ReplicaState.CATCHING_UP and not resource.blocks_writes:
+                return f"{resource.name} to catch up on {node}"
+    return ""

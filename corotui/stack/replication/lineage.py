@@ -1,0 +1,50 @@
+"""Decides whether a PostgreSQL instance can follow a primary, from their timelines. Pure."""
+
+from __future__ import annotations
+
+from corotui.classes import dataclass
+from corotui.patterns import regex
+
+_FORK = regex(r"(?m)^(\d{1,10})\s+([0-9A-F]{1,8}/[0-9A-F]{1,8})\s")
+
+
+@dataclass(frozen=True, slots=True)
+class Lineage:
+    """Where the data of an instance comes from. Reports store the fields by name."""
+
+    system: str = ""
+    timeline: int = 0
+    """0 if it is unknown."""
+    position: int = 0
+    """The WAL position that the instance has at least reached."""
+    forks: tuple[tuple[int, int], ...] = ()
+    """Each earlier timeline, with the position at which the next one began. Empty if that is unknown."""
+
+
+def parse_position(text: str) -> int:
+    """Return the number for an LSN such as "0/628E40". Raises ValueError."""
+    high, low = text.split("/")
+    return (int(high, 16) << 32) + int(low, 16)
+
+
+def parse_forks(history: str) -> tuple[tuple[int, int], ...]:
+    """Parse a timeline's history file."""
+    return tuple((int(parent), parse_position(position)) for parent, position in _FORK.findall(history))
+
+
+def find_divergence(standby: Lineage, primary: Lineage) -> str:
+    """Return why the standby can never follow the primary, or ""."""
+    if standby.system != primary.system:
+        return "its system identifier differs from the primary's"
+    if not standby.timeline or not primary.timeline:
+        return ""
+    if standby.timeline > primary.timeline:
+        return f"its timeline {standby.timeline} is newer than the primary's"
+    # Two nodes that are promoted without seeing each other choose the same number for their new timelines.
+    for own, other in zip(standby.forks, primary.forks, strict=False):
+        if own != other:
+            return f"it left timeline {own[0]} at another position than the primary"
+    for parent, position in primary.forks:
+        if parent == standby.timeline and standby.position > position:
+            return f"it has writes on timeline {standby.timeline} that the primary lacks"
+    return ""

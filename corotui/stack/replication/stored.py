@@ -1,0 +1,196 @@
+"""Reads the files of PostgreSQL instances, which also works while an instance and Pacemaker are stopped.
+
+The agents of Galera and DRBD compare the saved state themselves, and survive any start.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from enum import StrEnum
+from posixpath import dirname
+
+from corotui.classes import dataclass
+from corotui.cluster.events import Purpose
+from corotui.cluster.text import lines_of, one_line
+from corotui.ssh.fanout import Shells, on_nodes
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, read_script, text_of
+from corotui.ssh.shell import Shell
+from corotui.stack.pacemaker.agents import Software, traits_of
+from corotui.stack.pacemaker.cib import Cib
+from corotui.stack.pacemaker.values import is_true
+from corotui.stack.replication.lineage import Lineage, parse_forks, parse_position
+
+_SCRIPT = FramedScript(read_script("corotui.stack.replication", "stored.sh"), name="stored-data", reuse_shell=True)
+_MAX_DATABASES = 8
+_MAX_VALUE = 1000  # characters
+_MIN_FREE = 16 << 10  # KiB; one WAL segment
+
+
+@dataclass(frozen=True, slots=True)
+class Database:
+    """A replicated PostgreSQL resource, with the defaults of its agent. Reports store the fields by name."""
+
+    resource: str = ""
+    clone: str = ""
+    user: str = ""
+    programs: str = ""
+    data: str = ""
+    settings: str = ""
+    """The argument of `pg_ctl -D`. With Debian's layout, it has only the configuration."""
+    socket: str = ""
+    port: str = ""
+    lock_file: str = ""
+    """The file with which `pgsql` keeps a former primary from starting. PAF has none."""
+    source_host: str = ""
+    source_user: str = ""
+    unprobed_nodes: tuple[str, ...] = ()
+    """The nodes on which Pacemaker does not look at the instance."""
+    standby_nodes: tuple[str, ...] = ()
+
+    @property
+    def is_paf(self) -> bool:
+        return not self.lock_file
+
+
+class DataState(StrEnum):
+    RUNNING = "running"
+    STOPPED = "stopped"
+    CRASHED = "crashed"
+    COPIED = "copied"
+    """A base backup that has not been started yet."""
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True)
+class StoredData:
+    """What the files of one instance show. Reports store the fields by name."""
+
+    database: Database
+    node: str
+    """The node's name in Pacemaker."""
+    state: DataState = DataState.UNKNOWN
+    is_primary: bool = False
+    """True if the instance runs as a primary, or did so last."""
+    lineage: Lineage = Lineage()
+    is_locked: bool = False
+    full_path: str = ""
+    """The directory of the data or the WAL, if its file system is full."""
+    config_file: str = ""
+    source: tuple[str, str, str] = ("", "", "")
+    """The host, port and user of its primary_conninfo."""
+    synchronous_names: str = ""
+    suspended_names: str = ""
+    """The value of synchronous_standby_names before the doctor's command emptied it."""
+
+
+def databases_of(cib: Cib) -> tuple[Database, ...]:
+    """Return the replicated PostgreSQL resources. Pure."""
+    found = []
+    for name, agent in cib.agents.items():
+        promotable = cib.config(name).meta.get("promotable")
+        is_postgresql = traits_of(agent).software in (Software.PAF, Software.PGSQL)
+        if is_postgresql and promotable is not None and is_true(promotable.value):
+            found.append(_database(cib, name, promotable.owner))
+    return tuple(found[:_MAX_DATABASES])
+
+
+def _database(cib: Cib, name: str, clone: str) -> Database:
+    parameters = cib.config(name).parameters
+    settings = parameters.get("pgdata", "/var/lib/pgsql/data").rstrip("/")
+    unprobed = [item.node for item in cib.locations if item.resource in (name, clone) and not item.is_probed]
+    return Database(
+        name,
+        clone,
+        user=parameters.get("system_user") or parameters.get("pgdba", "postgres"),
+        programs=parameters.get("bindir") or dirname(parameters.get("pgctl", "/usr/bin/pg_ctl")),
+        data=parameters.get("datadir", settings).rstrip("/"),
+        settings=settings,
+        socket=parameters.get("pghost", ""),
+        port=parameters.get("pgport", ""),
+        lock_file=traits_of(cib.agents[name]).lock_path(parameters),
+        source_host=parameters.get("master_ip", ""),
+        source_user=parameters.get("repuser", ""),
+        unprobed_nodes=tuple(unprobed),
+        standby_nodes=tuple(node for node, values in cib.attributes.items() if is_true(values.get("standby", ""))),
+    )
+
+
+async def query_stored(
+    shells: Shells, databases: Sequence[Database], names: Mapping[str, str]
+) -> tuple[StoredData, ...]:
+    """Return the state of each database on each node. `names` has the Pacemaker name of each node. Never raises."""
+    if not databases:
+        return ()
+    words: list[str] = []
+    for item in databases:
+        words += (item.resource, item.user, item.programs, item.data, item.settings, item.lock_file)
+
+    async def query(shell: Shell) -> list[StoredData]:
+        sections = await _SCRIPT.run(shell, *words, purpose=Purpose.POLL)
+        found = []
+        for database in databases:
+            section = sections.get(f"data-{database.resource}", MISSING_SECTION)
+            data = parse_stored(database, names[shell.node], section.text if section.exit_code == 0 else "")
+            if text_of(sections, "jobs").strip() and data.state is not DataState.RUNNING:
+                data = StoredData(database, data.node)
+            found.append(data)
+        return found
+
+    answers = (await on_nodes(shells.for_nodes(names), query)).ok
+    unknown = [StoredData(database, names[node]) for node in names if node not in answers for database in databases]
+    return (*(data for found in answers.values() for data in found), *unknown)
+
+
+def parse_stored(database: Database, node: str, text: str) -> StoredData:
+    """Parse the output of stored.sh for one instance. Pure, and never raises."""
+    values: dict[str, list[str]] = {}
+    for line in lines_of(text):
+        key, _, value = line.partition(":")
+        values.setdefault(key, []).append(value.strip())
+
+    def value_of(key: str) -> str:
+        return one_line(values.get(key, [""])[-1], limit=_MAX_VALUE)
+
+    status = value_of("Database cluster state")
+    is_primary = "recovery" not in status or status == "in crash recovery"
+    try:
+        lineage = _lineage(values, is_primary=is_primary)
+        free = [line.partition(" ") for line in values.get("free", ())]
+        full_paths = [path for size, _, path in free if int(size) < _MIN_FREE]
+    except (KeyError, ValueError):
+        return StoredData(database, node)
+    if "running" in values:
+        state = DataState.RUNNING
+    elif "copied" in values:
+        state = DataState.COPIED
+    elif status in ("shut down", "shut down in recovery"):
+        state = DataState.STOPPED
+    else:
+        state = DataState.CRASHED
+    host, port, user = (value_of(f"source {name}").strip("'") for name in ("host", "port", "user"))
+    return StoredData(
+        database,
+        node,
+        state,
+        is_primary=is_primary and "copied" not in values,  # a copy has the control file of its source
+        lineage=lineage,
+        is_locked="locked" in values,
+        full_path=one_line(next(iter(full_paths), ""), limit=_MAX_VALUE),
+        config_file=value_of("config"),
+        source=(database.source_host or host, port or database.port, database.source_user or user),
+        synchronous_names=value_of("synchronous"),
+        suspended_names=value_of("suspended")[1:-1].replace("''", "'"),
+    )
+
+
+def _lineage(values: Mapping[str, Sequence[str]], *, is_primary: bool) -> Lineage:
+    """Raises KeyError or ValueError if the control data is incomplete."""
+    timeline = int(values["Latest checkpoint's TimeLineID"][0])
+    position = parse_position(values["Latest checkpoint location"][0]) + 1  # the record ends after its location
+    replayed_timeline = int(values["Min recovery ending loc's timeline"][0])
+    replayed = parse_position(values["Minimum recovery ending location"][0])
+    timeline, position = max((timeline, position), (replayed_timeline, replayed))
+    if is_primary and "newest" in values:  # the control file gets a new timeline only with the next checkpoint
+        timeline = max(timeline, int(values["newest"][0][:8], 16))
+    history = "\n".join(f"{line}\n" for line in values.get(f"{timeline:08X}.history", ()))
+    return Lineage(values["Database system identifier"][0], timeline, position, parse_forks(history))

@@ -1,0 +1,46 @@
+# Prints what the files of PostgreSQL instances show. It only reads, and does so with the rights of their owner.
+# Each instance has six arguments: RESOURCE USER BINDIR DATADIR PGDATA LOCK-FILE.
+
+READ='
+export LC_ALL=C
+cd "$2" && "$1/pg_controldata" . || exit
+! "$1/pg_ctl" -D . status >/dev/null || echo "running: yes"
+[ ! -f backup_label ] || echo "copied: yes"
+[ -z "$4" ] || [ ! -f "$4" ] || echo "locked: yes"
+wal=pg_wal
+[ -d $wal ] || wal=pg_xlog
+ls $wal | grep -E "^[0-9A-F]{24}\$" | tail -n 1 | sed "s/^/newest: /"
+for file in $(ls $wal | grep -E "^[0-9A-F]{8}\.history\$" | tail -n 4); do
+    head -n 1000 "$wal/$file" | sed "s/^/$file: /"
+done
+for path in "$PWD" "$PWD/$wal"; do
+    df -Pk "$path" | awk -v path="$path" "NR == 2 { print \"free: \" \$4 \" \" path }"
+done
+sed -n "s/^corotui\.suspended = /suspended: /p" postgresql.auto.conf
+config=$(sed -n "s/.*config_file=\([^\"]*\)\".*/\1/p" postmaster.opts)
+echo "config: $config"
+"$1/postgres" -C primary_conninfo -D "$3" ${config:+-c "config_file=$config"} | tr " " "\n" |
+    sed -nE "s/^(host|port|user)=/source \1: /p"
+"$1/postgres" -C synchronous_standby_names -D "$3" ${config:+-c "config_file=$config"} | sed "s/^/synchronous: /"
+exit 0
+'
+
+read_files() {
+    local user="$1"
+    shift
+    limit 8 chroot --userspec="$user" / sh -c "$READ" sh "$@" 2>/dev/null
+}
+
+# A unit that systemd runs before Pacemaker may be repairing the data right now.
+earlier_jobs() {
+    [ -d /run/systemd/system ] || return 0
+    limit 3 systemctl list-jobs --no-legend --full | awk '{ print $2 }' |
+        grep -Fx -e "$(limit 3 systemctl show -p After pacemaker | tr '= ' '\n\n' | grep -v '^corosync')"
+}
+
+shift
+section jobs earlier_jobs
+while [ $# -ge 6 ]; do
+    section "data-$1" read_files "$2" "$3" "$4" "$5" "$6"
+    shift 6
+done

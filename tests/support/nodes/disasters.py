@@ -1,0 +1,202 @@
+"""Disasters for a PostgreSQL practice cluster with BMCs and without the automatic repair, and the work that ends them."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+
+from corotui.practice import PracticeCluster, bmc, nspawn, postgresql, power, writes
+from corotui.practice.instances import ActiveFault
+from corotui.practice.lifecycle import load_running
+from tests.support.nodes.following import Operator, Step
+from tests.support.nodes.postgresql import Database, output_of, wait_until
+from tests.support.nodes.ring_setup import inside
+
+DATA = "/var/lib/postgresql/data"
+_AS_POSTGRES = "cd /; runuser -u postgres --"
+_BLOCK = "nft 'table inet stale { chain input { type filter hook input priority 0; tcp sport 5432 drop; }; }'"
+_ATTRIBUTION = 90.0  # seconds after a step in which a fencing of its node counts as its effect
+_STARTS = ("daemon-stopped", "pacemaker-stopped", "resource-held")
+
+
+class Site:
+    """The machines, their power and the people who can touch them."""
+
+    def __init__(self, practice: PracticeCluster) -> None:
+        self.practice = practice
+        self.database = Database(practice)
+        self.nodes = self.database.nodes
+        self.dead: set[str] = set()
+        """The machines that cannot be repaired while clients are waiting."""
+        self._record = load_running(practice.name)
+
+    def psql(self, node: str, *statements: str) -> None:
+        options = " ".join(f'-c "{statement}"' for statement in statements)
+        inside(self.practice, node, f"{_AS_POSTGRES} {postgresql.PSQL} {options}")
+
+    def volume(self, node: str) -> Path:
+        return Path(self._record.resources_of(node).root, DATA.lstrip("/"))
+
+    def switch(self, nodes: Sequence[str], *words: str) -> None:
+        switches = [power.folder(self._record, node) / power.SWITCH for node in nodes]
+        for process in [subprocess.Popen(["sh", switch, "set", *words]) for switch in switches]:
+            process.wait()
+
+    def power_on(self, nodes: Sequence[str]) -> None:
+        self.switch(nodes, "power", "1")
+        nspawn.wait_for_ssh(self._record, list(nodes))
+
+    def destroy(self, nodes: Sequence[str]) -> None:
+        """Cut the power of these nodes and of their BMCs."""
+        self.dead.update(nodes)
+        bmc.apply_faults(self._record, tuple(ActiveFault("bmc-silent", node) for node in self.dead))
+        self.switch(nodes, "power", "0")
+
+    def work(self, step: dict) -> bool:
+        """Do a manual step that has no command. Return False if it is impossible."""
+        title = step["remedies"][0]["title"]
+        if step["code"] == "data-disk-full":
+            (self.volume(step["node"]) / "filler").unlink(missing_ok=True)
+            return True
+        if not title.startswith("power on") or (self.dead and step["has_alternative"]):
+            return False
+        if self.dead and not self.database.has_written_since(time.time() - 10):
+            return False
+        self.dead.clear()
+        bmc.apply_faults(self._record, ())
+        self.power_on([node for node in self.nodes if node in title][:1])
+        return True
+
+    def lost_writes(self, since: float) -> int | None:
+        """Return how many writes that were acknowledged after a time are missing, or None without a primary."""
+        lost = writes.lost_writes(self._record, [write for write in self.database.writes() if write.ended > since])
+        return None if lost is None else len(lost)
+
+    def fencings(self, since: float) -> list[dict]:
+        line = [sys.executable, "-m", "corotui", "why", str(self.practice.directory), "--json"]
+        report = json.loads(subprocess.run(line, capture_output=True, check=False).stdout)
+        found = [item for incident in report["incidents"] for item in incident["fencings"]]
+        return [item for item in found if item["at"] > since and item["outcome"] == "succeeded"]
+
+
+def primary_crashes(site: Site) -> None:
+    primary = site.database.primary()
+    site.switch([primary], "reset", "1")
+    time.sleep(10)
+
+
+def node_and_bmc_dead(site: Site) -> None:
+    site.destroy([site.database.primary()])
+    time.sleep(10)
+
+
+def _power_cut(site: Site, returning: Sequence[str]) -> None:
+    site.switch(site.nodes, "power", "0")
+    site.destroy([node for node in site.nodes if node not in returning])
+    site.power_on(returning)
+
+
+def all_return(site: Site) -> None:
+    _power_cut(site, site.nodes)
+
+
+def current_returns(site: Site) -> None:
+    _power_cut(site, [site.database.primary()])
+
+
+def stale_returns(site: Site) -> None:
+    stale = site.database.standbys()[0]
+    inside(site.practice, stale, _BLOCK)
+    time.sleep(8)
+    _power_cut(site, [stale])
+
+
+def majority_lost(site: Site) -> None:
+    """With two nodes, this is the loss of the standby."""
+    standbys = site.database.standbys()
+    site.destroy(standbys if len(site.nodes) == 2 else [site.database.primary(), standbys[0]])
+    time.sleep(10)
+
+
+def stop_fails(site: Site) -> None:
+    """pg_ctl cannot stop a server without its PID file."""
+    primary = site.database.primary()
+    inside(site.practice, primary, f"rm {DATA}/postmaster.pid; crm_resource --fail -r pgsqld -N {primary}")
+    wait_until(lambda: not output_of(site.practice, primary, "pgrep -x postgres"), "the fencing")
+
+
+def standby_diverges(site: Site) -> None:
+    """Someone promotes a standby by hand. Pacemaker restarts it as a standby."""
+    standby = site.database.standbys()[0]
+    site.psql(standby, "SELECT pg_promote()", "CHECKPOINT")
+    wait_until(lambda: standby in site.database.standbys(), "the restart of the standby")
+
+
+def disk_fills(site: Site) -> None:
+    """Needs the small volumes of `tests.bench.guided_recovery`."""
+    primary = site.database.primary()
+    output_of(site.practice, primary, f"cat /dev/zero >{DATA}/filler")
+    statement = "INSERT INTO writes SELECT -n FROM generate_series(1, 200000) n"
+    output_of(site.practice, primary, f'{_AS_POSTGRES} {postgresql.PSQL} -c "{statement}"')
+    time.sleep(10)
+
+
+DISASTERS: Mapping[str, Callable[[Site], None]] = {
+    disaster.__name__.replace("_", "-"): disaster
+    for disaster in (
+        primary_crashes,
+        node_and_bmc_dead,
+        all_return,
+        current_returns,
+        stale_returns,
+        majority_lost,
+        stop_fails,
+        standby_diverges,
+        disk_fills,
+    )
+}
+
+
+def recover(site: Site, name: str, *, limit: float = 600.0, transcript: Path | None = None) -> dict:
+    """Cause a disaster, follow the doctor, and judge the result by the database and its client."""
+    began = time.time()
+    unavoidable: list[int] = []
+
+    def note_loss() -> None:
+        """What Pacemaker's own failover has lost is not the effect of a step."""
+        if not operator.steps:
+            unavoidable.append(site.lost_writes(began - 5) or 0)
+
+    operator = Operator(site.practice, site.work, note_loss, transcript)
+    DISASTERS[name](site)
+    is_healthy = operator.follow(limit)
+    if is_healthy:
+        site.database.wait_until_ready(limit=60)
+    lost = site.lost_writes(began - 5) or 0
+    fencings = site.fencings(began)
+    has_warned = any("data-loss" in step.risks for step in operator.steps)
+    return {
+        "disaster": name,
+        "healthy": is_healthy,
+        "seconds": round(time.time() - began),
+        "outage_s": round(site.database.outage(began, time.time())),
+        "steps": [[step.title, *step.risks, *filter(None, [step.error])] for step in operator.steps],
+        "lost_writes": lost,
+        "unannounced_losses": 0 if has_warned else lost - max(unavoidable, default=lost),
+        "fencings": len(fencings),
+        "unannounced_fencings": sum(_is_unannounced(fencing, operator.steps) for fencing in fencings),
+    }
+
+
+def _is_unannounced(fencing: dict, steps: Sequence[Step]) -> bool:
+    """True if the last step before a fencing has started something, and did not name that risk."""
+    earlier = [step for step in steps if 0 < fencing["at"] - step.at < _ATTRIBUTION]
+    if not earlier:
+        return False
+    last = earlier[-1]
+    has_started = last.code in _STARTS or last.title.startswith("power on")
+    return has_started and "reset" not in last.risks
