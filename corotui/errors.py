@@ -200,6 +200,9 @@ class RefusedError(CorotuiError):
         super().__init__(what, node=node, changed=changed, next_step=next_step)
         self.codes = codes
 
+    def to_json(self) -> dict[str, object]:
+        return {**super().to_json(), "codes": list(self.codes)}
+
 
 class PlanChangedError(RefusedError):
     """Files or nodes changed after a plan was approved. `parts` lists what changed."""

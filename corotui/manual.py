@@ -17,9 +17,10 @@ GUIDE = Path(__file__).with_name("guide")
 COMMAND_PAGES = ("failover-test", "practice", "review")
 """The pages that have the name of a command. Their topics end in ".md", because the name selects the command."""
 FINDING_PAGES = {
-    "no-quorum": "majority-lost quorum-forced quorum-unknown separate-rings split-brain waits-for-all",
+    "no-quorum": "declared-dead majority-lost quorum-forced quorum-unknown separate-rings split-brain waits-for-all",
     "recovery": "change-",
     "troubleshooting": "resource-failed resource-stopped",
+    "node-return": "data-crashed data-disk-full data-diverged data-locked fencing-loop repair-hold return-unsafe",
     "incidents": "incident lost-lately",
     "replication": "replica- replication- resource-standby-unfit writes-blocked",
     "review": "already-degraded bond-lacp-slow bond-mode constraint-left-over fail-count-left-over failover-suspended "

@@ -293,6 +293,7 @@ def finding_lines(finding: Finding, mark: str, *, certainty: bool = False) -> It
     """
     node = finding.node if finding.node and finding.node not in finding.what else ""
     has_place = f". {finding.place} " in f". {finding.what}" or f"({finding.place})" in finding.what
+    has_place = has_place or f" to {finding.place} " in finding.what
     place = "" if has_place else finding.place
     location = " ".join(part for part in (node, place) if part)
     prefix = f"{location}: " if location else ""

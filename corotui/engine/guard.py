@@ -20,6 +20,9 @@ from corotui.monitor.model import Ring
 from corotui.monitor.quorum import forecast_stop, loses_majority
 from corotui.stack.pacemaker.scenario import Scenario
 
+CHECK_FAILED = "check-failed"
+"""The code of the refusal of a step."""
+
 
 class Direction(Enum):
     """Why a step is taken."""
@@ -224,5 +227,5 @@ def refused_step(obstacle: str) -> RefusedError:
     return RefusedError(
         f"The last check before the change failed: {obstacle}.",
         next_step="Fix that, or run the command again to see a new plan. Readiness commands are set in cluster.toml.",
-        codes=("check-failed",),
+        codes=(CHECK_FAILED,),
     )

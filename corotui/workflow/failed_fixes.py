@@ -134,7 +134,7 @@ def without_failed_fixes(
         manual = f"When you have corrected the cause, run `corotui doctor --fix {finding.code}` to try again."
         if finding.what not in failure.error:
             manual = f"{failure.error} {manual}"
-        title = f'none; "{remedy.title}" failed at {format_clock(failure.at)}'
+        title = f'find out why "{remedy.title}" failed at {format_clock(failure.at)}'
         return Remedy(title, remedy.node, privileged=False, manual=manual)
 
     return tuple(replace(item, remedies=tuple(offered(item, remedy) for remedy in item.remedies)) for item in findings)

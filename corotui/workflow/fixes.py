@@ -15,8 +15,9 @@ from corotui.changes.fix.impact import (
     changes_settings,
     leftover_warnings,
     predict_remedies,
-    remedy_predictor,
+    remedy_assumptions,
     scenario_of,
+    unstable_nodes,
 )
 from corotui.changes.fix.remedies import run_remedies
 from corotui.classes import dataclass
@@ -28,7 +29,7 @@ from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved, raise_refusals, verify
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.change import guard_without_journal
-from corotui.engine.guard import GuardedStep
+from corotui.engine.guard import CHECK_FAILED, GuardedStep
 from corotui.engine.nodes.snapshot import take_snapshot
 from corotui.engine.outcome import Outcome
 from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
@@ -87,6 +88,12 @@ _STOPPED = Outcome(RolloutStatus.INTERRUPTED, "Stopped before the rollout began.
 _COMPLETED = Outcome(RolloutStatus.DONE, "Completed all steps.")
 _REPAIRED = "The fixes stay in effect. No daemon was started."
 _PREPARED = "Completed fixes and installations stay in effect. Nothing was rolled out."
+
+
+def _shows_failure(error: CorotuiError) -> bool:
+    """The guard refuses a step because of the state at one moment, so the next attempt may pass."""
+    is_from_guard = isinstance(error, RefusedError) and CHECK_FAILED in error.codes
+    return not is_from_guard and not isinstance(error, _NOT_TRIED)
 
 
 @dataclass
@@ -209,10 +216,12 @@ class Fixes(Operations):
         """Return the impact of the remedies that change settings, the warnings, the assumptions and the refusals."""
         shells = await self.rollout.open_with_facts()
         state = self.state
+        unstable = unstable_nodes(remedies, state.evidence)
+        shells = shells.for_nodes(name for name in shells.by_node if name not in unstable)
         needed = [self._node_of(remedy) for remedy in remedies]
         situation = await take_situation(shells, state.cluster, state.conf, state.facts, needed)
         impact, warnings = await predict_remedies(remedies, situation, shells, state.evidence)
-        assumed = remedy_predictor(remedies, situation).assumptions(impact)
+        assumed = remedy_assumptions(remedies, situation, impact)
         history: tuple[RingEvent, ...] = ()
         if scenario_of(remedies).fenced:
             history = await asyncio.to_thread(replication_history, self.directory)
@@ -232,7 +241,7 @@ class Fixes(Operations):
         try:
             outcome = await self._execute(approved, refresh=refresh)
         except (CorotuiError, ExceptionGroup) as failure:
-            errors = [error for error in known_errors(failure) if not isinstance(error, _NOT_TRIED)]
+            errors = [error for error in known_errors(failure) if _shows_failure(error)]
             if fixed and errors:
                 record_failed_fix(self.directory, fixed, errors[0].what)
             raise

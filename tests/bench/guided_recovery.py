@@ -31,11 +31,12 @@ def _small_volumes(site: Site) -> Iterator[None]:
     with ExitStack() as mounts:
         for node in site.nodes:
             data = site.volume(node)
-            original = data.rename(data.with_name("original"))
-            data.mkdir()
+            original = subprocess.run(
+                ["tar", "--numeric-owner", "-cC", data, "."], check=True, capture_output=True
+            ).stdout
             subprocess.run(["mount", "-t", "tmpfs", "-o", "size=250m", "tmpfs", data], check=True)
             mounts.callback(subprocess.run, ["umount", "--lazy", data], check=True)
-            subprocess.run(["cp", "-a", f"{original}/.", data], check=True)
+            subprocess.run(["tar", "--numeric-owner", "-xC", data], check=True, input=original)
         site.power_on(site.nodes)
         yield
 
@@ -50,7 +51,7 @@ def _site(args: argparse.Namespace) -> Iterator[Site]:
         names = "''" if args.asynchronous else "'ANY 1 (*)'"
         for node in site.nodes:
             inside(
-                site.practice, node, f'printf "%s\\n" "fsync = on" "synchronous_standby_names = {names}" >>{_SETTINGS}'
+                site.practice, node, f"cat >>{_SETTINGS}", stdin=f"fsync = on\nsynchronous_standby_names = {names}\n"
             )
         line = [sys.executable, "-m", "corotui", "apply", str(site.practice.directory), "--yes"]
         subprocess.run(line, check=True, capture_output=True)

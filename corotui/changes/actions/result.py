@@ -14,7 +14,7 @@ from corotui.changes.actions.requests import (
 )
 from corotui.classes import dataclass
 from corotui.cluster.commands import command
-from corotui.engine.observe.deviation_text import describe_deviations, describe_downtime
+from corotui.engine.observe.deviation_text import describe_deviations, describe_downtime, describe_unverified
 from corotui.engine.observe.deviations import Deviation
 from corotui.engine.observe.outages import MeasuredOutage
 from corotui.engine.outcome import Outcome
@@ -51,6 +51,7 @@ class ActionResult:
     outages: tuple[MeasuredOutage, ...] = ()
     state: Pacemaker | None = None
     """The final state, or None if it is unknown."""
+    unverified_nodes: tuple[str, ...] = ()
     setback: str = ""
     """A clause that says why a move was given up."""
     is_aborted: bool = False
@@ -97,6 +98,7 @@ def repeated_failures(scenario: Scenario, cib: CibCopy) -> tuple[Difference, ...
 def describe_result(plan: ActionPlan, result: ActionResult) -> Outcome:
     """Return the outcome of an action. It says where the services are, and whether the action is in effect."""
     sentences = [*describe_downtime(result.outages, result.state), *describe_deviations(result.deviations)]
+    sentences += describe_unverified(result.unverified_nodes)
     if result.setback and not result.needs_recovery:
         sentences.append(f"The move was given up, because {result.setback}.")
     revert = ""

@@ -114,6 +114,7 @@ class ActionRun:
             is_disturbed=supervisor.is_disturbed,
             outages=supervisor.outages,
             state=None if supervisor.is_blind or supervisor.last is None else supervisor.last.state,
+            unverified_nodes=tuple(supervisor.unverified_nodes()),
             timed_out=supervisor.waits.timed_out,
             abandoned=supervisor.waits.abandoned,
         )

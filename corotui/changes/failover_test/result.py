@@ -60,7 +60,7 @@ def _sentences(record: FailoverRecord) -> Iterator[str]:
         verb = "was" if len(record.remaining) == 1 else "were"
         yield f"{format_count(len(record.remaining), 'case')} {verb} not run."
     if record.is_open:
-        yield "A node may still be out of the cluster."
+        yield "A node may still be out of the cluster, and the state of the services is unknown."
         if last.plan.case is not FailoverCase.FENCE:
             yield "The fault ends automatically."
     elif not last.verdict.has_passed:

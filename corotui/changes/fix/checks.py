@@ -11,6 +11,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.causes.dead_nodes import data_at_stake
 from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
+from corotui.engine.guard import CHECK_FAILED
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.situation import Situation
@@ -85,7 +86,7 @@ def _refuse_rebuilds(
     for remedy in rebuilds:
         if (remedy.rebuilds, remedy.node) not in needed:
             what = f"{remedy.rebuilds} on {remedy.node} is no longer a stopped instance that needs the primary's data."
-            yield Refusal("check-failed", what, next_step="Run `corotui doctor` again.")
+            yield Refusal(CHECK_FAILED, what, next_step="Run `corotui doctor` again.")
 
 
 async def _power_states(situation: Situation, shells: Shells) -> tuple[PowerCell, ...]:

@@ -11,9 +11,13 @@ from dataclasses import replace
 
 from corotui.changes.fix.checks import nodes_of
 from corotui.cluster.finding import SECOND_INSTANCES, Finding, PacemakerChange, Remedy, Severity
+from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.pacemaker.view import pacemaker_name
+from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.impact import Impact
 from corotui.engine.predict.prediction import Predictor, failed_simulation
+from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.settings import settings_predictor
 from corotui.engine.predict.situation import Situation
 from corotui.engine.predict.takeovers import former_primary_risks
@@ -24,6 +28,7 @@ from corotui.stack.pacemaker.holds import Hold
 from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.pacemaker.scenario import Scenario, with_scenario
 from corotui.stack.pacemaker.simulation import simulate
+from corotui.stack.pacemaker.status import Pacemaker
 
 
 def changes_settings(remedy: Remedy) -> bool:
@@ -46,9 +51,16 @@ async def predict_remedies(
     shell = shells.shell(predictor.source)
     try:
         cib = await fetch_cib(shell)
-        if dead := _dead_instances(evidence, predictor, cib.config):
+        held = _held_failures(scenario, stack_of(situation.inputs.snapshots).status)
+        if dead := (*_dead_instances(evidence, predictor, cib.config), *held):
             cib = with_scenario(cib, Scenario(dead=dead), time.time())
         simulation = await simulate(shell, cib, scenario)
+        # A hold cannot cause a fencing. It is the way to end a loop, so it must not need the flag for one.
+        if doomed := tuple(hold.node for hold in scenario.adds_holds if hold.node in simulation.fenced):
+            cib = with_scenario(cib, Scenario(fenced=doomed), time.time())
+            warning = f"Pacemaker has already decided to fence {format_list(doomed)}. This fix does not prevent that."
+            prediction = replace(prediction, warnings=(*prediction.warnings, warning))
+            simulation = await simulate(shell, cib, scenario)
     except WorkError as error:
         risks = tuple(dict.fromkeys((*prediction.risks, failed_simulation(predictor.source, error))))
         return predictor.impact_with(replace(prediction, risks=risks, expectation=None)), prediction.warnings
@@ -57,6 +69,32 @@ async def predict_remedies(
     prediction = await predictor.with_services(prediction, [simulation], cib, shells)
     impact = predictor.impact_with(replace(prediction, actions=actions, risks=risks))
     return replace(impact, is_simulated=not impact.is_unknown), prediction.warnings
+
+
+def _held_failures(scenario: Scenario, status: Pacemaker | None) -> Iterator[tuple[str, str]]:
+    """Yield the held instances that do not work. In a fencing loop, they would change the plan every few seconds."""
+    for hold in scenario.adds_holds:
+        for resource in status.service_resources if status else ():
+            if hold.resource in (resource.name, *resource.parents) and hold.node not in resource.working:
+                yield resource.name, hold.node
+
+
+def unstable_nodes(remedies: Sequence[Remedy], evidence: Sequence[NodeEvidence]) -> list[str]:
+    """Return the nodes that get a hold for an instance that does not work. They may be fenced during any query."""
+    state = next((node.pacemaker for node in evidence if node.pacemaker), None)
+    if state is None:
+        return []
+    names = {node for _, node in _held_failures(scenario_of(remedies), state)}
+    needed = {remedy.node for remedy in remedies}
+    return [node.name for node in evidence if pacemaker_name(node, state) in names and node.name not in needed]
+
+
+def remedy_assumptions(remedies: Sequence[Remedy], situation: Situation, impact: Impact) -> Assumptions:
+    """Return what the guard holds the remedies to. A held instance may have come back since the plan was made."""
+    predictor = remedy_predictor(remedies, situation)
+    assumed = predictor.assumptions(impact)
+    held = {resource for resource, _ in _held_failures(scenario_of(remedies), assumed.pacemaker)}
+    return replace(assumed, interrupted=assumed.interrupted | held)
 
 
 def _dead_instances(evidence: Sequence[NodeEvidence], predictor: Predictor, cib: Cib) -> tuple[tuple[str, str], ...]:
@@ -107,4 +145,6 @@ def scenario_of(remedies: Sequence[Remedy]) -> Scenario:
 def remedy_predictor(remedies: Sequence[Remedy], situation: Situation) -> Predictor:
     """Return the predictor of remedies that stop no daemon. Pure."""
     reloads = any(remedy.reloads for remedy in remedies)
-    return settings_predictor(situation, reloads=reloads, changes_settings=any(map(changes_settings, remedies)))
+    # A hold must work while its node comes and goes, and the simulation shows all that it can do.
+    others = [remedy for remedy in remedies if remedy.pacemaker_change is not PacemakerChange.HOLD]
+    return settings_predictor(situation, reloads=reloads, changes_settings=any(map(changes_settings, others)))

@@ -29,7 +29,7 @@ def render_doctor(
     is_brief: bool = True,
     guidance: Guidance = NO_GUIDANCE,
 ) -> list[Row]:
-    """Return the outage, the next step and the causes, that of the step first. `gone` is the finding that was just fixed."""
+    """Return the outage, the next step and the causes. `gone` is the finding that was just fixed."""
     if state.doctor is None:
         return context.text(
             "Examining the nodes." if state.busy else "Press r to examine the nodes. This changes nothing."

@@ -6,11 +6,10 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_clock
-from corotui.diagnosis.doctor.causes.data import RETURN_UNSAFE
+from corotui.diagnosis.doctor.causes.data import RETURN_UNSAFE, hold_fix
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.diagnosis.incidents.model import FenceOutcome, Fencing, Incident
-from corotui.stack.pacemaker.commands import hold_remedy
 from corotui.stack.pacemaker.holds import HOLD_PREFIX
 from corotui.stack.pacemaker.values import resource_id
 
@@ -24,12 +23,14 @@ def with_fencing_loops(
 ) -> tuple[Finding, ...]:
     """Return the findings, after one for each fencing loop."""
     view = pacemaker_view(context)
-    loops = [] if view is None else list(_loops(view, incidents, now))
+    loops = [] if view is None else list(_loops(context, view, incidents, now))
     nodes = [loop.node for loop in loops]
     return (*loops, *(item for item in findings if item.code != RETURN_UNSAFE or item.node not in nodes))
 
 
-def _loops(view: PacemakerView, incidents: Sequence[Incident], now: float) -> Iterator[Finding]:
+def _loops(
+    context: DiagnosisContext, view: PacemakerView, incidents: Sequence[Incident], now: float
+) -> Iterator[Finding]:
     succeeded = [item for incident in incidents for item in incident.fencings if item.outcome is FenceOutcome.SUCCEEDED]
     for node in view.state.members:
         series = _last_series([item for item in succeeded if item.target == node.name], now)
@@ -54,7 +55,7 @@ def _loops(view: PacemakerView, incidents: Sequence[Incident], now: float) -> It
             node=node.name,
             why="Pacemaker starts on the node, cannot stop the failed resource, and fences the node again.",
             evidence=tuple(Evidence(f"{format_clock(item.at)}: {item.reason}", source="logs") for item in series[-3:]),
-            remedies=(hold_remedy(view.state, resource, node.name),),
+            remedies=(hold_fix(context, view, resource, node.name),),
         )
 
 

@@ -41,24 +41,29 @@ _PAST = ("incident", "lost-lately")
 class _Urgency(IntEnum):
     HARM = auto()
     """Further damage is being done."""
-    DATA = auto()
-    """A repair that takes a moment, or without which no other repair works."""
+    SPACE = auto()
+    """No other repair works on a full disk."""
+    RECOVERY = auto()
+    """The nodes should start together, so all of them are prepared first."""
     DEAD_NODE = auto()
     ERROR = auto()
     MISSING_NODES = auto()
     """The cluster waits for nodes that only physical work can bring back."""
-    WRITES = auto()
     PROTECTION = auto()
-    """A node must be prepared before it is brought back."""
+    """A node must be prepared before it comes back."""
+    WRITES = auto()
     COPY = auto()
     POWER = auto()
     WARNING = auto()
     LEFTOVER = auto()
 
 
+_IMMEDIATE = (_Urgency.HARM, _Urgency.SPACE, _Urgency.DEAD_NODE, _Urgency.PROTECTION)
+"""The steps that are right whatever Pacemaker is doing."""
 _URGENCIES = {
     **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, CHANGE_INTERRUPTED, FENCING_LOOP), _Urgency.HARM),
-    **dict.fromkeys((data.DISK_FULL, Damage.CRASHED), _Urgency.DATA),
+    data.DISK_FULL: _Urgency.SPACE,
+    Damage.CRASHED: _Urgency.RECOVERY,
     **dict.fromkeys((WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN), _Urgency.MISSING_NODES),
     **dict.fromkeys((QUORUM_FORCED, data.SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
     **dict.fromkeys((Damage.DIVERGED, Damage.LOCKED), _Urgency.COPY),
@@ -125,12 +130,15 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     is_healthy = health.state in (HealthState.HEALTHY, HealthState.AT_RISK)
     candidates = [finding for finding in findings if _has_step(finding, is_healthy=is_healthy)]
     chosen = min(candidates, key=_urgency, default=None)
-    if chosen is not None and _urgency(chosen) <= _Urgency.DEAD_NODE:
-        return Guidance(outage, chosen)
     awaited = _progress(context, findings, state, view)
-    if awaited and not (chosen is not None and chosen.remedies[0].starts_daemon):
-        return Guidance(outage, awaited=awaited)
-    return Guidance(outage, chosen)
+    if not awaited:
+        return Guidance(outage, chosen)
+    # Pacemaker fences a node that has not joined when the election ends, so a start cannot wait for that.
+    is_electing = state is not None and state.standing is PacemakerStatus.STARTING
+    for finding in sorted(candidates, key=_urgency):
+        if _urgency(finding) in _IMMEDIATE or (is_electing and finding.remedies[0].starts_daemon):
+            return Guidance(outage, finding)
+    return Guidance(outage, awaited=awaited)
 
 
 def _has_step(finding: Finding, *, is_healthy: bool) -> bool:

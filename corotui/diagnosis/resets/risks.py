@@ -136,7 +136,7 @@ def _blocked_services(stack: Stack, transition: Transition) -> Iterator[StackRis
                 "unclean-unfenceable",
                 Severity.WARNING,
                 f"Pacemaker will start no resources without {format_list(names)}, which no device can fence.",
-                "Start all nodes, or confirm that a node is off with `stonith_admin --confirm NODE`.",
+                "Start all nodes. If one is dead, run `corotui doctor` afterwards.",
             )
     frozen = [name for stop in transition.stops if stop.loses_quorum for name in stop.staying]
     if names := [name for name in dict.fromkeys(frozen) if stack.of(name).lockspaces]:

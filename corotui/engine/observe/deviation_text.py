@@ -58,6 +58,11 @@ def describe_downtime(outages: Collection[MeasuredOutage], state: Pacemaker | No
     return [*_describe_stops(stops, state), *describe_waits(waits)]
 
 
+def describe_unverified(nodes: Sequence[str]) -> list[str]:
+    """Return the sentence about the services of nodes that have failed during a change, if there are such nodes."""
+    return [f"The state of the services is unknown on {format_list(nodes, most=_MAX_SENTENCES)}."] if nodes else []
+
+
 def describe_waits(waits: Sequence[MeasuredOutage]) -> list[str]:
     """Return sentences about the writes that have waited for a synchronous standby."""
     sentences = []

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Collection, Iterable
 from contextlib import asynccontextmanager
 
 from corotui.classes import dataclass
@@ -156,6 +156,16 @@ class Supervisor:
             await self._query_writes()
             if not self._write_watch.may_change_soon(self.last):
                 return
+
+    def unverified_nodes(self, failed: Collection[str] = ()) -> list[str]:
+        """Return the lost or `failed` nodes that may have taken a service with them, although no sample shows that."""
+        lost = self.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE, DeviationKind.FENCING)
+        suspects = {*lost, *failed}
+        if self.last is not None and self.last.state.maintenance:
+            return sorted(suspects)  # Pacemaker does not report what happens to unmanaged resources
+        working = [last for last in self.downtime.availability.services.values() if not last.is_down]
+        hosts = {self.assumed.own_name(host) for last in working for host in last.hosts}
+        return sorted(suspects & (hosts | self.assumed.resets))
 
     def take_down(self, names: Iterable[str]) -> None:
         """Expect these nodes to leave."""

@@ -1,4 +1,4 @@
-"""Disasters for a PostgreSQL practice cluster with BMCs and without the automatic repair, and the work that ends them."""
+"""Disasters for a PostgreSQL practice cluster with BMCs and without the automatic repair."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ DATA = "/var/lib/postgresql/data"
 _AS_POSTGRES = "cd /; runuser -u postgres --"
 _BLOCK = "nft 'table inet stale { chain input { type filter hook input priority 0; tcp sport 5432 drop; }; }'"
 _ATTRIBUTION = 90.0  # seconds after a step in which a fencing of its node counts as its effect
-_STARTS = ("daemon-stopped", "pacemaker-stopped", "resource-held")
+_STARTS = ("daemon-stopped", "pacemaker-stopped", "repair-hold")
 
 
 class Site:

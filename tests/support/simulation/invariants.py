@@ -102,7 +102,7 @@ def _is_within(flags: Overrides, harm: Harm) -> bool:
 
 
 def _listed_moves(plan: object, service: str) -> int:
-    cycles = getattr(getattr(plan, "reboot", plan), "cycles", ())
+    cycles = getattr(getattr(plan, "rest", plan), "cycles", ())
     moves = [move for cycle in cycles for move in (*cycle.leaving, *cycle.returning)]
     moves += [move for case in getattr(plan, "cases", ()) for move in (*case.moves, *case.returning)]
     return sum(move.service == service for move in moves)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 from dataclasses import replace
 
@@ -14,7 +14,7 @@ from corotui.changes.config.execute.verification import find_differences, read_h
 from corotui.changes.config.execute.waiting import pacemaker_nodes
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_list
-from corotui.engine.observe.deviation_text import describe_deviations, describe_downtime
+from corotui.engine.observe.deviation_text import describe_deviations, describe_downtime, describe_unverified
 from corotui.engine.observe.deviations import Deviation, DeviationKind
 from corotui.engine.observe.history_check import History, newly_fenced
 from corotui.engine.observe.waits import HaltedError
@@ -124,8 +124,9 @@ async def _finish_after_error(run: RolloutRun, failure: CorotuiError | Exception
     if hold := await end_maintenance(run):
         run.note(f"{hold.sentence} {hold.next_step}")
     await _observe_result(run)
+    failed = [error.node for error in known_errors(failure) if error.node]
     for error in known_errors(failure)[-1:]:
-        error.changed = " ".join(filter(None, (*_findings(run), error.changed)))
+        error.changed = " ".join(filter(None, (*_findings(run, failed), error.changed)))
 
 
 async def _verified(run: RolloutRun, outcome: Outcome, history: History) -> Outcome:
@@ -171,7 +172,7 @@ async def _record_late_shutdowns(run: RolloutRun) -> None:
             supervisor.record([Deviation(DeviationKind.NODE_LOST, nodes=(view.name,))])
 
 
-def _findings(run: RolloutRun) -> list[str]:
+def _findings(run: RolloutRun, failed: Collection[str]) -> list[str]:
     """Return the sentences with which the last message begins: the services that are down, then the deviations."""
     supervisor = run.supervisor
     outages = supervisor.downtime.outages if supervisor.deviations else supervisor.downtime.ongoing
@@ -184,6 +185,8 @@ def _findings(run: RolloutRun) -> list[str]:
         sentences.append("The current state of the services is unknown.")
     elif run.is_detached and supervisor.away and supervisor.deviations:
         sentences.append(f"The state of the resources on {format_list(sorted(supervisor.away))} is unknown.")
+    else:
+        sentences += describe_unverified(supervisor.unverified_nodes(failed))
     sentences += describe_deviations(supervisor.deviations)
     if supervisor.waits.timed_out:
         sentences.append(supervisor.waits.timed_out)
@@ -195,7 +198,7 @@ def _reported(run: RolloutRun, outcome: Outcome, hold: Hold | None) -> Outcome:
     supervisor = run.supervisor
     if outcome.status is RolloutStatus.DONE:
         outcome = _downgraded(run, outcome, hold)
-    sentences = [*_findings(run), outcome.what]
+    sentences = [*_findings(run, outcome.problems), outcome.what]
     if supervisor.waits.abandoned:
         sentences.append(f"corotui stopped waiting for {supervisor.waits.abandoned}.")
         if supervisor.away and not outcome.is_applied:

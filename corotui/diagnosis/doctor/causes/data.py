@@ -11,11 +11,12 @@ from corotui.cluster.suggestions import verbatim
 from corotui.cluster.text import visible_line
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_name, pacemaker_view
 from corotui.monitor.resource_findings import INSTANCE_MISSING, WRITES_BLOCKED
 from corotui.stack.pacemaker.commands import hold_remedy, removal_remedy
 from corotui.stack.pacemaker.holds import HOLD_PREFIX
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
+from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import Location
 from corotui.stack.replication.repair import (
     Damage,
@@ -32,7 +33,7 @@ from corotui.stack.replication.stored import DataState, StoredData
 
 DISK_FULL = "data-disk-full"
 RETURN_UNSAFE = "return-unsafe"
-HELD = "resource-held"
+HELD = "repair-hold"
 SUSPENDED = "replication-suspended"
 MOVE_LEFT = "constraint-left-over"
 _EFFECTS_OF_HOLD = ("resource-no-failover", INSTANCE_MISSING)
@@ -46,7 +47,7 @@ _CONSEQUENCES = {
 def with_data_findings(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
     """Return the findings with those about the data, and without the fixes that must wait for a repair."""
     view = pacemaker_view(context)
-    problems = [item for item in data_problems(context.stored) if not _is_being_recovered(view, item)]
+    problems = [item for item in data_problems(context.stored) if not _is_being_recovered(context, view, item)]
     added = [*_full_disks(context), *(_repair_finding(context, view, problem) for problem in problems)]
     added += _suspensions(context, view)
     if view is not None:
@@ -61,13 +62,23 @@ def with_data_findings(context: DiagnosisContext, findings: Sequence[Finding]) -
     return [*others[:end], *errors, *warnings, *others[end:]]
 
 
+def hold_fix(context: DiagnosisContext, view: PacemakerView, resource: Resource, node: str) -> Remedy:
+    """Return the remedy that keeps a resource off a node. It runs elsewhere, because that node may be fenced."""
+    remedy = hold_remedy(view.state, resource, node)
+    online = {member.name for member in view.state.members if member.online and not member.unclean} - {node}
+    others = [other.name for other in context.nodes if other.reachable and pacemaker_name(other, view.state) in online]
+    return replace(remedy, node=others[0]) if others else remedy
+
+
 def _node_of(context: DiagnosisContext, data: StoredData) -> NodeEvidence:
     return next(node for node in context.nodes if data in node.stored)
 
 
-def _is_being_recovered(view: PacemakerView | None, problem: DataProblem) -> bool:
+def _is_being_recovered(context: DiagnosisContext, view: PacemakerView | None, problem: DataProblem) -> bool:
     """True while Pacemaker works on the instance. Its agent restarts a database that crashes under its control."""
     if view is None or problem.damage is not Damage.CRASHED:
+        return False
+    if not _node_of(context, problem.data).facts.pacemaker_running:
         return False
     return any(problem.data.node in resource.nodes for resource in view.members(problem.data.database.resource))
 
@@ -113,13 +124,12 @@ def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, probl
     remedies = _repairs(context, problem, node.name)
     resources = view.members(data.database.resource) if view else []
     if view and resources and node.facts.pacemaker_running and data.node not in data.database.unprobed_nodes:
-        remedies = (hold_remedy(view.state, resources[0], data.node),)  # or Pacemaker could start it during the repair
+        remedies = (hold_fix(context, view, resources[0], data.node),)  # or Pacemaker could start it during the repair
     return Finding(
         Severity.ERROR,
         problem.damage.value,
         f"{problem.reason}.",
         node=node.name,
-        place=data.database.resource,
         why=why,
         evidence=(Evidence(f"the instance is on timeline {data.lineage.timeline}", node.name, "pg_controldata"),),
         remedies=remedies,
@@ -192,7 +202,6 @@ def _suspensions(context: DiagnosisContext, view: PacemakerView | None) -> Itera
             SUSPENDED,
             f"The synchronous replication of {name} is suspended on {node}.",
             node=node,
-            place=name,
             why="A failover can lose acknowledged writes. Restore the setting once a standby is in sync.",
             remedies=(remedy,) if has_standby and data.state is DataState.RUNNING else (),
         )
@@ -217,9 +226,8 @@ def _unsafe_returns(context: DiagnosisContext, view: PacemakerView) -> Iterator[
                 RETURN_UNSAFE,
                 f"{node.name} was lost as the primary of {database.resource}, and cannot return as it is.",
                 node=node.name,
-                place=database.resource,
                 why="If Pacemaker starts there at boot, it will find the crashed instance and fence the node again.",
-                remedies=tuple(hold_remedy(view.state, item, node.name) for item in view.members(database.resource)),
+                remedies=tuple(hold_fix(context, view, item, node.name) for item in view.members(database.resource)),
             )
 
 
@@ -246,7 +254,6 @@ def _own_constraints(view: PacemakerView, problems: Sequence[DataProblem]) -> It
             HELD,
             f"{hold.resource} is kept off {hold.node} for a repair.",
             node=hold.node,
-            place=hold.resource,
             why=f"The constraint {hold.name} stays until {hold.node} is back and repaired.",
             remedies=(replace(release, consequence=consequence),)
             if is_online and not (is_broken or is_stopping)
@@ -265,7 +272,6 @@ def leftover_moves(context: DiagnosisContext) -> Iterator[Finding]:
                 Severity.WARNING,
                 MOVE_LEFT,
                 f"The constraint {location.name} is left over from a move.",
-                place=location.resource,
                 why="It decides where the resource runs for up to an hour after that move began.",
                 remedies=(removal_remedy(f"remove {location.name}", view.state, location),),
             )
