@@ -17,11 +17,11 @@ from corotui.cli.output import Output
 from corotui.cli.plan_output import print_plan
 from corotui.cli.prose import Prose
 from corotui.cli.session import attempt_work
-from corotui.cluster.finding import Finding, PacemakerChange, Remedy, RollOut, in_brief
+from corotui.cluster.finding import Finding, Remedy, RollOut, in_brief
 from corotui.diagnosis.doctor.remedies import with_related_fixes
 from corotui.engine.outcome import Outcome
 from corotui.errors import RefusedError, UsageError
-from corotui.workflow.fix_plan import FixPlan, runnable_remedies
+from corotui.workflow.fix_plan import FixPlan, beside_plan, runnable_remedies
 from corotui.workflow.workflow import Workflow
 
 
@@ -92,7 +92,7 @@ async def _run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) ->
             await workflow.doctor.diagnose()
         chosen = _fixable_findings(workflow, args)
         plans.append(await workflow.fixes.plan(chosen))
-        shown = [replace(finding, remedies=tuple(map(_without_risks, finding.chosen_remedies))) for finding in chosen]
+        shown = [replace(finding, remedies=tuple(map(beside_plan, finding.chosen_remedies))) for finding in chosen]
         out.findings([in_brief([finding])[0] for finding in shown], certainty=True)
         out.data()
         print_plan(out, replace(plans[-1], commands=()))  # the findings above list the commands
@@ -107,12 +107,6 @@ async def _run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) ->
         out.important(workflow.state.error or outcomes[0].what)
         succeeded = False
     return plans[-1].findings if plans else (), not succeeded, gate.interrupted
-
-
-def _without_risks(remedy: Remedy) -> Remedy:
-    """The plan has the same risks, from newer queries."""
-    is_repeated = remedy.pacemaker_change is PacemakerChange.CONFIRM_DEAD
-    return replace(remedy, consequence="") if is_repeated else remedy
 
 
 def _fixable_findings(workflow: Workflow, args: argparse.Namespace) -> tuple[Finding, ...]:

@@ -20,6 +20,7 @@ from corotui.engine.approve.plan_text import command_lines, describe_plan
 from corotui.engine.requests import Request, ServiceRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, UsageError
+from corotui.workflow.fix_plan import beside_plan
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
 if TYPE_CHECKING:  # the console opens sooner without the planners
@@ -289,7 +290,7 @@ async def fix(
         if not chosen:
             return None
         plan = await workflow.fixes.plan(chosen)
-        remedies = [remedy for finding in chosen for remedy in finding.chosen_remedies]
+        remedies = [beside_plan(remedy) for finding in chosen for remedy in finding.chosen_remedies]
         titles = {remedy_title(remedy) for remedy in remedies}
         lines = [finding.what for finding in chosen]
         if len(titles) > 1:
@@ -297,7 +298,7 @@ async def fix(
         lines += [remedy.consequence for remedy in remedies if remedy.consequence]
         for part in plan.parts:
             lines += part.summary
-        warnings = [warning for part in plan.parts for warning in part.warnings]
+        warnings = [*plan.warnings, *(warning for part in plan.parts for warning in part.warnings)]
         title = titles.pop() if len(titles) == 1 else "Run these fixes"
         details = [*command_lines(plan.commands), *dict.fromkeys(remedy.undo for remedy in remedies if remedy.undo)]
         text = describe_plan(plan, tuple(dict.fromkeys(lines)), warnings, details)

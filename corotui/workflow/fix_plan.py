@@ -158,6 +158,12 @@ def runnable_remedies(findings: Sequence[Finding]) -> list[Remedy]:
     return list(dict.fromkeys(remedy for finding in findings for remedy in finding.chosen_remedies))
 
 
+def beside_plan(remedy: Remedy) -> Remedy:
+    """Return a remedy without the risks that its plan repeats from newer queries."""
+    is_repeated = remedy.pacemaker_change is PacemakerChange.CONFIRM_DEAD or bool(remedy.rebuilds)
+    return replace(remedy, consequence="") if is_repeated else remedy
+
+
 def node_remedies(findings: Sequence[Finding]) -> tuple[Remedy, ...]:
     """Return the remedies that corotui can run for these findings, excluding any remedy that is a rollout."""
     return tuple(remedy for remedy in runnable_remedies(findings) if remedy.action != RollOut())

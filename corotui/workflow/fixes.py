@@ -186,7 +186,6 @@ class Fixes(Operations):
                 impact, warnings, assumed, refusals = await self._predict(remedies)
 
             summary = [f"Fix on {remedy.node}: {remedy.title}." for remedy in remedies]
-            summary += warnings
             start = None
             running = [name for name, snapshot in snapshots.items() if snapshot.running]
             if request := service_request(remedies, running):
@@ -207,6 +206,7 @@ class Fixes(Operations):
                 commands=remedy_commands(findings),
                 observed=observed,
                 refusals=refusals,
+                warnings=warnings,
                 assumed=assumed,
             )
 

@@ -47,6 +47,7 @@ def _site(args: argparse.Namespace) -> Iterator[Site]:
     with ExitStack() as stack:
         stack.callback(practice.down, args.name)
         site = Site(practice.up(args.name, shape))
+        stack.callback(site.revive)
         stack.enter_context(_small_volumes(site))
         names = "''" if args.asynchronous else "'ANY 1 (*)'"
         for node in site.nodes:

@@ -15,14 +15,16 @@ from corotui.engine.guard import CHECK_FAILED
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.situation import Situation
-from corotui.errors import AuthenticationError, HostKeyError, RefusedError
+from corotui.errors import AuthenticationError, HostKeyError
 from corotui.monitor.model import RingEvent
 from corotui.monitor.resources import STILL_RUNNING_RISK
-from corotui.ssh.fanout import Shells, on_nodes
+from corotui.ssh.fanout import Shells, gather_or_raise, on_nodes
 from corotui.ssh.remote_script import RemoteScript
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
-from corotui.stack.power.live import query_configured_devices
+from corotui.stack.pacemaker.query import fetch_cib
+from corotui.stack.power.devices import configured_devices
 from corotui.stack.power.matrix import PowerCell, PowerState
+from corotui.stack.power.query import query_one_target
 from corotui.stack.replication.repair import Damage, data_problems
 from corotui.stack.replication.stored import StoredData, query_stored
 
@@ -31,6 +33,8 @@ _PING = RemoteScript(
     timeout=15.0,
     name="ping",
 )
+_POWER_LIMIT = 20.0
+"""Seconds for a fence device. That of a dead machine often does not answer, and the service is down meanwhile."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +65,7 @@ async def check_remedies(
     if not dead:
         return FixChecks(tuple(refusals), data=tuple(data))
     names = [assumed.own_name(name) for name in dead]
-    cells = await _power_states(situation, shells)
+    cells = await _power_states(names, shells, assumed)
     signs = signs_of_life(names, situation, shells, cells, await _answered_pings(names, situation, shells))
     for name, sign in signs.items():
         next_step = "Power the node off or bring it back into the cluster. Then run `corotui doctor` again."
@@ -89,15 +93,16 @@ def _refuse_rebuilds(
             yield Refusal(CHECK_FAILED, what, next_step="Run `corotui doctor` again.")
 
 
-async def _power_states(situation: Situation, shells: Shells) -> tuple[PowerCell, ...]:
-    cib = stack_of(situation.inputs.snapshots).cib
-    if cib is None or not cib.devices:
-        return ()
-    names = situation.current.expected.names if situation.current.expected else {}
-    try:
-        return (await query_configured_devices(shells, names)).cells
-    except RefusedError:  # no node can read the devices
-        return ()
+async def _power_states(names: Sequence[str], shells: Shells, assumed: Assumptions) -> list[PowerCell]:
+    """Return what the fence devices report about these nodes."""
+    askers = shells.for_nodes(assumed.pacemaker_names)
+    copy = next(iter((await on_nodes(askers, fetch_cib)).ok.values()), None)
+    if copy is None:
+        return []
+    devices = configured_devices(copy, assumed.pacemaker)
+    nodes = {name: name for name in names} | assumed.all_names
+    queries = [query_one_target(askers, nodes, devices, copy.config, name, _POWER_LIMIT) for name in names]
+    return [cell for cells in await gather_or_raise(queries) for cell in cells]
 
 
 async def _answered_pings(names: Sequence[str], situation: Situation, shells: Shells) -> dict[str, str]:

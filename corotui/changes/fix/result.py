@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from corotui.cluster.finding import PACKET_LOSS, TRANSIENT_CODES, Finding, Severity
+from corotui.diagnosis.doctor.causes.data import STOP_OUTDATED
 from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.context import affected_nodes
 from corotui.monitor.forced_quorum import QUORUM_FORCED
@@ -14,7 +15,7 @@ from corotui.monitor.resources import UNCLEAN
 from corotui.stack.replication.repair import Damage
 
 _LINK_SYMPTOMS = (LINK_DOWN, PACKET_LOSS, "silent-drop")
-_LATER_STEPS = (QUORUM_FORCED, WRITES_BLOCKED, WAITS_FOR_ALL, UNCLEAN, *Damage)
+_LATER_STEPS = (QUORUM_FORCED, WRITES_BLOCKED, WAITS_FOR_ALL, UNCLEAN, STOP_OUTDATED, *Damage)
 """What a correct step on the way back from a lost node brings to light."""
 
 

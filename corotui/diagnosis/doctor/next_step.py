@@ -63,7 +63,7 @@ _IMMEDIATE = (_Urgency.HARM, _Urgency.SPACE, _Urgency.DEAD_NODE, _Urgency.PROTEC
 _URGENCIES = {
     **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, CHANGE_INTERRUPTED, FENCING_LOOP), _Urgency.HARM),
     data.DISK_FULL: _Urgency.SPACE,
-    Damage.CRASHED: _Urgency.RECOVERY,
+    **dict.fromkeys((Damage.CRASHED, data.STOP_OUTDATED), _Urgency.RECOVERY),
     **dict.fromkeys((WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN), _Urgency.MISSING_NODES),
     **dict.fromkeys((QUORUM_FORCED, data.SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
     **dict.fromkeys((Damage.DIVERGED, Damage.LOCKED), _Urgency.COPY),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import field, replace
 from itertools import product
 
@@ -30,6 +31,23 @@ _AGENTS_PER_NODE = 3
 _MAX_QUERIES_PER_DEVICE = 4
 _POSSIBLY_PLUG = (PowerReason.PLUG, PowerReason.PARAMETERS, PowerReason.UNEXPLAINED)
 _OFF = 2  # the exit code of `status`
+
+
+async def query_one_target(
+    shells: Shells, nodes: Mapping[str, str], devices: Sequence[PowerDevice], cib: Cib, target: str, seconds: float
+) -> list[PowerCell]:
+    """Return what the nodes in `shells` read about one node within a time. The other queries have no cell."""
+    run = _MatrixRun(shells, nodes, cib)
+
+    async def query(node: str, settings: DeviceSettings) -> PowerCell | None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                return await run.query(node, target, settings)
+        return None
+
+    pairs = [(node, device.on(nodes[node])) for device in devices for node in shells.ok if node in nodes]
+    cells = await gather_or_raise([query(node, item) for node, item in pairs if item.config.lists(nodes[target])])
+    return [cell for cell in cells if cell is not None]
 
 
 async def query_power(

@@ -9,8 +9,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from corotui.practice import PracticeCluster, bmc, nspawn, postgresql, power, writes
-from corotui.practice.instances import ActiveFault
+from corotui.practice import PracticeCluster, network, nspawn, postgresql, power, writes
 from corotui.practice.lifecycle import load_running
 from tests.support.nodes.following import Operator, Step
 from tests.support.nodes.postgresql import Database, output_of, wait_until
@@ -53,8 +52,20 @@ class Site:
     def destroy(self, nodes: Sequence[str]) -> None:
         """Cut the power of these nodes and of their BMCs."""
         self.dead.update(nodes)
-        bmc.apply_faults(self._record, tuple(ActiveFault("bmc-silent", node) for node in self.dead))
+        for node in nodes:
+            address = self.practice.node(node).bmc
+            rule = f"chain input {{ type filter hook input priority 0; iifname != lo ip daddr {address} drop; }};"
+            subprocess.run(["nft", f"table ip {self._table(node)} {{ {rule} }}"], check=True)
         self.switch(nodes, "power", "0")
+
+    def revive(self) -> None:
+        """Give the BMCs their power back. `practice heal` would also start the daemons."""
+        for node in self.dead:
+            network.remove_table("ip", self._table(node))
+        self.dead.clear()
+
+    def _table(self, node: str) -> str:
+        return network.fault_table(self._record, "bmc-silent", node)
 
     def work(self, step: dict) -> bool:
         """Do a manual step that has no command. Return False if it is impossible."""
@@ -66,8 +77,7 @@ class Site:
             return False
         if self.dead and not self.database.has_written_since(time.time() - 10):
             return False
-        self.dead.clear()
-        bmc.apply_faults(self._record, ())
+        self.revive()
         self.power_on([node for node in self.nodes if node in title][:1])
         return True
 

@@ -9,11 +9,12 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
 from corotui.cluster.suggestions import verbatim
 from corotui.cluster.text import visible_line
+from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_name, pacemaker_view
 from corotui.monitor.resource_findings import INSTANCE_MISSING, WRITES_BLOCKED
-from corotui.stack.pacemaker.commands import hold_remedy, removal_remedy
+from corotui.stack.pacemaker.commands import cleanup_remedy, hold_remedy, removal_remedy
 from corotui.stack.pacemaker.holds import HOLD_PREFIX
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from corotui.stack.pacemaker.resource import Resource
@@ -32,6 +33,7 @@ from corotui.stack.replication.repair import (
 from corotui.stack.replication.stored import DataState, StoredData
 
 DISK_FULL = "data-disk-full"
+STOP_OUTDATED = "failed-stop-outdated"
 RETURN_UNSAFE = "return-unsafe"
 HELD = "repair-hold"
 SUSPENDED = "replication-suspended"
@@ -51,6 +53,7 @@ def with_data_findings(context: DiagnosisContext, findings: Sequence[Finding]) -
     added = [*_full_disks(context), *(_repair_finding(context, view, problem) for problem in problems)]
     added += _suspensions(context, view)
     if view is not None:
+        added += _failed_stops(context, view)
         added += _unsafe_returns(context, view)
         added += _own_constraints(view, problems)
         findings = [finding for finding in findings if not _is_effect_of_hold(view, finding)]
@@ -78,9 +81,35 @@ def _is_being_recovered(context: DiagnosisContext, view: PacemakerView | None, p
     """True while Pacemaker works on the instance. Its agent restarts a database that crashes under its control."""
     if view is None or problem.damage is not Damage.CRASHED:
         return False
-    if not _node_of(context, problem.data).facts.pacemaker_running:
+    if not _node_of(context, problem.data).facts.pacemaker_running or _stuck_resource(view, problem.data):
         return False
     return any(problem.data.node in resource.nodes for resource in view.members(problem.data.database.resource))
+
+
+def _stuck_resource(view: PacemakerView, data: StoredData) -> Resource | None:
+    """Return the resource if its stop has failed on the node, and no fencing will end that."""
+    is_unclean = any(node.name == data.node and node.online and node.unclean for node in view.state.nodes)
+    cannot_fence = is_unclean and bool(fencing_obstacle(view, data.node))
+    for resource in view.members(data.database.resource):
+        has_failed = any(item.node == data.node and item.task == "stop" for item in view.failures(resource))
+        if has_failed and (cannot_fence or data.node in resource.blocked_on):
+            return resource
+    return None
+
+
+def _failed_stops(context: DiagnosisContext, view: PacemakerView) -> Iterator[Finding]:
+    """Pacemaker does not look again after a failed stop, so it misses that the instance has been repaired."""
+    for data in context.stored:
+        resource = _stuck_resource(view, data)
+        if resource is not None and data.state is DataState.STOPPED:
+            node = _node_of(context, data).name
+            yield Finding(
+                Severity.ERROR,
+                STOP_OUTDATED,
+                f"Pacemaker still counts the failed stop of {resource.name} on {node}, which is now shut down cleanly.",
+                node=node,
+                remedies=(cleanup_remedy(view.state, replace(resource, blocked=False), may_fail_again=False),),
+            )
 
 
 def _delays_start(context: DiagnosisContext, problem: DataProblem) -> bool:
@@ -119,11 +148,12 @@ def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, probl
     data = problem.data
     node = _node_of(context, data)
     why = _CONSEQUENCES[problem.damage]
-    if fatal_starts(context.stored, [data.node]):
+    if fatal_starts(context.stored, [data.node]) and not node.facts.pacemaker_running:
         why += f" Do not start Pacemaker on {node.name} yet, because the node would be fenced."
     remedies = _repairs(context, problem, node.name)
     resources = view.members(data.database.resource) if view else []
-    if view and resources and node.facts.pacemaker_running and data.node not in data.database.unprobed_nodes:
+    is_exposed = node.facts.pacemaker_running and data.node not in data.database.unprobed_nodes
+    if view and resources and is_exposed and not _stuck_resource(view, data):
         remedies = (hold_fix(context, view, resources[0], data.node),)  # or Pacemaker could start it during the repair
     return Finding(
         Severity.ERROR,

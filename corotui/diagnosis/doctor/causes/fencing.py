@@ -14,6 +14,7 @@ from corotui.diagnosis.doctor.pacemaker.obstacles import Obstacle, failure_obsta
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.monitor.resource_findings import unfenced_finding
 from corotui.monitor.resources import fencing_awaits_quorum, is_fenced_while_online
+from corotui.patterns import regex
 from corotui.stack.logs.failure_logs import resource_errors
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.commands import cleanup_remedy
@@ -22,6 +23,8 @@ from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.values import resource_id
 
 _MAX_REASON = 200  # characters
+_PYTHON_WARNING = regex(r":\d+: \w+Warning: ")
+"""Most fence agents are Python programs, which print such lines on every run."""
 _GAPS = {
     CoverageGap.NO_DEVICE: "no fence device is configured",
     CoverageGap.NOT_LISTED: "no fence device covers it ({lists})",
@@ -63,6 +66,7 @@ def fencing_obstacle(view: PacemakerView, node: str) -> str:
     for resource in (member for name in devices for member in view.members(name)):
         reasons += [failure_reason(view, resource, failure) for failure in view.failures(resource)]
     reasons += [attempt.reason for attempt in attempts]
+    reasons = [text for text in reasons if not _PYTHON_WARNING.search(text)]
     reason = excerpt(next(filter(None, reasons), "").rstrip("."), _MAX_REASON)
     details = f" ({reason})" if reason else ""
     if coverage.gap is not None:
@@ -107,7 +111,7 @@ def _with_decision(view: PacemakerView, finding: Finding) -> Finding:
     start = f"{node} is online, but must be fenced"
     if cause := fencing_failure(view, node):
         resource, obstacle = cause
-        manual = f"Fix the cause of the failure. Otherwise {resource.name} can get its next node fenced too."
+        manual = f"Correct that error on {node}, and check the other nodes for it. It can get the next one fenced too."
         return replace(
             finding,
             what=f"{start} because of {resource.name}: {clauses([obstacle])[0]}.",
@@ -154,7 +158,7 @@ def unclean_finding(view: PacemakerView, finding: Finding) -> Finding:
         if (node in item.nodes and not item.is_clone) or item.is_missing
     ]
     why = finding.what
-    repair = Remedy("repair fencing", manual="Correct the fence device. Pacemaker then tries again.")
+    repair = Remedy("repair fencing", manual="`corotui fencing status` shows what fails. Pacemaker then tries again.")
     return replace(
         finding,
         what=f"{node} cannot be fenced because {reason}.",
