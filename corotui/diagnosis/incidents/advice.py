@@ -26,6 +26,7 @@ from corotui.diagnosis.incidents.resources import failed_resource, is_timeout
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import GapKind, LogEvent
 from corotui.stack.pacemaker.input_changes import InputChangeKind
+from corotui.stack.pacemaker.values import INFINITY, format_score
 
 _BY_TRIGGER = {
     TriggerKind.NIC_DOWN: PreventionKind.CHECK_INTERFACE,
@@ -102,7 +103,13 @@ def for_decision(decision: SchedulerDecision) -> Iterator[Prevention]:
     kind = _BY_CAUSE.get(cause.kind)
     if kind is PreventionKind.START_ONLY_BY_PACEMAKER:
         yield Prevention(kind, cause.nodes[0], cause.subject, evidence=decision.evidence)
-    elif kind is not None and (decision.target or kind is not PreventionKind.RAISE_STICKINESS):
+    elif kind is PreventionKind.RAISE_STICKINESS:
+        # No stickiness keeps a resource on a node from which it is banned.
+        if decision.target and decision.scores.get(decision.node, 0) > -INFINITY:
+            score = decision.scores.get(decision.target)
+            detail = "" if score is None else format_score(score)
+            yield Prevention(kind, decision.target, decision.resource, detail, evidence=decision.evidence)
+    elif kind is not None:
         yield Prevention(kind, decision.target, decision.resource, evidence=decision.evidence)
 
 

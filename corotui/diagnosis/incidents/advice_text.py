@@ -5,6 +5,7 @@ from __future__ import annotations
 from corotui.cluster.phrasing import format_clock
 from corotui.diagnosis.incidents.model import Prevention, PreventionKind, Unknown, UnknownKind
 from corotui.diagnosis.incidents.time_text import format_seconds
+from corotui.stack.pacemaker.values import INFINITY, format_score
 
 # The placeholders are fields of Prevention.
 _PREVENTION = {
@@ -31,7 +32,8 @@ _PREVENTION = {
     ),
     PreventionKind.INVESTIGATE_DAEMON: "Run `coredumpctl list` on {node}, and read the last messages of {subject}.",
     PreventionKind.FIX_STOP: (
-        "Find out why {subject} could not stop on {node}. If it is only slow, increase its stop timeout."
+        "Find out why {subject} could not stop on {node}. If it is only slow, increase its stop timeout. "
+        "`corotui doctor` gives the next step."
     ),
     PreventionKind.FIX_RESOURCE: "Read the log of {subject} on {node} to find out why it failed.",
     PreventionKind.RAISE_TIMEOUT: (
@@ -84,6 +86,17 @@ _PREVENTION = {
     PreventionKind.KEEP_JOURNAL: "Keep the journal of {node} across boots: set Storage=persistent in journald.conf.",
 }
 
+_AFTER_ERROR = {
+    PreventionKind.FIX_RESOURCE: "Fix the error that made {subject} fail on {node}.",
+    PreventionKind.FIX_STOP: (
+        "Fix the error that kept {subject} from stopping on {node}. `corotui doctor` gives the next step."
+    ),
+}
+_INFINITE_PREFERENCE = (
+    "{subject} has the score INFINITY on {node}, which no resource-stickiness can exceed. To keep it from moving back, "
+    "remove the constraint with that score, or give the constraint a score below the stickiness."
+)
+
 _UNKNOWNS = {
     UnknownKind.LOG_MISSING: "There is no log of {node} for this time.",
     UnknownKind.LOG_BEGINS_LATE: "The log of {node} begins only at {time}.",
@@ -103,12 +116,21 @@ _UNKNOWNS = {
         "Without corosync's log of {node} for this time, a network failure looks the same as a crash or a freeze."
     ),
     UnknownKind.WHY_SBD_MESSAGE: "The reason for the message in the SBD slot of {node} is in the sender's log.",
-    UnknownKind.WHY_PAUSED: "The logs do not show what kept corosync on {node} from running.",
-    UnknownKind.WHERE_PACKETS_LOST: "The logs do not show whether a cable, switch, firewall or load dropped packets.",
-    UnknownKind.WHO_SENT_SIGNAL: "The logs do not show who sent the signal.",
-    UnknownKind.WHICH_USER: "The logs do not show who requested it.",
+    UnknownKind.WHY_PAUSED: (
+        "corotui searched the log of {node} only for kernel lockups, and did not find what paused corosync."
+    ),
+    UnknownKind.WHERE_PACKETS_LOST: (
+        "corotui searched for failed interfaces and for network commands that were run with sudo. "
+        "It cannot tell whether a cable, switch, firewall or load dropped packets."
+    ),
+    UnknownKind.WHO_SENT_SIGNAL: (
+        "corotui searched for kill commands that were run with sudo, and did not find who sent the signal."
+    ),
+    UnknownKind.WHICH_USER: (
+        "corotui searched for sudo commands and its own changes, and did not find who requested it."
+    ),
     UnknownKind.ERRORS_UNREAD: "The logs of {node} could not be searched for the errors before the failure.",
-    UnknownKind.FENCE_RESULT: "The logs do not show whether {node} was fenced.",
+    UnknownKind.FENCE_RESULT: "corotui found no result of a fencing of {node}, so it cannot tell whether one took place.",
     UnknownKind.CLOCK_SKEW: (
         "{node} logged the same membership {duration} {direction} than another node, so their clocks or time zones "
         "probably differ. The times shown here are corrected."
@@ -121,9 +143,12 @@ def prevention_text(prevention: Prevention) -> str:
     kind = prevention.kind
     node = prevention.node or ("each missing node" if kind is PreventionKind.READ_LOG else "the nodes")
     timeout = f"the timeout of {format_seconds(prevention.seconds)}" if prevention.seconds else "its timeout"
-    if prevention.detail and kind in (PreventionKind.FIX_RESOURCE, PreventionKind.FIX_STOP):
-        return f"Correct the cause of the error of {prevention.subject} on {node}."
-    return _PREVENTION[kind].format(node=node, subject=prevention.subject, detail=prevention.detail, timeout=timeout)
+    template = _PREVENTION[kind]
+    if prevention.detail and kind in _AFTER_ERROR:
+        template = _AFTER_ERROR[kind]
+    elif kind is PreventionKind.RAISE_STICKINESS and prevention.detail == format_score(INFINITY):
+        template = _INFINITE_PREFERENCE
+    return template.format(node=node, subject=prevention.subject, detail=prevention.detail, timeout=timeout)
 
 
 def unknown_text(unknown: Unknown) -> str:

@@ -43,7 +43,22 @@ def find_changes(index: EventIndex) -> list[LoggedChange]:
             changes.append(replace(change, during_corotui=True))
     begins = [event for event in index.find((LogKind.COROTUI_CHANGE,)) if event.action == "begin"]
     own = [_change(LoggedChangeKind.COROTUI, event, "", node="") for event in begins]
-    return _without_copies(sorted((*changes, *own), key=TIME))
+    return _with_next_starts(index, _without_copies(sorted((*changes, *own), key=TIME)))
+
+
+def _with_next_starts(index: EventIndex, changes: Sequence[LoggedChange]) -> list[LoggedChange]:
+    """Give each change the starts that succeeded after it. Changes without a start between them share one mapping."""
+    starts = [event for event in index.find((LogKind.OPERATION_RESULT,)) if event.ok and event.action == "start"]
+    next_starts: dict[tuple[str, str], float] = {}
+    completed = []
+    for change in reversed(changes):
+        if starts and starts[-1].at > change.at:
+            next_starts = dict(next_starts)
+        while starts and starts[-1].at > change.at:
+            start = starts.pop()
+            next_starts[start.resource, start.target] = start.at
+        completed.append(replace(change, next_starts=next_starts))
+    return completed[::-1]
 
 
 def corotui_change(index: EventIndex, node: str, at: float) -> LogEvent | None:

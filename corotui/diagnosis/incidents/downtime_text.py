@@ -16,8 +16,15 @@ def downtime_text(downtime: Downtime) -> str:
     if downtime.was_unmanaged:
         sentences.append("Pacemaker could not recover it while it was unmanaged or in maintenance mode.")
     if downtime.may_be_clone:
-        sentences.append("The logs do not show whether it had instances on other nodes.")
+        sentences.append("Without the scheduler's messages, corotui cannot tell whether it also ran on other nodes.")
     return " ".join(sentences)
+
+
+def _ending_event(downtime: Downtime) -> str:
+    """Return what the logs were searched for to find the end of a downtime."""
+    if downtime.kind is DowntimeKind.QUORUM:
+        return "return of quorum"
+    return "later promotion" if downtime.kind is DowntimeKind.PROMOTED_ROLE else "later start"
 
 
 def _period(downtime: Downtime) -> str:
@@ -27,7 +34,7 @@ def _period(downtime: Downtime) -> str:
         until = _time_after(downtime.start, max(silence.end for silence in downtime.silences))
         return f"{state} from {start}. That had not ended by {until}."
     if downtime.end is None:
-        return f"{state} from {start}. The logs do not show for how long."
+        return f"{state} from {start}. corotui found no {_ending_event(downtime)} in the logs."
     end = format_tenths(downtime.end)
     if downtime.ending is DowntimeEnding.REMOVED:
         return f"{state} from {start}, and had been deleted by {_time_after(downtime.start, downtime.end)}."

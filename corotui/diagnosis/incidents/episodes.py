@@ -15,6 +15,7 @@ from math import inf
 from corotui.classes import dataclass
 from corotui.diagnosis.incidents.coverage import Topic
 from corotui.diagnosis.incidents.index import CONTROLLERS, EventIndex, Reboot
+from corotui.diagnosis.incidents.resources import may_explain_fencing
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
@@ -240,7 +241,7 @@ class _Sweep:
             keys.append((_Pending.RESOURCE_START, event.resource))
             keys += [(kind, event.resource) for kind in kinds]  # a remote node's connection has the node's name
         for episode in reversed(self._active):
-            if self._is_independent_of_stop(episode, signal, event):
+            if self._is_independent_of_stop(episode, signal, event) or _is_fenced_for_other_reason(episode, event):
                 continue
             if any(episode.pending.get(key, -inf) >= event.at for key in keys):
                 return episode
@@ -322,7 +323,7 @@ class _Sweep:
                 if is_joint_stop and event.at - episode.first <= QUIET:
                     return episode
                 continue
-            if self._is_independent_of_stop(episode, signal, event):
+            if self._is_independent_of_stop(episode, signal, event) or _is_fenced_for_other_reason(episode, event):
                 continue
             if signal is Signal.RESOURCE and self._is_separate_failure(episode, event):
                 continue
@@ -413,6 +414,13 @@ class _Sweep:
         for key in keys:
             for episode in self._active:
                 episode.pending.pop(key, None)
+
+
+def _is_fenced_for_other_reason(episode: Episode, event: LogEvent) -> bool:
+    """True if only resources have failed in an episode, and the event is a fencing that they do not explain."""
+    if event.kind not in DECISION_KINDS or any(signal is not Signal.RESOURCE for signal, _ in episode.signals):
+        return False
+    return not may_explain_fencing(episode.failed_resources, event)
 
 
 def _is_single_request(episode: Episode) -> bool:

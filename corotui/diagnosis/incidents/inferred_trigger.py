@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from corotui.diagnosis.incidents import commands
 from corotui.diagnosis.incidents.coverage import Topic
-from corotui.diagnosis.incidents.episodes import Signal
+from corotui.diagnosis.incidents.episodes import DECISION_KINDS, Signal
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
 from corotui.diagnosis.incidents.index import Reboot
 from corotui.diagnosis.incidents.loss import LOOKBACK, Loss, left_and_rejoined
@@ -35,8 +35,6 @@ def infer_trigger(loss: Loss, node: str) -> Trigger:
         return Trigger(TriggerKind.KERNEL_PANIC, node, at, Confidence.CERTAIN, evidence=(*first, crash))
     own_resets = [event for event in loss.episode.of(Signal.CRASH) if event.node == node]
     is_unrelated_fencing = not losses and loss.fencings and not loss.is_peer_lost()
-    if not losses and any(_PROCESS_REASON.search(item.reason) for item in loss.fencings if item.target == node):
-        return Trigger(TriggerKind.DAEMON_DIED, node, at, Confidence.LIKELY, "pacemaker", evidence=first)
     if signs or is_unrelated_fencing or (own_resets and loss.is_first(own_resets[0], Signal.LOSS, Signal.FENCE)):
         return Trigger(TriggerKind.UNKNOWN, node, loss.episode.first, Confidence.UNKNOWN, evidence=first)
     if misdirected := _misdirected_fencing(loss, node, at):
@@ -57,6 +55,18 @@ def infer_trigger(loss: Loss, node: str) -> Trigger:
     is_running = is_running or bool(loss.find(node, LogKind.SBD_UNHEALTHY))
     subject = "corosync" if is_running and losses else ""
     return Trigger(TriggerKind.SILENT, node, at, Confidence.LIKELY, subject, evidence=first, silences=(silence,))
+
+
+def lost_controller(loss: Loss) -> Trigger | None:
+    """Return the trigger if a member was fenced because its controller had gone. The fencing explains a later loss."""
+    for signal, event in loss.episode.signals:
+        if signal is Signal.LOSS:
+            break
+        if event.kind in DECISION_KINDS and _PROCESS_REASON.search(event.detail):
+            return Trigger(
+                TriggerKind.DAEMON_DIED, event.target, event.at, Confidence.LIKELY, "pacemaker", evidence=(event,)
+            )
+    return None
 
 
 def _misdirected_fencing(loss: Loss, node: str, at: float) -> Trigger | None:

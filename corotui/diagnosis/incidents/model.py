@@ -11,6 +11,7 @@ from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.diagnosis.incidents.evidence import Statement
+from corotui.monitor.json_form import TRANSIENT
 from corotui.stack.logs.model import LogEvent, LogGap, NodeLogs
 from corotui.stack.pacemaker.input_changes import InputChange
 
@@ -162,6 +163,10 @@ class LoggedChange(Statement):
     """True if corotui was changing the node at that time, and may have done it."""
     is_cause: bool = False
     """True if it names what the symptom is about."""
+    next_starts: Mapping[tuple[str, str], float] = field(
+        default_factory=dict, compare=False, repr=False, metadata=TRANSIENT
+    )
+    """For each resource and node, the time of the first successful start after the change."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -435,7 +440,7 @@ class Prevention(Statement):
     node: str = ""
     subject: str = ""
     detail: str = ""
-    """The agent's error message, the operation that timed out, or the numbers of links."""
+    """The agent's error message, the operation that timed out, the numbers of links, or the score of `node`."""
     seconds: float | None = None
     """The timeout that was exceeded."""
 

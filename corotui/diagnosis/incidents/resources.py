@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from enum import Enum, auto
 from math import inf
 
@@ -17,6 +17,7 @@ _PROMOTABLE_ROLES = (*PROMOTED_ROLES, "Unpromoted", "Slave")
 _ACTIONS = frozenset({"start", "stop", "monitor", "promote", "demote", "migrate_to", "migrate_from"})
 _FENCE_DEVICE_NAME = regex(r"(?i)fenc|stonith|kdump|(?<![a-z])(?:sbd|ipmi|ipmilan|ilo|i?drac)(?![a-z])")
 _BUNDLE_PART = regex(r"-(?:(?:bundle|podman|docker|rkt)-\d+|ip-[\d.]+)$")
+_RESOURCE_REASON = regex(r"failed there|resource failure")
 _SCHEDULER_KINDS = (LogKind.RESOURCE_ACTION, LogKind.OPERATION_FAILED, LogKind.PVE_SERVICE_RECOVERED)
 _PROMPTLY = 10.0  # seconds in which the scheduler reacts to a result
 _LONGEST_TIMEOUT = 300.0  # the scheduler dates an operation that timed out by its start
@@ -147,3 +148,18 @@ def failed_resource(reason: str) -> str:
     """Return the resource in the scheduler's reason for a fencing, such as "db:0 failed there", or ""."""
     match = re.fullmatch(r"(\S+?)(?::\d+)? failed there", reason)
     return match[1] if match else ""
+
+
+def is_resource_reason(reason: str) -> bool:
+    """True if the scheduler's reason for a fencing is the failure of a resource."""
+    return _RESOURCE_REASON.search(reason) is not None
+
+
+def may_explain_fencing(failed: Collection[str], decision: LogEvent) -> bool:
+    """False if the scheduler gave a reason for a fencing that has nothing to do with the failed resources."""
+    reason = decision.detail
+    if not reason or is_resource_reason(reason):
+        return True
+    # A remote node has the name of its connection, and a guest node depends on `decision.resource`.
+    named = {decision.target, decision.resource, *(word.partition(":")[0] for word in reason.split())}
+    return not named.isdisjoint(failed)

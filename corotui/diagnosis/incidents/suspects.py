@@ -108,7 +108,7 @@ def _causes(changes: Sequence[LoggedChange], symptom: ObservedSymptom) -> list[L
     candidates = []
     for change in changes:
         is_possible = not change.during_corotui and change.at >= symptom.worked_at
-        if is_possible and _may_be_cause(change, symptom, names, quoted):
+        if is_possible and _may_be_cause(change, symptom, names, quoted) and not _has_started_since(change, symptom):
             candidates.append(change)
     if not candidates:
         return []
@@ -121,6 +121,19 @@ def _causes(changes: Sequence[LoggedChange], symptom: ObservedSymptom) -> list[L
     if local and not specific and not _alters_node(latest) and latest.kind is not LoggedChangeKind.UNIT:
         causes = [*_with_its_parts(local[-1], candidates)[:1], *causes]
     return causes
+
+
+def _has_started_since(change: LoggedChange, symptom: ObservedSymptom) -> bool:
+    """True if the failed resource started successfully between a change and its failure."""
+    has_failed = symptom.is_running or (symptom.depends_on_files and bool(symptom.errors))
+    if not has_failed:
+        return False  # a resource can start, and still be on the wrong node because of the change
+    nodes = symptom.nodes
+    if change.kind in _LOCAL_KINDS and change.node in nodes and not _is_for_cluster(change):
+        nodes = (change.node,)
+    # The time of a symptom is rounded up, so a start in its last second may be the recovery.
+    failed_at = symptom.at - 1
+    return any(change.next_starts.get((name, node), inf) < failed_at for name in symptom.names for node in nodes)
 
 
 def _may_be_cause(

@@ -65,7 +65,10 @@ _TRIGGERS = {
     TriggerKind.NIC_DOWN: "The interface {subject} of {node} lost its carrier, which {probably}cut off corosync",
     TriggerKind.NIC_HANG: "The interface {subject} of {node} hung, which {probably}cut off corosync",
     TriggerKind.PACKETS_REJECTED: "Corosync could not authenticate packets, which {probably}split the cluster",
-    TriggerKind.SILENT: "{node} or its corosync {probably}froze, crashed or lost power. Its log shows no cause",
+    TriggerKind.SILENT: (
+        "{node} or its corosync {probably}froze, crashed or lost power. corotui found no shutdown, pause or kernel "
+        "panic in its log"
+    ),
     TriggerKind.UNREACHABLE: "{observer} lost contact with {node}",
     TriggerKind.RECEIVE_FAILED: "{node} did not receive a message despite retransmits, and left the membership",
     TriggerKind.WRONG_NODE_FENCED: (
@@ -88,7 +91,10 @@ _TRIGGERS = {
     TriggerKind.VOTES_CHANGED: "A reload of corosync.conf {probably}raised the number of votes that {node} needs",
     TriggerKind.PACKAGE: "The scripts of a package {probably}stopped {subject} on {node}",
     TriggerKind.SCHEDULED: "Pacemaker decided to {action} {subject}, which was running on {node}",
-    TriggerKind.UNKNOWN: "The logs do not show what began this incident",
+    TriggerKind.UNKNOWN: (
+        "The cause is unknown. corotui searched the logs for stops, crashes, reboots, pauses, kernel errors, and "
+        "failures of links and resources"
+    ),
 }
 
 _TEST_FAULTS = {

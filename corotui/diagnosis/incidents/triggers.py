@@ -13,17 +13,16 @@ from corotui.diagnosis.incidents import commands
 from corotui.diagnosis.incidents.coverage import Topic
 from corotui.diagnosis.incidents.episodes import QUIET, SELF_RESET_KINDS, Signal
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
-from corotui.diagnosis.incidents.inferred_trigger import infer_trigger
+from corotui.diagnosis.incidents.inferred_trigger import infer_trigger, lost_controller
 from corotui.diagnosis.incidents.loss import AFTERMATH, LOOKBACK, Loss
 from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Trigger, TriggerKind
-from corotui.diagnosis.incidents.resources import failed_resource
+from corotui.diagnosis.incidents.resources import failed_resource, is_resource_reason
 from corotui.patterns import regex
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
 _CLUSTER_PROCESS = regex(r"corosync|pacemaker|crmd|cib$|lrmd|pengine|stonith|sbd|dlm_controld|pmxcfs|pve-ha")
 _VIRTUAL_INTERFACE = regex(r"veth|tap|fw(?:br|ln|pr)|vnet|docker|virbr|cali|ata\d")
-_RESOURCE_REASON = regex(r"failed there|resource failure")
 _REQUEST_REASON = regex(r"was requested")
 _UNSEEN_REASON = regex(r"not been seen")
 
@@ -65,7 +64,7 @@ def _deliberate_fencing(loss: Loss) -> Trigger | None:
 def _resource_failure(loss: Loss) -> Trigger | None:
     """Return the trigger if a resource failed before any node did."""
     signals = loss.episode.of(Signal.RESOURCE)
-    blamed = [fencing for fencing in loss.fencings if _RESOURCE_REASON.search(fencing.reason)]
+    blamed = [fencing for fencing in loss.fencings if is_resource_reason(fencing.reason)]
     decisions = [fencing.evidence[0] for fencing in blamed]
     if decisions and loss.is_first(decisions[0], Signal.LOSS, Signal.CRASH):
         node = blamed[0].target
@@ -82,6 +81,8 @@ def _resource_failure(loss: Loss) -> Trigger | None:
         first = loss.episode.signals[0][1]
         resource = first.resource or failed_resource(blamed[0].reason if blamed else "")
         return Trigger(TriggerKind.RESOURCE_FAILED, node, first.at, Confidence.CERTAIN, resource, evidence=(first,))
+    named = {failed_resource(fencing.reason) for fencing in blamed if fencing.target == node}
+    failures = [event for event in failures if event.resource in named] or failures
     stops = [event for event in failures if event.action == "stop"]
     failure = (stops or failures)[0]
     earlier = [event for event in failures if event.resource == failure.resource and event.at < failure.at]
@@ -120,6 +121,9 @@ def _node_failure(loss: Loss) -> Trigger:
         _interface,
         _failed_receive,
     )
+    controller = lost_controller(loss)
+    if controller:
+        checks = (_kernel_failure, _stop_or_crash, _forced_reboot)  # the others explain only the loss of a member
     others = sorted(loss.episode.nodes - set(suspects))
     for check in checks:
         found = [trigger for node in suspects if (trigger := check(loss, node))]
@@ -127,7 +131,7 @@ def _node_failure(loss: Loss) -> Trigger:
             found = [trigger for node in others if (trigger := check(loss, node))]
         if found:
             return min(found, key=lambda trigger: trigger.at)
-    return _votes(loss) or infer_trigger(loss, suspects[0] if suspects else "")
+    return controller or _votes(loss) or infer_trigger(loss, suspects[0] if suspects else "")
 
 
 def _suspects(loss: Loss) -> list[str]:

@@ -40,6 +40,7 @@ _LEVEL = regex(
     rf"(?i).{{0,100}}?(?:(?<![\w./-])({_NAMES}):"
     rf"|\[(?:\w*:)?({_NAMES})\]|\blevel=({_NAMES})\b)"
 )
+_ROUTINE_LEVEL = regex(r".{0,100}?(?<![\w./-])LOG: ")
 _BARE_LEVEL = regex(rf"(?:{_NAMES.upper()})(?= )")
 _TIME = regex(r"[\[(]?(?:\d+:[A-Z] )?(?:[A-Za-z]{3} |[\d/.-]+[ T_]+){0,4}\d?\d:\d\d:\d\d[\d.,:+Z-]*(?: \d{4})?")
 _CHUNK = regex(r"^\[\d+(?:-\d+)?\] ")  # PostgreSQL numbers the lines that it sends to syslog
@@ -121,8 +122,20 @@ def gravity(message: str) -> Gravity:
         return Gravity.AFTERMATH
     if stated is not None:
         return max(stated, stated_gravity(text) or stated) if stated is Gravity.ERROR else stated  # a relayed level
+    if _ROUTINE_LEVEL.match(message):
+        return _routine_gravity(message)
     if _FINAL.search(message):
         return Gravity.FATAL
+    return Gravity.ERROR if _PROBLEM.search(_ZERO_COUNT.sub("", message)) else Gravity.NONE
+
+
+def _routine_gravity(message: str) -> Gravity:
+    """Return the gravity of a message with the level LOG, which servers use for routine work and for some errors.
+
+    A server that gives up uses a higher level, so a word such as "aborting" counts only together with a reason.
+    """
+    if not _REASON.search(message):
+        message = _FINAL.sub("", message)
     return Gravity.ERROR if _PROBLEM.search(_ZERO_COUNT.sub("", message)) else Gravity.NONE
 
 

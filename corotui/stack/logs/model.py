@@ -12,6 +12,8 @@ from corotui.stack.logs.kinds import LogKind
 
 JOURNAL: Final = "journal"
 """The name of the source if corotui has read the journal on the node."""
+_ZONE_STEP = 900  # seconds; all time zones differ by a multiple
+_LATEST_LINE = 600.0  # seconds; a larger difference comes from a rounded timestamp or a change of the clock
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,8 +85,16 @@ class LogEvent:
 
     @property
     def at(self) -> float:
-        """The time of the line, corrected by `clock_offset`."""
-        return self.line.at - self.clock_offset
+        """The time of the event, corrected by `clock_offset`. It is that of the line, unless the line was late."""
+        at = self.line.at - self.clock_offset
+        return at - self._lateness if self.stamp else at
+
+    @property
+    def _lateness(self) -> float:
+        """The seconds from the stamp to the line. A starved corosync writes its lines only when it gets CPU time."""
+        # The stamp has no time zone, whereas that of the line may have been assumed wrongly.
+        seconds = (self.line.at - float(self.stamp) / 1000) % _ZONE_STEP
+        return seconds if seconds <= _LATEST_LINE else 0.0
 
     @property
     def node(self) -> str:

@@ -656,6 +656,21 @@ async def test_node_that_rejoins_before_a_new_membership_forms_still_counts_as_l
     assert numbers_in(found.evidence[0].text) == [3]
 
 
+async def test_token_loss_in_which_no_node_left_is_not_counted_as_a_departure(nodes: Nodes) -> None:
+    nodes["node1"].doctor["journal"] = (
+        0,
+        "\n".join([loss_line(300, "2"), *flapping("2", at=40), *flapping("2", at=9)]),
+    )
+    [found] = await findings(nodes)
+    assert [numbers_in(item.text) for item in found.evidence] == [[1], [2]]
+
+
+async def test_token_loss_is_not_blamed_on_a_link_that_failed_before_the_last_membership(nodes: Nodes) -> None:
+    link_down, *_, members = flapping("2", at=300)
+    nodes["node1"].doctor["journal"] = (0, "\n".join([link_down, members, *flapping(at=9)]))
+    assert not await findings(nodes)
+
+
 def logged(*ages: int, text: str) -> tuple[int, str]:
     """Return a journal in which corosync logged `text` at each of the ages, in seconds."""
     return 0, "\n".join(f"{loss_line(age - 60, '').partition('[TOTEM')[0]}{text}" for age in ages)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import bz2
 import json
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -12,11 +13,13 @@ from unittest.mock import Mock
 
 import pytest
 
+from corotui.diagnosis.incidents.advice import for_decision
 from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.verification import verify_in_files, verify_on_nodes
 from corotui.stack.logs.files import read_logs
 from corotui.stack.pacemaker.offline import local_shell
+from corotui.stack.pacemaker.values import INFINITY
 from tests.support.command_line import CommandLine
 from tests.support.incident_logs import START
 from tests.support.pacemaker_tools import RELEASES, for_release, path_with_tools, require_images
@@ -132,6 +135,24 @@ def test_failback_has_its_scores_and_advice(tmp_path: Path) -> None:
     [incident] = verify_in_files([str(tmp_path)], index, analyse_index(index, None).incidents)
     assert (incident.decisions[0].scores, incident.decisions[0].stickiness) == ({"a": 1, "b": 100}, 1)
     assert [measure.kind for measure in incident.prevention] == ["raise-stickiness"]
+
+
+@pytest.mark.parametrize(
+    ("constraints", "advice"),
+    [
+        (PREFERS_B.replace("100", "INFINITY"), [("raise-stickiness", "INFINITY")]),
+        (PREFERS_B, [("raise-stickiness", "100")]),
+    ],
+)
+def test_advice_against_a_failback_has_the_score_to_overcome(
+    tmp_path: Path, constraints: str, advice: list[tuple[str, str]]
+) -> None:
+    write_report(tmp_path, cib(constraints, probe=None), cib(constraints))
+    index = EventIndex(read_logs([str(tmp_path)]))
+    [incident] = verify_in_files([str(tmp_path)], index, analyse_index(index, None).incidents)
+    assert [(measure.kind, measure.detail) for measure in incident.prevention] == advice
+    [verified] = incident.decisions
+    assert not list(for_decision(replace(verified, scores={"a": -INFINITY, "b": 100}))), "no stickiness lifts a ban"
 
 
 @pytest.mark.parametrize(

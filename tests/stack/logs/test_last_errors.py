@@ -194,3 +194,18 @@ def test_timeout_of_a_wal_receiver_is_quoted_instead_of_the_end_of_the_wal() -> 
     messages = (f"FATAL:  {timeout}", "LOG:  invalid record length at 0/67D600: expected at least 24, got 0")
     lines = [f"2026-12-30T05:49:30+00:00 node3 postgres[9]: [7-1] {text}" for text in messages]
     assert [quote.text for quote in resource_errors(lines, is_unit=False)] == [timeout]
+
+
+@pytest.mark.parametrize(
+    ("message", "expected"),
+    [
+        ("2026-03-07 09:08:01.5 UTC [7] LOG:  aborting any active transactions", Gravity.NONE),
+        ("[6-1] LOG:  aborting the idle workers", Gravity.NONE),
+        ("LOG:  index 7 is corrupt", Gravity.ERROR),
+        ("LOG:  terminating walsender process due to replication timeout", Gravity.ERROR),
+        ("LOG:  could not bind IPv4 address: Address already in use", Gravity.FATAL),
+        ("aborting: the journal is damaged", Gravity.FATAL),
+    ],
+)
+def test_drastic_word_does_not_make_an_error_of_a_message_with_the_level_log(message: str, expected: Gravity) -> None:
+    assert gravity(message) is expected

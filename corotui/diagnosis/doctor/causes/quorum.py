@@ -252,25 +252,39 @@ def _is_during_startup(lines: tuple[str, ...], stamp: str) -> bool:
 
 
 def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
-    """`lost-lately`: the cluster is healthy now, but a member recently failed without a clean leave and rejoined."""
+    """`lost-lately`: the cluster is healthy now, but a member recently failed and rejoined, or cost the token."""
     if not context.ring.quorate or context.has_error:
         return
-    for name, (reporter, logged) in _departures(context, _losses).items():
-        if not (times := [at for at in logged if not _was_stopped(context.node(name), at)]):
+    departures = _departures(context, _losses)
+    token_losses = _departures(context, lambda lines: _losses(lines, has_left=False))
+    for name in departures | token_losses:
+        sentences = []
+        evidence = []
+        all_times: list[float] = []
+        for found, sentence, fact in (
+            (departures, "{name} dropped out of the cluster {when} and has rejoined.", "left without a leave message"),
+            (token_losses, "The token was lost {when} while {name} was unreachable, but no node left.", "had no link"),
+        ):
+            reporter, logged = found.get(name, ("", []))
+            if not (times := [at for at in logged if not _was_stopped(context.node(name), at)]):
+                continue
+            when = f"at {format_clock(max(times))}"
+            if times[1:]:
+                when = f"{len(times)} times in the last 30 minutes, most recently {when},"
+            sentences.append(sentence.format(name=name, when=when))
+            evidence.append(Evidence(f"{name} {fact} {format_count(len(times), 'time')}", reporter, "journal"))
+            all_times += times
+        if not all_times:
             continue
-        last = format_clock(max(times))
-        count = len(times)
-        when = f"{count} times in the last 30 minutes, most recently at {last}," if count > 1 else f"at {last}"
+        last = format_clock(max(all_times))
         manual = f"Run `corotui doctor --at {last[:5]}` to diagnose the cluster at that time."
         yield Finding(
-            Severity.WARNING if count >= MANY_LOSSES else Severity.INFO,
+            Severity.WARNING if len(all_times) >= MANY_LOSSES else Severity.INFO,
             RECENTLY_LOST,
-            f"{name} dropped out of the cluster {when} and has rejoined.",
+            " ".join(sentences),
             node=name,
             why="The node's network, machine or corosync was unresponsive for longer than the token timeout.",
-            evidence=(
-                Evidence(f"{name} left without a leave message {format_count(count, 'time')}", reporter, "journal"),
-            ),
+            evidence=tuple(evidence),
             remedies=(Remedy(f"investigate the failure at {last}", manual=manual),),
         )
 
@@ -335,11 +349,11 @@ def _leaves(lines: Sequence[str]) -> Iterator[tuple[str, set[int]]]:
     return ((line, set(event.left)) for line, event in lines_of_kind(lines, LogKind.MEMBERSHIP) if event.left)
 
 
-def _losses(lines: Sequence[str]) -> Iterator[tuple[str, set[int]]]:
+def _losses(lines: Sequence[str], *, has_left: bool = True) -> Iterator[tuple[str, set[int]]]:
     """Yield the journal lines that record a node failure, each with the IDs of the failed nodes.
 
-    corosync does not log the ID of a node that returns before the new membership is formed. Such a node is recognized
-    by having no active link when the membership change began.
+    Without `has_left`, yield the token losses after which the node returned before a new membership was formed.
+    corosync does not log the ID of such a node. It is recognized by having no active link when the token was lost.
     """
     silent: set[int | None] = set()
     failed: set[int | None] = set()
@@ -355,11 +369,14 @@ def _losses(lines: Sequence[str]) -> Iterator[tuple[str, set[int]]]:
             case LogKind.TOKEN_LOST:
                 failed = set(silent)
             case LogKind.LEAVE_MISSING:
-                yield line, set(event.left)
+                if has_left:
+                    yield line, set(event.left)
                 failed = set()
             case LogKind.MEMBERS:
-                yield line, set(event.members) & failed
+                if not has_left:
+                    yield line, set(event.members) & failed
                 failed = set()
+                silent -= set(event.members)  # a member has a link, even if no line has reported its return
 
 
 def is_settling(findings: Sequence[Finding], *severities: Severity) -> bool:
