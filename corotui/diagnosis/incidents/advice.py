@@ -22,7 +22,7 @@ from corotui.diagnosis.incidents.model import (
     TriggerKind,
 )
 from corotui.diagnosis.incidents.names import left_with_resources
-from corotui.diagnosis.incidents.resources import failed_resource, is_timeout
+from corotui.diagnosis.incidents.resources import failed_resource, is_timeout, shared_failures, stated_timeout
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import GapKind, LogEvent
 from corotui.stack.pacemaker.input_changes import InputChangeKind
@@ -80,7 +80,7 @@ def find_prevention(index: EventIndex, episode: Episode, incident: Incident) -> 
 def with_known_cause(incident: Incident) -> Iterator[Prevention]:
     """Yield the measures of an incident. An error or a change replaces the advice to look for the cause."""
     causes = [change for change in incident.changes if change.is_cause and change.kind is not LoggedChangeKind.JOB]
-    reasons = [error for error in incident.errors if error.gives_reason]
+    reasons = [error for error in incident.errors if error.gives_reason and not error.bystander]
     was_stopped = any(change.kind is LoggedChangeKind.UNIT or is_unit_stop(change.detail) for change in causes)
     for measure in incident.prevention:
         if measure.kind is PreventionKind.FIX_RESOURCE and was_stopped:
@@ -116,7 +116,7 @@ def for_decision(decision: SchedulerDecision) -> Iterator[Prevention]:
 def _for_trigger(index: EventIndex, incident: Incident) -> Iterator[Prevention]:
     trigger = incident.trigger
     if trigger.kind in (TriggerKind.STOP_FAILED, TriggerKind.RESOURCE_FAILED):
-        yield _for_resource(index, trigger)
+        yield _for_resource(index, incident)
         yield from _for_on_fail(index, incident)
     elif trigger.kind is TriggerKind.SILENT and trigger.subject:
         yield Prevention(PreventionKind.AVOID_PAUSES, trigger.node, evidence=trigger.evidence)
@@ -134,8 +134,9 @@ def _for_trigger(index: EventIndex, incident: Incident) -> Iterator[Prevention]:
         yield Prevention(PreventionKind.CHECK_PLACEMENT, trigger.node, trigger.subject, evidence=trigger.evidence)
 
 
-def _for_resource(index: EventIndex, trigger: Trigger) -> Prevention:
+def _for_resource(index: EventIndex, incident: Incident) -> Prevention:
     """Return the advice for a failed operation, with its timeout if it was too slow."""
+    trigger = incident.trigger
     failure = trigger.evidence[-1]
     node = trigger.node
     resource = trigger.subject
@@ -143,8 +144,8 @@ def _for_resource(index: EventIndex, trigger: Trigger) -> Prevention:
     nearby = [event for event in nearby if event.resource == resource]
     if is_timeout(failure) and trigger.kind is TriggerKind.RESOURCE_FAILED:
         timeouts = [event for event in nearby if event.kind is LogKind.OPERATION_TIMEOUT][-1:]
-        seconds = timeouts[0].seconds if timeouts else None
-        evidence = (*timeouts, failure)
+        seconds = timeouts[0].seconds if timeouts else stated_timeout(failure)
+        evidence = (*timeouts, *shared_failures(incident), failure)
         return Prevention(PreventionKind.RAISE_TIMEOUT, node, resource, trigger.action, seconds, evidence=evidence)
     kind = PreventionKind.FIX_STOP if trigger.kind is TriggerKind.STOP_FAILED else PreventionKind.FIX_RESOURCE
     return Prevention(kind, node, resource, evidence=(failure,))

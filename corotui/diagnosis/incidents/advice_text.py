@@ -37,8 +37,8 @@ _PREVENTION = {
     ),
     PreventionKind.FIX_RESOURCE: "Read the log of {subject} on {node} to find out why it failed.",
     PreventionKind.RAISE_TIMEOUT: (
-        "The {detail} operation of {subject} was too slow. {subject} may have been healthy, or may have hung. "
-        "Check the load and the storage of {node} at that time, or raise {timeout}."
+        "To find what the {detail} operation of {subject} was waiting for, read the whole journal of {node} {period}. "
+        "If {subject} was only slow, as under load, raise {timeout}."
     ),
     PreventionKind.CHECK_ON_FAIL: (
         "A failed {detail} operation leads to fencing only with on-fail=fence. Check that setting of {subject}."
@@ -92,6 +92,10 @@ _AFTER_ERROR = {
         "Fix the error that kept {subject} from stopping on {node}. `corotui doctor` gives the next step."
     ),
 }
+_SHARED_TIMEOUT = (
+    "Check what {subject} needs on all these nodes, such as name resolution, a server or shared storage. "
+    "Begin with the whole journal of {node} {period}."
+)
 _INFINITE_PREFERENCE = (
     "{subject} has the score INFINITY on {node}, which no resource-stickiness can exceed. To keep it from moving back, "
     "remove the constraint with that score, or give the constraint a score below the stickiness."
@@ -130,7 +134,7 @@ _UNKNOWNS = {
         "corotui searched for sudo commands and its own changes, and did not find who requested it."
     ),
     UnknownKind.ERRORS_UNREAD: "The logs of {node} could not be searched for the errors before the failure.",
-    UnknownKind.FENCE_RESULT: "corotui found no result of a fencing of {node}, so it cannot tell whether one took place.",
+    UnknownKind.FENCE_RESULT: "corotui searched the logs for the result of a fencing of {node}, and found none.",
     UnknownKind.CLOCK_SKEW: (
         "{node} logged the same membership {duration} {direction} than another node, so their clocks or time zones "
         "probably differ. The times shown here are corrected."
@@ -148,7 +152,15 @@ def prevention_text(prevention: Prevention) -> str:
         template = _AFTER_ERROR[kind]
     elif kind is PreventionKind.RAISE_STICKINESS and prevention.detail == format_score(INFINITY):
         template = _INFINITE_PREFERENCE
-    return template.format(node=node, subject=prevention.subject, detail=prevention.detail, timeout=timeout)
+    elif kind is PreventionKind.RAISE_TIMEOUT and len({event.target for event in prevention.evidence}) > 1:
+        template = _SHARED_TIMEOUT
+    deadline = prevention.evidence[-1].at
+    period = f"before {format_clock(deadline)}"
+    if prevention.seconds:
+        period = f"from {format_clock(deadline - prevention.seconds)} to {format_clock(deadline)}"
+    return template.format(
+        node=node, subject=prevention.subject, detail=prevention.detail, timeout=timeout, period=period
+    )
 
 
 def unknown_text(unknown: Unknown) -> str:

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Collection, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from math import inf
 
+from corotui.cluster.phrasing import excerpt
+from corotui.cluster.redaction import redact
 from corotui.diagnosis.incidents.advice import for_decision, with_known_cause
 from corotui.diagnosis.incidents.index import TIME, EventIndex
 from corotui.diagnosis.incidents.model import (
@@ -19,18 +22,22 @@ from corotui.diagnosis.incidents.model import (
     Trigger,
     TriggerKind,
 )
+from corotui.diagnosis.incidents.resources import is_timeout, shared_failures, waited_seconds
 from corotui.diagnosis.incidents.suspects import MAX_FILE_AGE, ObservedSymptom, changes_before
 from corotui.patterns import regex
-from corotui.stack.logs.failure_logs import Quote, output_quotes, ranked
+from corotui.stack.logs.failure_logs import Quote, is_bystander, is_change_of_state, output_quotes, ranked
 from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.last_errors import Gravity
+from corotui.stack.logs.last_errors import Gravity, explanatory_weight, gravity, without_decoration
 from corotui.stack.logs.model import LogEvent, LogLine
 from corotui.stack.pacemaker.agents import traits_of
 
 RESOURCE_TRIGGERS = (TriggerKind.RESOURCE_FAILED, TriggerKind.STOP_FAILED)
 _DAEMON_TRIGGERS = (TriggerKind.DAEMON_DIED, TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE, TriggerKind.UNKNOWN)
 _LIBRARIES = {"corosync": ("knet", "qb"), "pacemaker": ("qb", "crm")}
-_UNNOTICED = 120.0  # seconds for which a resource may be dead before its monitor runs
+UNNOTICED = 120.0
+"""Seconds for which a resource may be dead before its monitor runs."""
+ROUTINE_PERIOD = 3600.0
+"""Seconds before a wait in which an error shows that its message is routine."""
 _LONGEST_ACTION = 1800.0
 _DECISION = 3.0  # seconds from an update of the CIB to the scheduler's decision
 _DAMPENING = 30.0  # seconds from the change of an attribute until it is written to the CIB
@@ -40,13 +47,16 @@ _LEAD = 60.0  # seconds before the end of a daemon
 _LONGEST_JOB = 600.0
 _PLACEMENT_ATTRIBUTES = ("standby", "pingd", "ethmonitor-", "#health")
 _MAX_ERRORS = 3
+_MAX_BYSTANDERS = 2
+_MAX_QUOTE = 240
+_NUMBER = regex(r"[a-f]{0,8}[0-9][0-9a-f]*")
 _SIGNAL = regex(r"code=killed|signal (?:\d|SIG)")
 _KILL_COMMANDS = ("kill", "pkill", "killall")
 
 
 def failure_period(index: EventIndex, trigger: Trigger) -> tuple[float, float]:
     """Return the period in which the errors that explain a failed operation were logged."""
-    since = trigger.at - _UNNOTICED
+    since = trigger.at - max(UNNOTICED, waited_seconds(trigger.evidence[-1]))
     for event in index.find(
         (LogKind.OPERATION_STARTED, LogKind.OPERATION_RESULT), trigger.at - _LONGEST_ACTION, trigger.at
     ):
@@ -114,6 +124,49 @@ def error_period(index: EventIndex, incident: Incident) -> tuple[float, float]:
     return since + offset - 1, until + offset + 1
 
 
+def waiting_periods(index: EventIndex, incident: Incident) -> dict[str, tuple[float, float]]:
+    """Return the period in which the operation of the trigger waited on each node, by the clock of that node."""
+    trigger = incident.trigger
+    if trigger.kind not in RESOURCE_TRIGGERS or not is_timeout(trigger.evidence[-1]):
+        return {}
+    periods = {}
+    for failure in (trigger.evidence[-1], *shared_failures(incident)):
+        deadline = failure.at + index.clocks.at(failure.target, failure.at)
+        periods[failure.target] = (deadline - waited_seconds(failure) - 1, deadline + 1)
+    return periods
+
+
+def bystander_errors(index: EventIndex, incident: Incident, lines: Iterable[LogLine]) -> list[LastError]:
+    """Return the best errors that other programs began to log while the operation of the trigger was waiting.
+
+    A hung operation logs nothing, but a program that needs the same server or disk may have reported the problem.
+    """
+    periods = waiting_periods(index, incident)
+    routine = set()
+    occurrences: dict[str, dict[str, LogLine]] = defaultdict(dict)  # the first line on each node, for each message
+    for line in lines:
+        if not is_bystander(line.program) or gravity(line.text) < Gravity.ERROR or is_change_of_state(line.text):
+            continue
+        since, until = periods[line.node]
+        shape = _NUMBER.sub("", without_decoration(line.text))
+        if line.at < since - UNNOTICED:
+            routine.add(shape)
+        elif since <= line.at <= until:
+            occurrences[shape].setdefault(line.node, line)
+    groups = [list(by_node.values()) for shape, by_node in occurrences.items() if shape not in routine]
+    groups.sort(key=lambda group: (-len(group), -explanatory_weight(gravity(group[0].text), group[0].text)))
+    best: dict[str, LogLine] = {}  # the further errors of a program usually follow from its best one
+    for group in groups:
+        best.setdefault(group[0].program, group[0])
+    return [_bystander_error(line) for line in best.values()][:_MAX_BYSTANDERS]
+
+
+def _bystander_error(line: LogLine) -> LastError:
+    text = excerpt(without_decoration(redact(line.text)), _MAX_QUOTE)
+    event = LogEvent(LogKind.ERROR_MESSAGE, replace(line, text=text, resolution=1.0), detail=text)
+    return LastError(line.node, text, line.source, bystander=line.program, evidence=(event,))
+
+
 def with_verified_decisions(incident: Incident, decisions: Sequence[SchedulerDecision]) -> Incident:
     """Return the incident with its replayed decisions. A verified cause replaces what the logs only suggest."""
     incident = replace(incident, decisions=tuple(decisions))
@@ -140,8 +193,11 @@ def with_background(
     distinct = {error.text: error for error in reversed(errors) if error.text not in trigger.detail}
     errors = [error for error in errors if distinct.get(error.text) is error]
     errors = [error for error in errors if error.gives_reason] or errors[:1]
+    errors.sort(key=lambda error: bool(error.bystander))
     errors = errors[:_MAX_ERRORS]
-    listed = changes_before(changes, _symptom(index, incident, errors, names))
+    # Only its time relates a bystander's error to the failure, so a change of what it names is not a cause.
+    own_errors = [error for error in errors if not error.bystander]
+    listed = changes_before(changes, _symptom(index, incident, own_errors, names))
     if trigger.kind is TriggerKind.SCHEDULED and not any(change.is_cause for change in listed):
         listed = _with_expired_rule(listed, changes, trigger) or tuple(_with_attribute_as_cause(listed, trigger))
     if trigger.kind in RESOURCE_TRIGGERS:
@@ -177,10 +233,10 @@ def _symptom(
     if daemon := failed_daemon(incident):
         has_failed = trigger.kind is TriggerKind.DAEMON_DIED or bool(errors) or incident.has_failed_to_restart
         names = (daemon, *_LIBRARIES.get(daemon, ())) if trigger.kind is TriggerKind.PACKAGE or has_failed else ()
-        worked_at = -inf if errors else trigger.at - _UNNOTICED
+        worked_at = -inf if errors else trigger.at - UNNOTICED
         depends_on_files = bool(errors) or incident.has_failed_to_restart
         return replace(symptom, names=names, worked_at=worked_at, depends_on_files=depends_on_files)
-    return replace(symptom, names=(trigger.subject,), errors=(), worked_at=trigger.at - _UNNOTICED)
+    return replace(symptom, names=(trigger.subject,), errors=(), worked_at=trigger.at - UNNOTICED)
 
 
 def _resource_symptom(index: EventIndex, trigger: Trigger, symptom: ObservedSymptom) -> ObservedSymptom:

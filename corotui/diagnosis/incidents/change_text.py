@@ -73,4 +73,7 @@ def causes_text(changes: Sequence[LoggedChange], at: float) -> str:
 def error_text(error: LastError) -> str:
     """Quote an error, with the log in which it is."""
     source = "the journal" if error.source == JOURNAL else error.source
-    return f'"{excerpt(error.text, _MAX_QUOTE)}" ({source} on {error.node})'
+    quote = f'"{excerpt(error.text, _MAX_QUOTE)}" ({source} on {error.node})'
+    if error.bystander:
+        return f"While the operation was waiting, another program ({error.bystander}) logged a new error: {quote}"
+    return quote

@@ -15,7 +15,7 @@ from math import inf
 from corotui.classes import dataclass
 from corotui.diagnosis.incidents.coverage import Topic
 from corotui.diagnosis.incidents.index import CONTROLLERS, EventIndex, Reboot
-from corotui.diagnosis.incidents.resources import may_explain_fencing
+from corotui.diagnosis.incidents.resources import is_same_failure, may_explain_fencing
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
@@ -62,6 +62,7 @@ _UNTIL_NOTICED = 120.0  # an upper bound for the token and consensus timeouts to
 _UNTIL_RESPAWNED = 30.0
 _FENCE_TIMEOUT = 144.0  # stonith_admin's default, and the fencer's margin of 20 %
 _LONGEST_ISOLATION = 86400.0
+_MAX_COMPARED = 100  # the number of an episode's latest signals that are compared with a failure
 _MAX_WAITING = 20  # the number of recent episodes that a node can end by rejoining
 
 
@@ -327,6 +328,8 @@ class _Sweep:
                 continue
             if signal is Signal.RESOURCE and self._is_separate_failure(episode, event):
                 continue
+            if signal is Signal.RESOURCE and self._shares_failure(episode, event):
+                return episode
             if signal is Signal.FENCE and _is_same_transition(episode.signals[-1][1], event):
                 return episode
             is_related = not subjects or not episode.nodes.isdisjoint(subjects)
@@ -335,6 +338,13 @@ class _Sweep:
             if event.at - (episode.last if is_related else episode.last_change) <= QUIET:
                 return episode
         return None
+
+    def _shares_failure(self, episode: Episode, event: LogEvent) -> bool:
+        """True if the same operation has just failed in the episode. One cause can affect it on all nodes."""
+        if not self._index.is_new_failure(event):
+            return False
+        recent = [other for _, other in episode.signals[-_MAX_COMPARED:] if self._index.is_new_failure(other)]
+        return any(is_same_failure(other, event) for other in recent)
 
     def _is_separate_failure(self, episode: Episode, event: LogEvent) -> bool:
         """True if another resource fails after the recovery, or in a start that no recovery has caused."""

@@ -2,16 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from corotui.cluster.short_names import comparable_name
-from corotui.diagnosis.incidents.background import error_period, failed_daemon, has_errors, with_background
+from corotui.diagnosis.incidents.background import (
+    ROUTINE_PERIOD,
+    bystander_errors,
+    error_period,
+    failed_daemon,
+    has_errors,
+    waiting_periods,
+    with_background,
+)
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Incident, LastError, LoggedChange, TriggerKind
 from corotui.stack.logs.error_lines import ErrorCollector
 from corotui.stack.logs.error_ranking import LoggedError, best_first, read_errors, related_errors, yearless_time
 from corotui.stack.logs.error_rating import Author
+from corotui.stack.logs.failure_logs import is_bystander
+from corotui.stack.logs.formats import split_message
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.last_errors import Gravity
 from corotui.stack.logs.model import LogEvent, LogLine
@@ -23,11 +33,13 @@ def with_errors_in_files(
     """Return the incidents with the errors that any program logged before their failures."""
     if not any(map(_has_failed, incidents)):
         return list(incidents)
-    errors = related_errors(read_errors(collected.lines()))
+    logged = read_errors(collected.lines())
+    errors = related_errors(logged)
     completed = []
     for incident in incidents:
         if _has_failed(incident):
-            quoted = [*_errors_of(incident, index, errors), *incident.errors]
+            own = [*_errors_of(incident, index, errors), *incident.errors]
+            quoted = [*own, *_errors_while_waiting(incident, index, logged, {error.text for error in own})]
             completed.append(with_background(index, incident, changes, _distinct(quoted)))
         else:
             completed.append(incident)
@@ -41,8 +53,28 @@ def _has_failed(incident: Incident) -> bool:
 
 
 def _errors_of(incident: Incident, index: EventIndex, errors: Sequence[LoggedError]) -> list[LastError]:
-    trigger = incident.trigger
     since, until = error_period(index, incident)
+    found = [error for error in _in_period(errors, incident, since, until) if _may_explain(error, incident, index)]
+    if waiting_periods(index, incident):  # an unrelated program counts only if it logged during the wait
+        found = [error for error in found if error.is_linked or not is_bystander(error.message.program)]
+    return [_statement(error, incident.trigger.node) for error in best_first(found)]
+
+
+def _errors_while_waiting(
+    incident: Incident, index: EventIndex, errors: Sequence[LoggedError], known: Collection[str]
+) -> list[LastError]:
+    """Return what other programs logged while an operation waited, except for the messages in `known`."""
+    lines = []
+    for node, (since, until) in waiting_periods(index, incident).items():
+        for error in _in_period(errors, incident, since - ROUTINE_PERIOD, until):
+            if _is_from(error, node, index) and error.quote not in known:
+                text = split_message(error.line.text).text
+                lines.append(LogLine(error.at or 0.0, node, error.message.program, text, source=error.line.source))
+    return bystander_errors(index, incident, lines)
+
+
+def _in_period(errors: Sequence[LoggedError], incident: Incident, since: float, until: float) -> list[LoggedError]:
+    """Return the errors of a period, with Unix times."""
     # The errors have the local time of their log, and the logs may be in different zones.
     offsets = {entry.event.line.utc_offset for entry in incident.timeline}
     shifts = [since - yearless_time(since + offset) for offset in sorted(offsets)]
@@ -50,15 +82,19 @@ def _errors_of(incident: Incident, index: EventIndex, errors: Sequence[LoggedErr
     for error in errors:
         times = [] if error.at is None else [error.at + shift for shift in shifts]
         at = next((at for at in times if since <= at <= until), None)
-        if at is not None and _may_explain(error, incident, index):
+        if at is not None:
             found.append(replace(error, at=at))
-    return [_statement(error, trigger.node) for error in best_first(found)]
+    return found
+
+
+def _is_from(error: LoggedError, node: str, index: EventIndex) -> bool:
+    return not error.host or comparable_name(index.names.canonical(error.host)) == comparable_name(node)
 
 
 def _may_explain(error: LoggedError, incident: Incident, index: EventIndex) -> bool:
     message = error.message
     trigger = incident.trigger
-    if error.host and comparable_name(index.names.canonical(error.host)) != comparable_name(trigger.node):
+    if not _is_from(error, trigger.node, index):
         return False
     if failed_daemon(incident):
         return message.gravity >= Gravity.ERROR and error.is_convincing and message.author is not Author.AGENT

@@ -3,34 +3,47 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
 from corotui.cluster.text import lines_of
 from corotui.diagnosis.incidents.background import (
     RESOURCE_TRIGGERS,
+    ROUTINE_PERIOD,
+    UNNOTICED,
+    bystander_errors,
     error_period,
     failed_daemon,
     has_errors,
     quoted_error,
+    waiting_periods,
     with_background,
 )
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Incident, IncidentReport, Unknown, UnknownKind
 from corotui.errors import CorotuiError
 from corotui.ssh.fanout import Shells
-from corotui.ssh.remote_script import JOURNAL_RESPONDS, MISSING_SECTION, FramedScript
+from corotui.ssh.remote_script import JOURNAL_RESPONDS, MISSING_SECTION, FramedScript, OutputSection
 from corotui.stack.logs.failure_logs import DAEMON_TAGS, daemon_errors, resource_errors
+from corotui.stack.logs.formats import parse_line
+from corotui.stack.logs.model import JOURNAL, LogLine
 from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 
+_MAX_WAITING_NODES = 3  # more nodes add little to show that an error is shared
 _SCRIPT = FramedScript(
     JOURNAL_RESPONDS
     + """\
 read_lines() {
     journal_responds
-    case $1 in daemon_log | resource_log) "$@" ;; esac
+    case $1 in daemon_log | resource_log | service_log) "$@" ;; esac
+}
+# service_log SINCE UNTIL EARLIER_SINCE EARLIER_UNTIL: print what the system's services logged in two periods. The
+# slice excludes the sessions of users, who can log any text with any tag.
+service_log() {
+    { journal_between 1000 "$3" "$4" _SYSTEMD_SLICE=system.slice
+      journal_between 1000 "$1" "$2" _SYSTEMD_SLICE=system.slice; } | cut -c 1-400
 }
 shift
 section lines read_lines "$@"
@@ -77,13 +90,36 @@ async def _complete(
     else:
         request = ("resource_log", trigger.subject, *config.log_arguments)
     period = [f"{at:.0f}" for at in error_period(index, incident)]
-    section = MISSING_SECTION
-    with suppress(CorotuiError):
-        sections = await _SCRIPT.run(shells.shell(trigger.node), request[0], *period, *request[1:])
-        section = sections.get("lines", MISSING_SECTION)
-    if not section.is_complete:
-        incident = replace(incident, unknowns=(*incident.unknowns, Unknown(UnknownKind.ERRORS_UNREAD, trigger.node)))
+    waits = dict(list(waiting_periods(index, incident).items())[:_MAX_WAITING_NODES])
+    section, *of_services = await asyncio.gather(
+        _read(shells, trigger.node, request[0], *period, *request[1:]),
+        *(_read_services(shells, node, *wait) for node, wait in waits.items()),
+    )
+    by_node = list(zip(waits, of_services, strict=True))
+    unread = [node for node, output in ((trigger.node, section), *by_node) if not output.is_complete]
+    unknowns = [Unknown(UnknownKind.ERRORS_UNREAD, node) for node in dict.fromkeys(unread)]
+    incident = replace(incident, unknowns=(*incident.unknowns, *unknowns))
     lines = lines_of(section.text)
     quotes = daemon_errors(lines, daemon) if daemon else resource_errors(lines, is_unit=bool(config.unit))
     errors = [*(quoted_error(quote, trigger.node, trigger.at) for quote in quotes), *incident.errors]
+    errors += bystander_errors(index, incident, (line for node, output in by_node for line in _lines(node, output)))
     return with_background(index, incident, report.changes, errors, () if daemon else config.names)
+
+
+async def _read(shells: Shells, node: str, *request: str) -> OutputSection:
+    with suppress(CorotuiError):
+        sections = await _SCRIPT.run(shells.shell(node), *request)
+        return sections.get("lines", MISSING_SECTION)
+    return MISSING_SECTION
+
+
+async def _read_services(shells: Shells, node: str, since: float, until: float) -> OutputSection:
+    """Return the lines of all services during a wait, and earlier ones that show which errors are routine."""
+    times = (since, until, since - ROUTINE_PERIOD, since - UNNOTICED)
+    return await _read(shells, node, "service_log", *(f"{at:.0f}" for at in times))
+
+
+def _lines(node: str, output: OutputSection) -> Iterator[LogLine]:
+    for line in filter(None, map(parse_line, lines_of(output.text))):
+        if line.stamp.exact is not None:
+            yield LogLine(line.stamp.exact, node, line.program, line.text, line.pid, source=JOURNAL)

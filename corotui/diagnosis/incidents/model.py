@@ -179,6 +179,8 @@ class LastError(Statement):
     """The log or the file that contains it."""
     gives_reason: bool = True
     """False if the message only reports the failure, as an exit code does."""
+    bystander: str = ""
+    """The unrelated program that logged it while an operation was waiting. It may have had the same problem."""
 
 
 class ReplayResult(StrEnum):

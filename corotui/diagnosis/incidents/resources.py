@@ -8,9 +8,11 @@ from collections.abc import Collection, Mapping, Sequence
 from enum import Enum, auto
 from math import inf
 
+from corotui.diagnosis.incidents.model import Incident, TriggerKind
 from corotui.patterns import regex
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
+from corotui.stack.logs.parser import duration_seconds
 
 PROMOTED_ROLES = ("Promoted", "Master")
 _PROMOTABLE_ROLES = (*PROMOTED_ROLES, "Unpromoted", "Slave")
@@ -19,6 +21,8 @@ _FENCE_DEVICE_NAME = regex(r"(?i)fenc|stonith|kdump|(?<![a-z])(?:sbd|ipmi|ipmila
 _BUNDLE_PART = regex(r"-(?:(?:bundle|podman|docker|rkt)-\d+|ip-[\d.]+)$")
 _RESOURCE_REASON = regex(r"failed there|resource failure")
 _SCHEDULER_KINDS = (LogKind.RESOURCE_ACTION, LogKind.OPERATION_FAILED, LogKind.PVE_SERVICE_RECOVERED)
+_STATED_TIMEOUT = regex(r"(?:Timed Out after |complete within |timeout=)((?:\d{1,9}(?:\.\d{1,3})?(?:ms|[dhms])){1,5})")
+_DEFAULT_TIMEOUT = 20.0  # Pacemaker's default for every operation
 _PROMPTLY = 10.0  # seconds in which the scheduler reacts to a result
 _LONGEST_TIMEOUT = 300.0  # the scheduler dates an operation that timed out by its start
 
@@ -74,6 +78,44 @@ def reports_promoted(event: LogEvent) -> bool:
 def is_timeout(failure: LogEvent) -> bool:
     """True for an operation that did not finish in time. It does not show that the resource was down."""
     return re.search(r"(?i)time.?out|timed out|did not complete", failure.detail) is not None
+
+
+def stated_timeout(failure: LogEvent) -> float | None:
+    """Return the seconds after which an operation timed out, if the line of its result has them."""
+    match = _STATED_TIMEOUT.search(failure.line.text)
+    return duration_seconds(match[1]) if match else None
+
+
+def waited_seconds(failure: LogEvent) -> float:
+    """Return for how long an operation had been waiting when it failed. It is 0 unless the operation timed out."""
+    if not is_timeout(failure):
+        return 0.0
+    return stated_timeout(failure) or _DEFAULT_TIMEOUT
+
+
+def is_same_failure(first: LogEvent, second: LogEvent) -> bool:
+    """True if an operation of a resource failed twice in the same way and at about the same time, on any nodes."""
+    if (first.resource, first.action) != (second.resource, second.action):
+        return False
+    distance = abs(second.at - first.at)
+    if is_timeout(first) and is_timeout(second):
+        # The trouble was there when the operation began to wait, and not only at its deadline.
+        return distance <= waited_seconds(second) + _PROMPTLY
+    return first.detail == second.detail and first.target != second.target and distance <= _PROMPTLY
+
+
+def shared_failures(incident: Incident) -> list[LogEvent]:
+    """Return the failures on other nodes that are the same as the trigger, one for each node."""
+    trigger = incident.trigger
+    if trigger.kind not in (TriggerKind.RESOURCE_FAILED, TriggerKind.STOP_FAILED):
+        return []
+    failures: dict[str, LogEvent] = {}
+    for entry in incident.timeline:
+        event = entry.event
+        has_failed = event.ok is False or event.kind is LogKind.OPERATION_FAILED
+        if has_failed and event.target != trigger.node and is_same_failure(trigger.evidence[-1], event):
+            failures.setdefault(event.target, event)
+    return list(failures.values())
 
 
 def new_failures(events: Sequence[LogEvent], types: Mapping[str, ResourceType]) -> list[LogEvent]:

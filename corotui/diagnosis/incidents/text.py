@@ -34,6 +34,7 @@ from corotui.diagnosis.incidents.model import (
     TriggerKind,
     Unknown,
 )
+from corotui.diagnosis.incidents.resources import shared_failures
 from corotui.diagnosis.incidents.time_text import format_seconds, format_tenths
 from corotui.stack.logs.event_text import describe_event, describe_links
 from corotui.stack.logs.kinds import LogKind
@@ -242,7 +243,15 @@ def cause_text(incident: Incident) -> str:
     began = trigger.evidence[0].at
     if trigger.kind is TriggerKind.STOP_FAILED and all(item.at <= began for item in incident.changes if item.is_cause):
         sentences = (sentence, outcome, causes_text(incident.changes, began))
-    return " ".join(filter(None, sentences))
+    return " ".join(filter(None, (*sentences, _shared_failure_text(incident))))
+
+
+def _shared_failure_text(incident: Incident) -> str:
+    nodes = [event.target for event in shared_failures(incident)]
+    if not nodes:
+        return ""
+    others = format_list(nodes, most=4)
+    return f"The same operation failed on {others} at about the same time, so the nodes probably share the cause."
 
 
 def _other_failure_text(incident: Incident) -> str:

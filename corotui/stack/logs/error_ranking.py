@@ -19,7 +19,7 @@ from corotui.cluster.short_names import comparable_name
 from corotui.patterns import regex
 from corotui.stack.logs.error_lines import ErrorLine
 from corotui.stack.logs.error_rating import Author, RatedMessage, rate
-from corotui.stack.logs.failure_logs import DAEMON_TAGS
+from corotui.stack.logs.failure_logs import DAEMON_TAGS, NOISY_PROGRAMS
 from corotui.stack.logs.formats import split_message
 from corotui.stack.logs.last_errors import Gravity, explanatory_weight, stated_gravity
 from corotui.stack.logs.timestamps import Stamp, stamp_of
@@ -51,7 +51,6 @@ _SERVERS = {
 """The programs of the agents that are not named after them."""
 _CONTROLLED = "Cluster Controlled "  # begins the description of a unit that Pacemaker runs
 _DEBUG = regex(r"(?:debug|trace) +\[")  # corosync.log has the level in its prefix
-_BYSTANDERS = ("sshd", "sudo", "cron", "pam_", "systemd-journald", "systemd-tmpfiles")
 _AUTHOR_BONUS = {Author.AGENT: 2.0, Author.STACK: 1.0, Author.UNNAMED: 0.75, Author.OTHER: 0.0}
 
 
@@ -216,7 +215,7 @@ class _Context:
         is_linked = self._is_linked(message)
         failure = self._next_failure(error)
         is_foreign = message.author is Author.OTHER and not is_linked
-        if is_foreign and (is_usual or message.program.lower().startswith(_BYSTANDERS)):
+        if is_foreign and (is_usual or message.program.lower().startswith(NOISY_PROGRAMS)):
             return None
         if not error.line.is_picked and failure is None and not self._stands_alone(message, is_usual=is_usual):
             return None

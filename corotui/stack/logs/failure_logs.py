@@ -20,7 +20,7 @@ from corotui.stack.logs.messages import AGENT_OUTPUT, PACEMAKER_PROGRAMS
 from corotui.stack.logs.model import JOURNAL
 from corotui.stack.logs.recognize import diagnostic_event, message_event
 from corotui.stack.messages.explain import explain_line
-from corotui.stack.messages.scope import explain_logged
+from corotui.stack.messages.scope import explain_logged, is_stack_program
 
 KERNEL_LOG = "kernel log"
 DAEMON_TAGS = {
@@ -32,6 +32,8 @@ DAEMON_TAGS = {
     "dlm": ("dlm_controld",),
 }
 """The beginnings of the syslog tags of each unit's programs. The first is the main program."""
+NOISY_PROGRAMS = ("sshd", "sudo", "cron", "pam_", "systemd-journald", "systemd-tmpfiles")
+"""The beginnings of the syslog tags of programs whose errors never explain a failure of the cluster."""
 _AGENT_OUTPUT = regex(AGENT_OUTPUT)
 _AGENT_LEVEL = regex(r"(?:[\d/_:,. -]{19,})?(?:ERROR|CRIT|CRITICAL|WARNING|ocf-exit-reason):")
 _CHANGE_OF_STATE = regex(r": +terminating (?!walreceiver due to timeout)|is (?:shutting down|starting up)")
@@ -100,6 +102,13 @@ def unit_gravity(message: str) -> Gravity:
 def is_change_of_state(message: str) -> bool:
     """True for an error that a server logs because it is starting or stopping."""
     return _CHANGE_OF_STATE.search(message) is not None
+
+
+def is_bystander(program: str) -> bool:
+    """True for the syslog tag of an ordinary program, as opposed to the cluster, an agent, the system or a login."""
+    if program in ("", "kernel", "systemd") or "(" in program or is_stack_program(program):
+        return False
+    return not program.lower().startswith(NOISY_PROGRAMS)
 
 
 def may_explain(line: str) -> bool:

@@ -89,6 +89,11 @@ def can_log_events(program: str) -> bool:
     return program in PATTERNS or _AGENT_TAG.fullmatch(program) is not None
 
 
+def duration_seconds(text: str) -> float:
+    """Return the seconds of a duration as Pacemaker logs it, such as "1m30s"."""
+    return sum(float(number) * _UNIT_SECONDS[unit] for number, unit in _DURATION.findall(text))
+
+
 _compiled = cache(re.compile)
 
 
@@ -161,7 +166,7 @@ def _convert(name: str, value: str) -> dict[str, object]:
         case "milliseconds":
             return {"seconds": float(value) / 1000}
         case "duration":
-            return {"seconds": sum(float(number) * _UNIT_SECONDS[unit] for number, unit in _DURATION.findall(value))}
+            return {"seconds": duration_seconds(value)}
         case "result":
             return _result(value.replace(_NULL, "(unset)"))
         case "unit":
