@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
+from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity, by_severity
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_count
 from corotui.monitor.model import NodeView
@@ -75,7 +75,7 @@ def force_quorum_remedies(views: Sequence[NodeView], survivor: str) -> tuple[Rem
         f"Only if all missing nodes are powered off and stay off, run `pvecm expected 1` on {survivor}. If they are "
         "still running, both sides could start the same guest. A guest with replicated storage loses its newest writes."
     )
-    return (Remedy("make /etc/pve writable without the missing nodes", survivor, manual=manual),)
+    return (Remedy("make /etc/pve writable without the missing nodes", survivor, risk=Risk.RING, manual=manual),)
 
 
 def pmxcfs_summary(views: Sequence[NodeView]) -> str:

@@ -33,12 +33,16 @@ OTHER_STOP = StepEffect(unplanned_stops=(Action(ActionKind.STOP, "ping", "node1"
 class GivenCluster(LiveCluster):
     """Answers the predictions of a step with `effects` in turn, and then with the last of them."""
 
-    def __init__(self, *effects, pending=NOTHING, unready=(), nodes=("node1",)):
+    def __init__(self, *effects, pending=NOTHING, unready=(), nodes=("node1",), crashed=()):
         super().__init__(None, None, nodes)
         self._effects = list(effects)
         self._pending = pending
         self._unready = unready
+        self._crashed = crashed
         self.checked = []
+
+    async def find_fatal_start(self, nodes):
+        return "it has crashed" if set(nodes) & set(self._crashed) else ""
 
     async def predict(self, scenario, ready_commands):
         if scenario == Scenario():
@@ -203,3 +207,11 @@ def test_reload_adds_votes_only_if_the_remaining_members_have_a_majority(leaving
 )
 def test_quorum_device_stops_only_if_the_members_have_quorum_without_it(views, expected):
     assert (not guard_with().check_device_stop(ring_with(views))) is expected
+
+
+@pytest.mark.parametrize("nodes", [("node2",), ()])
+async def test_start_on_crashed_data_is_refused_unless_resources_are_unmanaged(nodes: tuple[str, ...]) -> None:
+    restores = StepEffect(restores_service=True)
+    assert not await passes(guard_with(), START, restores, nodes=nodes, crashed=("node1",))
+    assert await passes(guard_with(), START, restores, nodes=nodes, crashed=("node3",))
+    assert await passes(guard_with(), replace(START, is_unmanaged=True), restores, nodes=nodes, crashed=("node1",))

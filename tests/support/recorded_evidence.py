@@ -9,18 +9,24 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from corotui.cluster.finding import Finding
+from corotui.changes.fix.impact import scenario_of
+from corotui.cluster.finding import Finding, Remedy, Risk
 from corotui.cluster.model import Cluster, Node
 from corotui.diagnosis.doctor.examine import examine
 from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
 from corotui.errors import CommandTimeoutError, CorotuiError
 from corotui.ssh.fanout import Shells
+from corotui.stack.pacemaker.scenario import Scenario
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of
 
 FOLDER = Path(__file__).parents[1] / "fixtures" / "doctor"
 NAMES = ("node1", "node2", "node3")
 CLUSTER = Cluster("ring", tuple(Node(name, f"10.77.3.{number}") for number, name in enumerate(NAMES, 1)))
 
+DANGEROUS_COMMANDS = re.compile(
+    r"stonith_admin\W+(-[BCF]|--(confirm|fence|reboot))\b|cancel_wait_for_all|corosync-quorumtool\W+-[ev]\b"
+    r"|pvecm expected|pg_ctl promote|--force-promote"
+)
 DOWN = (1, "Failed to initialize the cmap API. Error CS_ERR_LIBRARY")
 
 
@@ -49,6 +55,8 @@ class RecordedNode(FakeShell):
         """Answers the queries for the CIB and for the logs of resources."""
         self.survey: Sections = {}
         """The output of the script that runs if something is wrong."""
+        self.stored = ""
+        """What the files of each database show."""
         self.hung_tool = ""
         """A tool that timed out in the facts script."""
         self.seconds_ahead = 0.0
@@ -70,6 +78,10 @@ class RecordedNode(FakeShell):
             or "crm_simulate" in request.command
         ):
             return self.pacemaker_details(request)
+        if request.command.startswith("sh -s stored-data"):
+            mark = mark_of(request.stdin)
+            name = f"data-{request.command.split()[3]}"
+            return Reply(f"{mark} begin {name}\n{self.stored}\n{mark} end {name} 0\n".encode())
         if request.command.startswith("sh -s logs"):
             return Reply(b"")
         if request.command.startswith("sh -s routes"):
@@ -237,9 +249,18 @@ async def findings(
     for remedy in (remedy for finding in found for remedy in finding.remedies):
         starts = [line for line in remedy.commands if re.search(r"(start|stop) (corosync|pacemaker)", line)]
         assert not starts, "only a rollout may start or stop a daemon"
+        assert_held_to_the_rules(remedy)
         if remedy.starts_corosync:
             assert WAIT_FOR_QUORUM in remedy.verify, "a program that runs the commands must be able to wait"
     return found
+
+
+def assert_held_to_the_rules(remedy: Remedy) -> None:
+    """A command that can promote, fence or force quorum is part of a simulated fix, or is printed with its risk."""
+    if not DANGEROUS_COMMANDS.search(" ".join((*remedy.shown_commands, remedy.manual))):
+        return
+    assert remedy.risk is Risk.RING, remedy
+    assert not remedy.is_automatic or scenario_of([remedy]) != Scenario(), remedy
 
 
 async def no_sleep(seconds: float) -> None:

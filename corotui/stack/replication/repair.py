@@ -157,7 +157,8 @@ def _copy(data: StoredData, primary: str) -> Iterator[str]:
     yield f'install -d -m 700 -o {quote(database.user)} "$d.new"'
     yield f'{_as_owner(data, "pg_basebackup", *login, "-c", "fast")} -D "$d.new"'
     yield f"o={old}"
-    yield 'mkdir -m 700 "$o" && mv "$d"/* "$o" && mv "$d.new"/* "$d" && cp -p "$o"/*.conf* "$d"'
+    yield f'mkdir -m 700 "$o" && chown {quote(database.user)} "$o"'
+    yield 'mv "$d"/* "$o" && mv "$d.new"/* "$d" && cp -p "$o"/*.conf* "$d"'
     if data.is_locked:
         yield command("rm", database.lock_file)
 

@@ -159,6 +159,8 @@ def parse_stored(database: Database, node: str, text: str) -> StoredData:
         full_paths = [path for size, _, path in free if int(size) < _MIN_FREE]
     except (KeyError, ValueError):
         return StoredData(database, node)
+    if not status or not lineage.system:
+        return StoredData(database, node)
     if "running" in values:
         state = DataState.RUNNING
     elif "copied" in values:

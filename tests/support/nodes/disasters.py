@@ -6,16 +6,19 @@ import json
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from corotui.practice import PracticeCluster, network, nspawn, postgresql, power, writes
+from corotui.practice import PracticeCluster, Shape, lifecycle, network, nspawn, postgresql, power, writes
 from corotui.practice.lifecycle import load_running
+from tests.support.nodes.failover import add_bmcs
 from tests.support.nodes.following import Operator, Step
 from tests.support.nodes.postgresql import Database, output_of, wait_until
 from tests.support.nodes.ring_setup import inside
 
 DATA = "/var/lib/postgresql/data"
+_SETTINGS = "/etc/postgresql/practice.conf"
 _AS_POSTGRES = "cd /; runuser -u postgres --"
 _BLOCK = "nft 'table inet stale { chain input { type filter hook input priority 0; tcp sport 5432 drop; }; }'"
 _ATTRIBUTION = 90.0  # seconds after a step in which a fencing of its node counts as its effect
@@ -93,6 +96,46 @@ class Site:
         return [item for item in found if item["at"] > since and item["outcome"] == "succeeded"]
 
 
+@contextmanager
+def _small_volumes(site: Site) -> Iterator[None]:
+    """Give each database a file system of its own, which survives a power cut and is a mount point."""
+    site.switch(site.nodes, "power", "0")
+    with ExitStack() as mounts:
+        for node in site.nodes:
+            data = site.volume(node)
+            original = subprocess.run(
+                ["tar", "--numeric-owner", "-cC", data, "."], check=True, capture_output=True
+            ).stdout
+            subprocess.run(["mount", "-t", "tmpfs", "-o", "size=250m", "tmpfs", data], check=True)
+            mounts.callback(subprocess.run, ["umount", "--lazy", data], check=True)
+            subprocess.run(["tar", "--numeric-owner", "-xC", data], check=True, input=original)
+        site.power_on(site.nodes)
+        yield
+
+
+@contextmanager
+def open_site(name: str, nodes: int, release: str, *, is_synchronous: bool, starts_at_boot: bool) -> Iterator[Site]:
+    """Start a cluster with fencing and fsync, and remove it afterwards."""
+    shape = Shape(nodes, postgresql=True, bmc=True, no_repair=True, release=release)
+    with ExitStack() as stack:
+        stack.callback(lifecycle.down, name)
+        site = Site(lifecycle.up(name, shape))
+        stack.callback(site.revive)
+        stack.enter_context(_small_volumes(site))
+        names = "'ANY 1 (*)'" if is_synchronous else "''"
+        for node in site.nodes:
+            inside(
+                site.practice, node, f"cat >>{_SETTINGS}", stdin=f"fsync = on\nsynchronous_standby_names = {names}\n"
+            )
+        line = [sys.executable, "-m", "corotui", "apply", str(site.practice.directory), "--yes"]
+        subprocess.run(line, check=True, capture_output=True)
+        site.database.wait_until_ready()
+        add_bmcs(site.practice)
+        for node in () if starts_at_boot else site.nodes:
+            inside(site.practice, node, "systemctl disable corosync pacemaker")
+        yield site
+
+
 def primary_crashes(site: Site) -> None:
     primary = site.database.primary()
     site.switch([primary], "reset", "1")
@@ -147,7 +190,6 @@ def standby_diverges(site: Site) -> None:
 
 
 def disk_fills(site: Site) -> None:
-    """Needs the small volumes of `tests.bench.guided_recovery`."""
     primary = site.database.primary()
     output_of(site.practice, primary, f"cat /dev/zero >{DATA}/filler")
     statement = "INSERT INTO writes SELECT -n FROM generate_series(1, 200000) n"

@@ -43,6 +43,8 @@ class SimulatedNode:
     records: dict[str, str] = field(default_factory=dict)
     """The files in which corotui records unfinished changes, by name."""
     stored_cib: str = ""
+    stored_data: str = ""
+    """What the files of its database show, or "" if they cannot be read."""
     replicates: bool = True
     command_ends_at: float | None = None
     """When the command of `reboot --run` ends, or None if it has not been started."""

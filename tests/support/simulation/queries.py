@@ -98,8 +98,7 @@ class Queries:
         return Reply(f"0\0{json.dumps(server)}\0".encode())
 
     def stored_data(self, resource: str, *_paths: str) -> Sections:
-        """The simulated nodes have no database files."""
-        return {"jobs": "", f"data-{resource}": (1, "")}
+        return {"jobs": "", f"data-{resource}": self._node.stored_data or (1, "")}
 
     def _stat(self, path: str) -> str:
         mode, content = self._node.files.get(path, (0, None))

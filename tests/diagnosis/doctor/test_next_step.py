@@ -1,0 +1,222 @@
+"""The doctor's next step, on a recorded cluster whose primary is node2. Its agent is replaced by PAF."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import replace
+from types import SimpleNamespace
+from xml.etree import ElementTree as ET
+
+import pytest
+
+from corotui.changes.fix.impact import changes_settings, scenario_of
+from corotui.cluster.finding import PacemakerChange, Remedy
+from corotui.cluster.model import ServiceChecks
+from corotui.diagnosis.doctor.causes.dead_nodes import quorum_commands
+from corotui.diagnosis.doctor.examine import examine
+from corotui.diagnosis.doctor.fencing_loops import with_fencing_loops
+from corotui.diagnosis.doctor.next_step import Guidance, guide
+from corotui.diagnosis.incidents.model import FenceOutcome
+from corotui.errors import NodeUnreachableError
+from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.health import cluster_health
+from corotui.monitor.model import DeviceView, NodeView, RingEvent
+from corotui.monitor.resources import with_pacemaker
+from corotui.ssh.fanout import Shells
+from corotui.stack.pacemaker.holds import Hold
+from corotui.stack.pacemaker.scenario import Scenario
+from tests.support.cibs import edited, without
+from tests.support.pacemaker_replay import load, replay
+from tests.support.recorded_evidence import (
+    CLUSTER,
+    assert_held_to_the_rules,
+    conf_of,
+    no_sleep,
+    recorded_nodes,
+    remove_from_ring,
+)
+from tests.support.stored_data import OUTPUTS
+
+INSTANCE = ".//resource[@id='pgsql']/node[@name='{}']"
+HOLD = ET.tostring(Hold("pgsql-clone", "node1").to_xml(), encoding="unicode")
+
+
+class Scene:
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr("corotui.stack.replication.query._CLIENTS", {})
+        self.recording = load("pgsql", ('type="pgsql"', 'type="pgsqlms"'), ("heartbeat:pgsql", "heartbeat:pgsqlms"))
+        self.status = self.recording["status"]["node1"]["status"][1]
+        self.nodes = recorded_nodes()
+        self.nodes["node2"].stored = OUTPUTS["promoted"].replace("suspended:", "other:")
+        self.cluster = CLUSTER
+        self.history: tuple[RingEvent, ...] = ()
+
+    def stop_instance(self, name: str) -> None:
+        stopped = edited(self.status, f"{INSTANCE.format(name)}/..", role="Stopped", active="false")
+        self.status = without(stopped, INSTANCE.format(name))
+
+    def take_offline(self, name: str, *, unclean: str = "false") -> None:
+        self.status = edited(self.status, f"nodes/node[@name='{name}']", online="false", unclean=unclean)
+
+    def boot_without_daemons(self, name: str, data: str) -> None:
+        self.stop_instance(name)
+        self.take_offline(name)
+        remove_from_ring(self.nodes, name)
+        self.nodes[name].stopped()
+        self.nodes[name].stored = OUTPUTS[data]
+
+    def lose(self, name: str) -> None:
+        self.nodes[name].error = NodeUnreachableError("no route to host", node=name, stage="connect")
+
+    def hold(self) -> None:
+        self.recording["cib"] = self.recording["cib"].replace("</constraints>", f"{HOLD}</constraints>")
+
+    async def guidance(self) -> Guidance:
+        self.recording["status"] = {"node1": {**self.recording["status"]["node1"], "status": (0, self.status)}}
+        for node in self.nodes.values():
+            replay(node, self.recording)
+        conf = conf_of(self.nodes["node2"])
+        self.found = await examine(
+            Shells(self.nodes), cluster=self.cluster, conf=conf, sleep=no_sleep, read_history=lambda: self.history
+        )
+        for finding in self.found.findings:
+            for remedy in finding.remedies:
+                assert_held_to_the_rules(remedy)
+        state = next(node.pacemaker for node in self.found.nodes if node.pacemaker)
+        health = cluster_health(with_pacemaker(self.found.context.ring, state))
+        return guide(self.found.context, self.found.findings, health)
+
+    @property
+    def fixes(self) -> list[Remedy]:
+        return [remedy for finding in self.found.findings for remedy in finding.chosen_remedies]
+
+
+@pytest.fixture
+def scene(monkeypatch: pytest.MonkeyPatch) -> Scene:
+    return Scene(monkeypatch)
+
+
+async def test_crashed_former_primary_is_repaired_before_any_start(scene: Scene) -> None:
+    scene.boot_without_daemons("node1", "crashed-primary")
+    step = await scene.guidance()
+    assert (step.finding.code, step.remedy.node, step.is_automatic) == ("data-diverged", "node1", False)
+    assert step.remedy.manual_commands
+    assert not any(remedy.starts_daemon for remedy in scene.fixes)
+
+
+@pytest.mark.parametrize("data", ["copied", "crashed-standby"])
+async def test_node_whose_data_can_follow_is_started(scene: Scene, data: str) -> None:
+    scene.boot_without_daemons("node1", data)
+    step = await scene.guidance()
+    assert (step.remedy.node, step.remedy.starts_corosync) == ("node1", True)
+
+
+async def test_rebuild_command_is_the_first_fix_and_has_a_plan(scene: Scene) -> None:
+    scene.cluster = replace(CLUSTER, services=(ServiceChecks("pgsql", rebuild="reinit 'now'"),))
+    scene.boot_without_daemons("node1", "crashed-primary")
+    step = await scene.guidance()
+    assert (step.is_automatic, step.remedy.rebuilds, changes_settings(step.remedy)) == (True, "pgsql", True)
+
+
+async def test_full_disk_comes_before_the_repair(scene: Scene) -> None:
+    scene.boot_without_daemons("node1", "crashed-primary")
+    scene.nodes["node1"].stored += "\nfree: 0 /srv/data"
+    assert (await scene.guidance()).finding.code == "data-disk-full"
+
+
+@pytest.mark.parametrize(("data", "releases"), [("crashed-primary", False), ("copied", True)])
+async def test_hold_is_listed_and_released_only_after_the_repair(scene: Scene, data: str, releases: bool) -> None:
+    scene.stop_instance("node1")
+    scene.hold()
+    scene.nodes["node1"].stored = OUTPUTS[data]
+    step = await scene.guidance()
+    assert "repair-hold" in [finding.code for finding in scene.found.findings]
+    assert (step.remedy.pacemaker_change is PacemakerChange.REMOVE_CONSTRAINT) == releases
+    assert bool(scenario_of(scene.fixes).removes_constraints) == releases
+
+
+async def test_suspended_replication_is_listed(scene: Scene) -> None:
+    scene.nodes["node2"].stored = OUTPUTS["promoted"]
+    await scene.guidance()
+    assert "replication-suspended" in [finding.code for finding in scene.found.findings]
+
+
+def lose_majority(scene: Scene) -> None:
+    scene.nodes["node1"].alone()
+    scene.status = edited(scene.status, "summary/current_dc", with_quorum="false")
+    for name in ("node2", "node3"):
+        scene.take_offline(name, unclean="true")
+        scene.lose(name)
+
+
+async def test_dead_majority_has_one_fix_with_the_history_of_the_replication(scene: Scene) -> None:
+    lose_majority(scene)
+    fields = EventFields(resource="pgsql", replication="disconnected", lag_bytes=22_000)
+    scene.history = (RingEvent(time.time(), EventKind.REPLICATION_BROKEN, node="node1", fields=fields),)
+    step = await scene.guidance()
+    assert (step.is_automatic, bool(step.outage)) == (False, True)
+    assert scene.fixes == [step.alternative]
+    assert scenario_of(scene.fixes) == Scenario(fenced=("node2", "node3"), quorum=True)
+    assert [line.split()[0] for line in step.alternative.commands] == ["stonith_admin"] * 2 + ["corosync-quorumtool"]
+    assert "22 kB" in step.alternative.consequence
+
+
+async def test_node_that_responds_is_started_instead_of_declaring_another_dead(scene: Scene) -> None:
+    lose_majority(scene)
+    scene.nodes["node3"].error = None
+    scene.nodes["node3"].stopped()
+    step = await scene.guidance()
+    assert (step.remedy.node, step.remedy.starts_corosync) == ("node3", True)
+    assert not scenario_of(scene.fixes).fenced
+
+
+async def test_pending_fencing_is_awaited(scene: Scene) -> None:
+    remove_from_ring(scene.nodes, "node2")
+    scene.take_offline("node2", unclean="true")
+    scene.lose("node2")
+    scene.recording["details"] = {
+        name: {"fence_devices node2": (0, " power\n1 fence device found")} for name in scene.nodes
+    }
+    step = await scene.guidance()
+    assert (step.finding, bool(step.awaited), scene.fixes) == (None, True, [])
+
+
+@pytest.mark.parametrize(
+    ("ages", "reason", "is_loop"),
+    [
+        ((90, 30), "pgsql:0 failed there", True),
+        ((30,), "pgsql:0 failed there", False),
+        ((5000, 30), "pgsql:0 failed there", False),
+        ((90, 30), "peer is no longer part of the cluster", False),
+    ],
+)
+async def test_repeated_fencing_for_a_resource_is_a_loop(scene: Scene, ages, reason: str, is_loop: bool) -> None:
+    scene.boot_without_daemons("node1", "copied")
+    await scene.guidance()
+    fencings = [
+        SimpleNamespace(target="node1", outcome=FenceOutcome.SUCCEEDED, at=9000 - age, reason=reason) for age in ages
+    ]
+    loops = with_fencing_loops(scene.found.context, (), [SimpleNamespace(fencings=fencings)], 9000)
+    holds = scenario_of([remedy for loop in loops for remedy in loop.chosen_remedies]).adds_holds
+    assert holds == ((Hold("pgsql-clone", "node1"),) if is_loop else ())
+    assert all(loop.remedies[0].node != "node1" for loop in loops)
+
+
+@pytest.mark.parametrize(
+    ("view", "options"),
+    [
+        ({"quorum": 1, "flags": ("2Node", "WaitForAll")}, ["-s"]),
+        ({"quorum": 2}, ["-e"]),
+        ({"quorum": 2, "flags": ("WaitForAll",)}, ["-e", "-s"]),
+        ({"quorum": 2, "device": DeviceView()}, ["-v"]),
+    ],
+)
+def test_quorum_is_restored_in_the_way_that_the_configuration_needs(view: dict, options: list[str]) -> None:
+    lines = quorum_commands(NodeView("node1", True, 0.0, votes=1, total_votes=1, **view))
+    assert [line.split()[1] for line in lines] == options
+
+
+@pytest.mark.parametrize("change", PacemakerChange)
+def test_every_change_of_pacemaker_is_a_start_or_is_simulated(change: PacemakerChange) -> None:
+    remedy = Remedy("fix", "node1", pacemaker_change=change, pacemaker_subject="db", pacemaker_nodes=("node2",))
+    assert remedy.starts_daemon or (changes_settings(remedy) and scenario_of([remedy]) != Scenario())

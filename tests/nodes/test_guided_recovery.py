@@ -1,0 +1,24 @@
+"""An operator who only follows the doctor, on PostgreSQL nodes that do not repair themselves."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+
+from tests.support.nodes.disasters import DATA, open_site, recover
+from tests.support.nodes.postgresql import output_of
+
+pytestmark = pytest.mark.nodes
+
+
+def test_following_the_doctor_after_a_power_cut_restores_the_cluster_and_keeps_the_old_data() -> None:
+    with open_site(f"t{os.getpid()}-guided", 2, "bookworm", is_synchronous=True, starts_at_boot=False) as site:
+        former = site.database.primary()
+        result = recover(site, "stale-returns")
+        assert result["healthy"], result
+        assert (result["lost_writes"], result["fencings"]) == (0, 0), result
+        assert any({"declared-dead", "data-loss"} <= set(step) for step in result["steps"]), result
+        assert output_of(site.practice, former, f"cat {DATA}.old-*/PG_VERSION")
+        setting = "runuser -u postgres -- psql -Atc 'SHOW synchronous_standby_names'"
+        assert output_of(site.practice, site.database.primary(), setting) == "ANY 1 (*)"

@@ -1,0 +1,178 @@
+"""The state of PostgreSQL's files, the repair that it needs, and what a promotion without the others can lose."""
+
+from __future__ import annotations
+
+import subprocess
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from corotui.stack.pacemaker.cib_xml import CibCopy
+from corotui.stack.pacemaker.data_loss import DataEffect
+from corotui.stack.replication.lineage import Lineage, find_divergence
+from corotui.stack.replication.repair import (
+    Damage,
+    data_problems,
+    fatal_starts,
+    kept_directory,
+    repair_command,
+    resumption_command,
+)
+from corotui.stack.replication.stored import DataState, databases_of, parse_stored
+from corotui.stack.replication.succession import Sightings, last_primary, takeover_impact
+from tests.support import cibs
+from tests.support.stored_data import OUTPUTS, PAF, PGSQL, stored
+
+PRIMARY = stored("promoted", "node2")
+LOCK = "locked: yes"
+
+
+@pytest.mark.parametrize(
+    ("name", "state", "is_primary", "timeline"),
+    [
+        ("running-primary", DataState.RUNNING, True, 1),
+        ("promoted", DataState.RUNNING, True, 2),
+        ("copied", DataState.COPIED, False, 1),
+        ("stopped-standby", DataState.STOPPED, False, 1),
+        ("crashed-standby", DataState.CRASHED, False, 1),
+        ("crashed-primary", DataState.CRASHED, True, 1),
+        ("stopped-primary", DataState.STOPPED, True, 1),
+    ],
+)
+def test_recorded_output_gives_the_state(name: str, state: DataState, is_primary: bool, timeline: int) -> None:
+    data = stored(name)
+    assert (data.state, data.is_primary, data.lineage.timeline) == (state, is_primary, timeline)
+    assert (data.source, data.full_path) == (("127.0.0.1", "", "postgres"), "")
+
+
+@given(st.sampled_from(sorted(OUTPUTS)), st.integers(0, 900), st.text(max_size=30))
+def test_damaged_output_never_raises(name: str, position: int, text: str) -> None:
+    data = parse_stored(PAF, "node1", OUTPUTS[name][:position] + text)
+    assert data.state is DataState.UNKNOWN or data.lineage.system
+
+
+def test_output_without_a_state_is_unknown() -> None:
+    text = OUTPUTS["stopped-primary"].replace("Database cluster state", "Zustand")
+    assert parse_stored(PAF, "node1", text).state is DataState.UNKNOWN
+
+
+def test_little_free_space_names_the_directory() -> None:
+    assert stored("crashed-primary", more="free: 12 /srv/my wal").full_path == "/srv/my wal"
+
+
+@pytest.mark.parametrize(
+    ("data", "others", "damage", "is_fatal"),
+    [
+        (stored("crashed-primary"), [PRIMARY], Damage.DIVERGED, True),
+        (stored("crashed-primary"), [], Damage.CRASHED, True),
+        (stored("crashed-primary", database=replace(PAF, unprobed_nodes=("node1",))), [], Damage.CRASHED, False),
+        (stored("crashed-standby"), [], Damage.CRASHED, True),
+        (stored("crashed-standby"), [PRIMARY], None, False),
+        (stored("crashed-standby", database=replace(PAF, standby_nodes=("node1",))), [PRIMARY], Damage.CRASHED, True),
+        (stored("stopped-primary"), [PRIMARY], Damage.DIVERGED, False),
+        (stored("stopped-primary"), [], None, False),
+        (stored("stopped-standby"), [PRIMARY], None, False),
+        (stored("copied"), [PRIMARY], None, False),
+        (stored("crashed-standby", database=PGSQL), [], None, False),
+        (stored("stopped-standby", database=PGSQL, more=LOCK), [PRIMARY], Damage.DIVERGED, False),
+        (stored("crashed-primary", database=PGSQL, more=LOCK), [], Damage.LOCKED, False),
+    ],
+)
+def test_problem_depends_on_the_state_and_on_the_primary(data, others, damage, is_fatal) -> None:
+    assert [problem.damage for problem in data_problems([data, *others])] == ([damage] if damage else [])
+    assert bool(fatal_starts([data, *others], ["node1"])) == is_fatal
+    assert not fatal_starts([data, *others], ["node2"])
+
+
+@pytest.mark.parametrize(
+    ("standby", "has_diverged"),
+    [
+        (Lineage("1", 2, 900, ((1, 500),)), False),
+        (Lineage("1", 1, 500), False),
+        (Lineage("1", 1, 501), True),
+        (Lineage("1", 2, 600, ((1, 550),)), True),
+        (Lineage("1", 3, 600, ((1, 500), (2, 550))), True),
+        (Lineage("2", 2, 600, ((1, 500),)), True),
+    ],
+)
+def test_divergence_compares_the_fork_points(standby: Lineage, has_diverged: bool) -> None:
+    assert bool(find_divergence(standby, Lineage("1", 2, 900, ((1, 500),)))) == has_diverged
+
+
+def run_copy(folder: Path, backup: str, status: int = 3) -> tuple[Path, Path]:
+    """Run the printed line with stand-ins for PostgreSQL's programs, in a directory whose name needs quoting."""
+    programs = folder / "bin"
+    programs.mkdir()
+    scripts = {
+        "runuser": 'shift 3; exec "$@"',
+        "pg_ctl": f"exit {status}",
+        "pg_basebackup": f"for to; do :; done; {backup}",
+    }
+    for name, body in scripts.items():
+        (programs / name).write_text(f"#!/bin/sh\n{body}\n")
+        (programs / name).chmod(0o755)
+    directory = folder / "it's $(data)"
+    directory.mkdir()
+    (directory / "table").write_text("old")
+    (directory / "postgresql.conf").write_text("own")
+    database = replace(PAF, user=folder.owner(), programs=str(programs), data=str(directory))
+    (problem,) = data_problems([stored("crashed-primary", database=database), PRIMARY])
+    subprocess.run(["sh", "-c", repair_command(problem)], env={"PATH": f"{programs}:/usr/bin:/bin"}, check=False)
+    return directory, Path(kept_directory(problem.data))
+
+
+def test_copy_keeps_the_old_data_and_the_own_configuration(tmp_path: Path) -> None:
+    data, kept = run_copy(tmp_path, 'printf new >"$to/table"; printf other >"$to/postgresql.conf"')
+    assert [path.read_text() for path in (data / "table", data / "postgresql.conf", kept / "table")] == [
+        "new",
+        "own",
+        "old",
+    ]
+
+
+@pytest.mark.parametrize(("backup", "status"), [('printf part >"$to/table"; exit 1', 3), ("true", 0)])
+def test_copy_moves_nothing_after_a_failed_backup_or_while_the_instance_runs(tmp_path, backup, status) -> None:
+    data, kept = run_copy(tmp_path, backup, status)
+    assert ((data / "table").read_text(), kept.exists()) == ("old", False)
+
+
+def test_saved_setting_is_restored_as_a_literal() -> None:
+    assert PRIMARY.suspended_names == 'FIRST 1 ("a\'b")'
+    line = resumption_command(PRIMARY).replace("runuser", "printf '%s\\n'")
+    words = subprocess.run(["sh", "-c", line], capture_output=True, text=True, check=True).stdout.splitlines()
+    assert "ALTER SYSTEM SET synchronous_standby_names = 'FIRST 1 (\"a''b\")'" in words
+
+
+def paf_cib(*scores: int):
+    return CibCopy(cibs.cib(cibs.PAF, nodes=len(scores), attributes=cibs.scores(*scores)).encode()).config
+
+
+def test_debian_layout_has_separate_directories() -> None:
+    parameters = {"pgdata": "/etc/postgresql/15/main", "datadir": "/var/lib/postgresql/15/main/", "system_user": "pg"}
+    text = cibs.cib(cibs.promotable("ocf:heartbeat:pgsqlms", parameters) + cibs.primitive("one", "ocf:heartbeat:pgsql"))
+    (database,) = databases_of(CibCopy(text.encode()).config)
+    assert (database.settings, database.data) == ("/etc/postgresql/15/main", "/var/lib/postgresql/15/main")
+    assert (database.clone, database.user, database.is_paf) == ("db-clone", "pg", True)
+
+
+def test_last_primary_is_read_from_the_files_before_the_scores() -> None:
+    assert last_primary("db", paf_cib(1000, 1001), [stored("crashed-standby")]) == "node2"
+    assert last_primary("db", paf_cib(1000, 1001), [stored("crashed-primary")]) == "node1"
+    assert last_primary("db", paf_cib(1001, 1000), [stored("crashed-primary"), PRIMARY]) == "node2"
+    assert last_primary("db", paf_cib(1001, 1001), []) == ""
+
+
+@pytest.mark.parametrize(
+    ("scores", "seen", "effect"),
+    [
+        ((1000, 1001), Sightings(), DataEffect.UNKNOWN),
+        ((-1000, 1001), Sightings(), DataEffect.AT_RISK),
+        ((1000, 1001), Sightings(faults={"node1": "node1 was behind"}), DataEffect.AT_RISK),
+        ((1001, 1000), Sightings(recorded_primary="node2"), DataEffect.UNKNOWN),
+    ],
+)
+def test_takeover_without_the_others_is_never_called_safe(scores, seen, effect) -> None:
+    assert takeover_impact("db", paf_cib(*scores), [], ["node1"], seen).effect is effect

@@ -1,0 +1,17 @@
+"""What stored.sh has printed for real instances. "promoted" is the standby of "crashed-primary" after its promotion."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from pathlib import Path
+
+from corotui.stack.replication.stored import Database, StoredData, parse_stored
+
+OUTPUTS: dict[str, str] = json.loads((Path(__file__).parents[1] / "fixtures/replication/stored.json").read_text())
+PAF = Database("db", "db-clone", "postgres", "/usr/bin", "/srv/data", "/srv/data")
+PGSQL = replace(PAF, lock_file="/var/lib/pgsql/tmp/PGSQL.lock")
+
+
+def stored(name: str, node: str = "node1", database: Database = PAF, more: str = "") -> StoredData:
+    return parse_stored(database, node, f"{OUTPUTS[name]}\n{more}")
