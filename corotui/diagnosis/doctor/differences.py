@@ -33,6 +33,11 @@ class ProfileDifference:
         return self.name.partition(" ")[0] if self.kind == "setting" else self.name
 
     @property
+    def is_missing(self) -> bool:
+        """True for a user or a program that is needed and does not exist, whatever the peers have."""
+        return self.own == _MISSING
+
+    @property
     def is_network(self) -> bool:
         return self.kind in _NETWORK_KINDS
 
@@ -68,12 +73,14 @@ def _profile(node: NodeEvidence) -> Mapping[str, str]:
     return node.profile if votes is None else {**node.profile, "votes expected": str(votes)}
 
 
-def missing_requirements(node: NodeEvidence, config: ResourceConfig) -> list[ProfileDifference]:
-    """Return the users and programs that a resource or its unit needs and that the node lacks."""
+def missing_requirements(
+    node: NodeEvidence, config: ResourceConfig, required_unit: str = ""
+) -> list[ProfileDifference]:
+    """Return the users and programs that a resource, its unit or the required unit needs and the node lacks."""
     found = []
     for key, value in node.profile.items():
         kind, name, unit, *_ = (*key.split(" "), "", "")
-        if value == _MISSING and (unit == config.unit if unit else name in config.users):
+        if value == _MISSING and (unit in (config.unit, required_unit) if unit else name in config.users):
             found.append(ProfileDifference(kind, name, _MISSING, None))
     return found
 
@@ -83,7 +90,7 @@ def difference_text(difference: ProfileDifference, node: str, peers: Sequence[st
     others = format_list(peers, most=3)
     kind = difference.kind
     name = difference.name
-    if difference.own == _MISSING:
+    if difference.is_missing:
         return f"the {kind} {name} does not exist on {node}"
     if kind == "content" and None not in (difference.own, difference.others):
         return f"the content of {name} on {node} differs from that on {others}"

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from corotui.cluster.finding import CHANGED, COMPARED, SECOND_INSTANCES, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_list
+from corotui.diagnosis.doctor.causes.placement import READ_ONLY
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.differences import (
     ProfileDifference,
@@ -18,18 +19,16 @@ from corotui.diagnosis.doctor.differences import (
     find_differences,
     missing_requirements,
 )
-from corotui.diagnosis.doctor.named_objects import with_named_objects
+from corotui.diagnosis.doctor.named_objects import VOLATILE, is_retry, with_correction, with_named_objects
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.diagnosis.doctor.symptoms import STOPPED_DAEMONS, FindingSubject, subject_of
 from corotui.diagnosis.incidents.change_text import dated_change_text, group_text, simultaneous
 from corotui.diagnosis.incidents.model import LoggedChange
 from corotui.diagnosis.incidents.suspects import ObservedSymptom, changes_before, references
 from corotui.monitor.resource_findings import STANDBY_UNFIT
-from corotui.patterns import regex
 from corotui.stack.logs.last_errors import Gravity
 from corotui.stack.pacemaker.agents import traits_of
 
-_VOLATILE = regex(r"^/(?:var/)?(?:run/(?!systemd)|tmp/|log/)|\.(?:pid|sock|log|state)$")
 _MAX_QUOTE = 200
 _MAX_LINES = 3
 _LINK_TIMEOUT = 30.0  # seconds after which corosync has noticed a change of the network
@@ -85,7 +84,12 @@ def _with_suppliers(finding: Finding, subject: FindingSubject) -> Finding:
     supplier = subject.suppliers[0]
     thing = "address" if traits_of(supplier.agent).is_address else "directory"
     state = f"runs on {format_list(supplier.nodes, most=3)}" if supplier.nodes else "is stopped"
-    return replace(finding, what=f"{finding.what} That {thing} belongs to {supplier.name}, which {state}.")
+    finding = replace(finding, what=f"{finding.what} That {thing} belongs to {supplier.name}, which {state}.")
+    name = subject.names[0]
+    manual = f"Add a colocation of {name} with {supplier.name}, and an order that starts {supplier.name} first."
+    if not supplier.nodes:
+        manual = f"Get {supplier.name} running. {manual}"
+    return with_correction(finding, subject, Remedy(f"run {name} with {supplier.name}", manual=manual))
 
 
 def _with_differences(
@@ -99,7 +103,7 @@ def _with_differences(
     unhealthy.update(subject.nodes, subject.unfit_nodes)
     peers = [peer for peer in context.nodes if peer.name not in unhealthy and peer.profile]
     differences = [item for item in find_differences(node, peers) if not _is_expected(item, subject)]
-    missing = missing_requirements(node, subject.config)
+    missing = missing_requirements(node, subject.config, subject.required_unit)
     related = [item for item in differences if item.concerns(subject.compared_names) and not _is_boot_setting(item)]
     # With one peer, nothing shows which differences are normal.
     foreign = {name for other in others if other.config.agent for name in other.compared_names}
@@ -108,6 +112,7 @@ def _with_differences(
     texts = [difference_text(item, node.name, [peer.name for peer in peers]) for item in found]
     if missing or related:
         sentence = f"{re.sub('^the ', 'The ', texts.pop(0))}."
+        finding = _with_difference_step(finding, subject, found[0], sentence)
         if missing or not any(error.gravity >= Gravity.ERROR for error in subject.errors):
             finding = replace(finding, what=f"{finding.what} {sentence}", ruled_out=())
         else:
@@ -116,11 +121,28 @@ def _with_differences(
     return replace(finding, evidence=(*finding.evidence, *evidence))
 
 
+def _with_difference_step(
+    finding: Finding, subject: FindingSubject, difference: ProfileDifference, sentence: str
+) -> Finding:
+    """Put a difference into the steps before a cleanup. One between the nodes may be harmless, so the others remain."""
+    if difference.is_missing:
+        nodes = format_list(sorted(subject.nodes), most=4)
+        verb = "Create" if difference.kind == "user" else "Install"
+        manual = f"{verb} the {difference.kind} {difference.name} on {nodes}, or correct the setting that names it."
+        return with_correction(finding, subject, Remedy(f"provide {difference.name}", manual=manual))
+    step = f"{sentence} Unless that is intended, make {subject.nodes[0]} match."
+    remedies = list(finding.remedies)
+    for number, remedy in enumerate(remedies):
+        if is_retry(remedy, subject):
+            remedies[number] = replace(remedy, manual=f"{step} {remedy.manual}")
+    return replace(finding, remedies=tuple(remedies))
+
+
 def _is_expected(difference: ProfileDifference, subject: FindingSubject) -> bool:
     """True for what differs because a resource runs on only one of the nodes."""
     is_moving = any(f"{difference.path}/".startswith(f"{path.rstrip('/')}/") for path in subject.moving_paths)
     is_mode = difference.kind == "mode" and None not in (difference.own, difference.others)
-    return is_moving or (_VOLATILE.search(difference.path) is not None and not is_mode)
+    return is_moving or (VOLATILE.search(difference.path) is not None and not is_mode)
 
 
 def _is_boot_setting(difference: ProfileDifference) -> bool:
@@ -161,7 +183,7 @@ def _symptom(finding: Finding, subject: FindingSubject, now: float) -> ObservedS
         symptom = replace(symptom, errors=paths, depends_on_files=False)  # its other files are not in question
     if finding.code == "node-standby":
         symptom = replace(symptom, names=("standby", "crm_standby"), depends_on_files=False)
-    if finding.code in (*SECOND_INSTANCES, STANDBY_UNFIT):
+    if finding.code in (*SECOND_INSTANCES, STANDBY_UNFIT, READ_ONLY):
         symptom = replace(symptom, configuration_period=0.0)  # Pacemaker has no part in these
     elif subject.runs_elsewhere:
         symptom = replace(symptom, configuration_period=_REACTION)

@@ -55,10 +55,11 @@ async def survey(
 def _arguments(subject: FindingSubject) -> Iterator[str]:
     config = subject.config
     for kind, names in (
-        ("unit", [config.unit]),
+        ("unit", [config.unit, subject.required_unit]),
         ("program", [config.program]),
         ("user", config.users),
-        ("file", [config.agent_file, *config.paths, *sorted(subject.quoted_paths)]),
+        ("file", [config.agent_file, *config.paths]),
+        ("path", sorted(subject.quoted_paths)),
     ):
         yield from (f"{kind}={name}" for name in names if name and " " not in name and not name.startswith("-"))
 

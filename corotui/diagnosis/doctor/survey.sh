@@ -1,5 +1,6 @@
 # Prints the last runs of the stopped daemons, and the node's profile: one "KIND NAME<TAB>VALUE" per line, for comparison
-# with its peers. The arguments are "KIND=NAME" for the units, files, users and programs that failing resources use.
+# with its peers. The arguments are "KIND=NAME" for the units, files, users and programs that failing resources use,
+# and for the paths that their errors name.
 shift
 DAEMONS='corosync corosync-qdevice pacemaker sbd dlm pve-cluster'
 named() {
@@ -11,6 +12,7 @@ named() {
 units=$(printf '%s.service\n' $DAEMONS; named unit "$@")
 programs=$(named program "$@")
 paths=$(named file "$@")
+quoted=$(named path "$@" | head -n 20)
 users=$(named user "$@")
 set -f
 
@@ -59,6 +61,25 @@ describe_files() {
     limit 5 find -L $list -maxdepth 0 -type f -size -2048k -exec sha256sum {} + | awk '{ print "content " $2 "\t" $1 }'
 }
 
+# describe_path PATH: print the first part of a path that does not exist, and whether its file system is read-only or
+# full. This runs as a script of its own under a timeout, because any access to a lost server can block.
+DESCRIBE_PATH='
+    path=$1 missing=
+    while [ -n "$path" ] && [ ! -e "$path" ]; do missing=$path path=${path%/*}; done
+    [ ! -L "$missing" ] || missing=$(readlink -m -- "$missing")
+    printf "absent %s\t%s\n" "$1" "$missing"
+    { df -Pk -- "${path:-/}"; df -Pi -- "${path:-/}"; } |
+        awk -v path="$1" -v options="$(findmnt -n -o OPTIONS -T "${path:-/}" | tail -n 1)" "$2"'
+VOLUME='$2 ~ /^[1-9]/ { point = $6; if ($4 == 0) state = "full" }
+    END { if (options ~ /^ro(,|$)/) state = "read-only"; if (state && point) print "volume " path "\t" state " " point }'
+describe_path() { limit 3 sh -c "$DESCRIBE_PATH" sh "$1" "$VOLUME"; }
+
+# parents PATH...: print the directories above each path. Their modes decide whether a program can reach it.
+parents() {
+    local path
+    for path; do while path=${path%/*} && [ -n "$path" ]; do printf '%s\n' "$path"; done; done
+}
+
 # settings FILE...: print the variables and unit settings in files. Only those that cannot be secrets have a value.
 settings() {
     limit 5 grep -sHE '^(export +)?[A-Z][A-Za-z0-9_]*=' /dev/null "$@" | head -n 400 | awk -F : '
@@ -87,7 +108,7 @@ packages() {
 }
 
 profile() {
-    local facts needed read user program
+    local facts needed read user program path
     # An incomplete profile is not used, so do not wait for each later call of a find that hangs.
     limit 3 find /etc -maxdepth 0 >/dev/null || [ $? != 124 ] || return 124
     facts=$(unit_facts) || return
@@ -104,9 +125,14 @@ profile() {
     done
     {
         printf '%s\n' $needed $read "$paths" /etc/hosts /etc/dlm/dlm.conf /etc/pacemaker/authkey /var/lib/corosync
+        printf '%s\n' $quoted
+        parents $quoted
         limit 3 find /etc/corosync/uidgid.d /etc/corosync/service.d -maxdepth 1 -type f
         for program in $programs; do limit 3 find "/etc/$program" -maxdepth 3 ! -type d | sort | head -n 100; done
     } | describe_files
+    for path in $quoted; do
+        case $path in /etc/pve | /etc/pve/*) ;; *) describe_path "$path" || [ $? != 124 ] || break ;; esac
+    done
     settings $read
     packages
     limit 3 ip route show | head -n 100 | sed -E 's/ (src|metric|proto|scope) \S+//g; s/ +$//; s/.*/route &\tpresent/'

@@ -12,9 +12,10 @@ from typing import Final
 from corotui.classes import dataclass
 from corotui.cluster.finding import PACKET_LOSS, UNEXPLAINED, Finding, Severity
 from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED
+from corotui.diagnosis.doctor.causes.placement import MISPLACED, READ_ONLY
 from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.evidence import NodeEvidence
-from corotui.diagnosis.doctor.pacemaker.failures import logged_quotes
+from corotui.diagnosis.doctor.pacemaker.failures import blocking_unit, logged_quotes, stated_reason
 from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, start_obstacles
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_name
 from corotui.diagnosis.incidents.suspects import references
@@ -25,6 +26,7 @@ from corotui.stack.logs.failure_logs import Quote, daemon_errors
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.recognize import lines_of_kind
 from corotui.stack.messages import start_reasons
+from corotui.stack.pacemaker.commands import retry_step
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 from corotui.stack.pacemaker.values import PROBE
@@ -76,11 +78,21 @@ class FindingSubject:
     """The other resources that provide an address or a directory that the errors name."""
     moving_paths: tuple[str, ...] = ()
     """The directories that Pacemaker mounts, whose content is on one node at a time."""
+    required_unit: str = ""
+    """The unit that keeps the resource's unit from starting. The errors are then those of that unit."""
+    exit_reason: str = ""
+    retry: str = ""
+    """The instructions that follow a correction."""
+
+    @property
+    def error_texts(self) -> list[str]:
+        """The best messages about the failure."""
+        return [text for text in (*(quote.text for quote in self.errors[:3]), self.exit_reason) if text]
 
     @property
     def quoted_paths(self) -> set[str]:
         """The files and directories that the errors name."""
-        return {name for name in references(quote.text for quote in self.errors[:3]) if name.startswith("/")}
+        return {name for name in references(self.error_texts) if name.startswith("/")}
 
     @property
     def compared_names(self) -> set[str]:
@@ -140,11 +152,14 @@ def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: F
     config = view.config(resource)
     names = (resource.name, *resource.parents, *(location.name for location in view.locations(resource)))
     by_name = {pacemaker_name(node, view.state): node.name for node in context.nodes}
-    if not failures:
+    if not failures or finding.code in (READ_ONLY, MISPLACED):  # an earlier failure has no part in these
         nodes = tuple(by_name[name] for name in sorted(affected_nodes(finding)) if name in by_name)
         return FindingSubject(nodes, (*names, *config.names))
     first = failures[0]
     errors = tuple(logged_quotes(view, resource, first.node))
+    unit = blocking_unit(view, resource, first.node)
+    if unit is not None:
+        names = (*names, unit.name)
     unfit = [
         by_name[node.name]
         for node in view.ordinary_nodes
@@ -166,6 +181,9 @@ def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: F
         depends_on_files=first.task in ("start", PROBE),
         unfit_nodes=tuple(unfit),
         moving_paths=tuple(filter(None, mounts)),
+        required_unit=unit.name if unit else "",
+        exit_reason=stated_reason(first),
+        retry=retry_step(resource),
     )
 
 

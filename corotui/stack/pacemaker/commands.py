@@ -10,7 +10,7 @@ from corotui.cluster.finding import PacemakerChange, Remedy
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.holds import Hold
 from corotui.stack.pacemaker.resource import Resource
-from corotui.stack.pacemaker.resource_config import Location
+from corotui.stack.pacemaker.resource_config import Location, systemd_unit
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.status import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker
 from corotui.stack.pacemaker.switches import MAINTENANCE, STANDBY, transient_value
@@ -46,20 +46,39 @@ def command_remedy(title: str, change: PacemakerChange, state: Pacemaker, subjec
     return Remedy(title, state.asked, (line,), pacemaker_change=change, pacemaker_subject=subject)
 
 
-def cleanup_remedy(state: Pacemaker, resource: Resource, *, may_fail_again: bool) -> Remedy:
+def cleanup_remedy(state: Pacemaker, resource: Resource, *, may_fail_again: bool, correction: str = "") -> Remedy:
     """Return a remedy that clears a resource's failures, or manual steps if their cause must be fixed first.
 
     A simulation assumes that every action succeeds, so it cannot show the harm of a retry that fails again.
+    `correction` says what to correct. Without it, the steps say where to find the error.
     """
-    retry = command_remedy(f"clear the failures of {resource.name}", PacemakerChange.CLEAN_UP, state, resource.name)
     if not may_fail_again and not resource.blocked:
-        return retry
-    manual = f"Fix the cause first, then run `{retry.commands[0]}` on {state.asked}."
+        return command_remedy(f"clear the failures of {resource.name}", PacemakerChange.CLEAN_UP, state, resource.name)
+    manual = f"{correction or _where_to_look(state, resource)} {retry_step(resource)}"
+    title = f"remove the cause, then let Pacemaker retry {resource.name}"
+    return Remedy(title, manual=manual, pacemaker_subject=resource.name)
+
+
+def _where_to_look(state: Pacemaker, resource: Resource) -> str:
+    failed_on = [failure.node for failure in state.failures if failure.resource == resource.name]
+    node = (*failed_on, *resource.failed_on, *resource.nodes, state.asked)[0]
+    if unit := systemd_unit(resource.agent):
+        line = command("journalctl", "--no-pager", "-n", "50", "-u", unit)
+    else:
+        line = f"journalctl -b | {command('grep', '-F', resource.name)} | tail -n 50"
+    if resource.is_fence_device:
+        return f"Check that {node} can reach the device, and check its login. `{line}` on {node} shows the error."
+    return f"Run `{line}` on {node}, and correct the error that it shows."
+
+
+def retry_step(resource: Resource) -> str:
+    """Return the sentences that follow the correction of a failure's cause."""
+    manual = f"Then run `{command('corotui', 'cleanup', resource.name)}`."
     if resource.blocked:
         manual += " A cleanup alone only hides the failure, which will happen again."
     elif resource.nodes and not resource.failed and not resource.is_fence_device:
-        manual += " Otherwise Pacemaker may stop the running service to try a node that is still broken."
-    return Remedy(f"remove the cause, then let Pacemaker retry {resource.name}", manual=manual)
+        manual += " After a cleanup alone, Pacemaker may stop the running service to try a node that is still broken."
+    return manual
 
 
 def hold_remedy(state: Pacemaker, resource: Resource, node: str) -> Remedy:

@@ -21,6 +21,19 @@ class PlannedAction:
 
 
 @dataclass(frozen=True, slots=True)
+class LooseColocation:
+    """A colocation that names no role, although an order starts its resource after the promotion of the clone."""
+
+    name: str
+    order: str
+    dependent: str
+    clone: str
+    role: str = "Promoted"
+    """The name of the promoted role in the schema of the CIB."""
+    has_sets: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class SchedulerOutput:
     """What Pacemaker's own tools report about the current CIB. Reports store it by field name."""
 
@@ -41,6 +54,11 @@ class SchedulerOutput:
     """The scores after all constraints, by resource and node. A clone has the highest score of its instances."""
     fence_reasons: Mapping[str, str] = field(default_factory=dict)
     """The scheduler's reason for each node that it fences, such as "web failed there"."""
+    starts_after_cleanup: Mapping[str, bool] = field(default_factory=dict)
+    """Whether a failed resource starts in a simulated cleanup, for the resources that were simulated."""
+    action_timeouts: Mapping[str, float] = field(default_factory=dict)
+    """The timeout in seconds of each unfinished action, by resource."""
+    loose_colocations: tuple[LooseColocation, ...] = ()
 
     def will_run(self, resource: str) -> bool:
         """True if the next transition starts, recovers or promotes the resource."""

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import field
+from dataclasses import field, replace
 
 from corotui.classes import dataclass
-from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_datetime, format_list
+from corotui.diagnosis.doctor.causes.placement import misplaced_findings, read_only_findings
 from corotui.diagnosis.doctor.pacemaker.failover import alternatives, lost_nodes
 from corotui.diagnosis.doctor.pacemaker.obstacle_text import (
     clauses,
@@ -21,10 +22,11 @@ from corotui.diagnosis.doctor.pacemaker.obstacles import (
     failure_obstacle,
     health_obstacles,
 )
-from corotui.diagnosis.doctor.pacemaker.reasons import Explanation, explain, unmanaged_obstacle
+from corotui.diagnosis.doctor.pacemaker.reasons import Explanation, explain, explain_after_cleanup, unmanaged_obstacle
 from corotui.diagnosis.doctor.pacemaker.unwatched import can_check, is_unwatched
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.monitor.resource_findings import monitor_findings
+from corotui.stack.pacemaker.commands import retry_step
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import is_connection, is_container
 from corotui.stack.pacemaker.values import INFINITY, PROBE, parse_seconds
@@ -116,7 +118,7 @@ def outage_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
         condition = "has no promoted instance"
     code = _CODES.get(outage.kind, "resource-stopped")
     paths = (Evidence(text, source="CIB") for text in list(dict.fromkeys(outage.paths))[:3])
-    return Finding(
+    finding = Finding(
         _severity(view, outage),
         "resource-not-promoted" if root.lacks_promotion and not root.blocked else code,
         f"{root.name} {condition} because {_joined(reasons[:_HEADLINE_CLAUSES])}.",
@@ -126,6 +128,63 @@ def outage_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
         remedies=obstacle_remedies(view, root, obstacles),
         certain=outage.kind is not ObstacleKind.UNKNOWN,
     )
+    if outage.kind is ObstacleKind.FAILURE:
+        finding = _with_other_obstacles(view, root, finding)
+    return _with_delayed_recoveries(view, outage, finding)
+
+
+def _with_delayed_recoveries(view: PacemakerView, outage: ServiceOutage, finding: Finding) -> Finding:
+    """Put the failed resources first whose recovery waits for the action of another resource."""
+    root = outage.explanation.root
+    waiting = [item for item in outage.explanation.obstacles if item.kind is ObstacleKind.ACTION_IN_PROGRESS]
+    delayed = [item for item in outage.resources if item.name != root.name and item.failed_on and view.failures(item)]
+    if not waiting or not delayed:
+        return finding
+    why = []
+    for resource in delayed[:_HEADLINE_CLAUSES]:
+        failures = [failure_obstacle(view, resource, failure) for failure in view.failures(resource)]
+        why.append(f"{resource.name} is down because {_joined(clauses(failures)[:2])}.")
+    why.append("Pacemaker begins no recovery while an action is running, and a cleanup does not change that.")
+    names = [resource.name for resource in delayed]
+    if others := [name for name in outage.names if name not in names]:
+        why.append(f"{format_list(others, most=8)} {'is' if len(others) == 1 else 'are'} also down.")
+    if earlier := clauses([item for item in outage.explanation.obstacles if item.failure]):
+        why.append(f"{root.name} has failed before: {_joined(earlier[:2])}.")
+    subject = f"{format_list(names, most=4)} {'is' if len(names) == 1 else 'are'}"
+    what = f"{subject} not recovered because {clauses(waiting)[0]}."
+    return replace(finding, what=what, place=names[0], why=" ".join(why))
+
+
+def _with_other_obstacles(view: PacemakerView, resource: Resource, finding: Finding) -> Finding:
+    """Add what keeps a failed resource down after a cleanup, and withdraw a cleanup that would change nothing."""
+    action = view.slow_action(resource)
+    if action is not None and not view.scheduler.will_run(resource.name):
+        delay = f"A retry has to wait until the {action.task} of {action.resource} on {action.node} has ended."
+        finding = replace(finding, why=f"{finding.why} {delay}".strip())
+    remaining = explain_after_cleanup(view, resource)
+    if remaining is None:
+        return finding
+    reasons = _joined(clauses(remaining.obstacles)[:_HEADLINE_CLAUSES])
+    if remaining.root.name != resource.name:
+        reasons = f"it needs {remaining.root.name}, which is down because {reasons}"
+    why = f"{finding.why} In a simulation, a cleanup alone does not start {resource.name}, because {reasons}."
+    first_steps = [_as_step(item) for item in obstacle_remedies(view, remaining.root, remaining.obstacles)[:1]]
+    remedies = []
+    for remedy in finding.remedies:
+        if remedy.pacemaker_change is PacemakerChange.CLEAN_UP:
+            manual = " ".join((*first_steps, retry_step(resource)))
+            remedies.append(Remedy(f"allow {resource.name} to run, then clear its failures", manual=manual))
+        elif remedy.pacemaker_change is None and remedy.pacemaker_subject == resource.name:
+            remedies += [Remedy(f"first let {remaining.root.name} run", manual=step) for step in first_steps]
+            remedies.append(remedy)
+        else:
+            remedies.append(remedy)
+    return replace(finding, why=why.strip(), remedies=tuple(remedies))
+
+
+def _as_step(remedy: Remedy) -> str:
+    """Return a remedy as instructions. As a fix of its own, it would fail, because the finding remains."""
+    return remedy.manual or f"To {remedy.title}, run `{' && '.join(remedy.commands)}` on {remedy.node}."
 
 
 def _joined(reasons: Sequence[str]) -> str:
@@ -186,6 +245,8 @@ def dead_resources(view: PacemakerView) -> dict[str, str]:
 
 def running_findings(view: PacemakerView) -> Iterator[Finding]:
     """Yield the problems of the resources that Pacemaker shows as running."""
+    yield from read_only_findings(view)
+    yield from misplaced_findings(view)
     unprotected: dict[tuple[Obstacle, ...], Finding] = {}
     for resource in view.state.service_resources:
         if _is_active_twice(view, resource):

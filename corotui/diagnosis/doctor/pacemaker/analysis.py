@@ -7,9 +7,11 @@ from contextlib import suppress
 from dataclasses import replace
 
 from corotui.diagnosis.doctor.pacemaker.failover import nodes_without_failover
+from corotui.diagnosis.doctor.pacemaker.intent import loose_colocations
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.errors import CorotuiError
 from corotui.ssh.shell import Shell
+from corotui.stack.pacemaker.cib_timeouts import operation_timeout
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.scheduler import ask_scheduler
@@ -39,7 +41,36 @@ async def analyze(shell: Shell, state: Pacemaker, cib: CibCopy) -> SchedulerOutp
             for node, names in suspects.items():
                 simulation = await simulate(shell, cib, Scenario(failing=(node,), quorum=True))
                 recovers |= {name: name not in simulation.outages for name in names}
-    return replace(output, recovers=recovers)
+    return replace(
+        output,
+        recovers=recovers,
+        starts_after_cleanup=await _simulate_cleanup(shell, cib, view),
+        action_timeouts={
+            item.resource: operation_timeout(cib, item.resource, item.task) for item in cib.config.pending
+        },
+        loose_colocations=tuple(loose_colocations(state, cib)),
+    )
+
+
+async def _simulate_cleanup(shell: Shell, cib: CibCopy, view: PacemakerView) -> dict[str, bool]:
+    """Return whether each resource that stays down after a failure would start after a cleanup.
+
+    One simulation clears all of them, because each has its own finding.
+    """
+    failed = []
+    for resource in view.state.needed_resources:
+        has_failed = view.failures(resource) or resource.name in view.cib.fail_counts
+        if has_failed and resource.is_wanted and not resource.is_serving and not view.scheduler.will_run(resource.name):
+            failed.append(resource.name)
+    if not failed or view.state.maintenance:  # the end of maintenance mode is what starts the recovery
+        return {}
+    try:
+        async with asyncio.timeout(_SIMULATION_LIMIT):
+            simulation = await simulate(shell, cib, Scenario(cleans_up=tuple(failed)))
+    except (CorotuiError, TimeoutError):
+        return {}
+    # No agent runs in a simulation, so an instance that starts gets no promotion score.
+    return {item.name: bool(item.working) for item in simulation.after.needed_resources if item.name in failed}
 
 
 async def _without_passing_blocks(shell: Shell, cib: CibCopy, output: SchedulerOutput) -> SchedulerOutput:

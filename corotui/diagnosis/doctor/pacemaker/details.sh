@@ -19,6 +19,87 @@ failure_log() {
     resource_log $2 "$1" "$3" "$4" "$5"
 }
 
+# inactive_dependencies UNIT: print "unit NAME RELATION UNIT STATE" for each dependency of a unit that is not active.
+# Wants counts only for a unit that has failed or is starting, and After only for one that is starting.
+inactive_dependencies() {
+    local links
+    # systemctl quotes a name that has a backslash. In this order, the strongest relation to a unit comes first.
+    links=$(limit 3 systemctl show -p Requisite -p BindsTo -p Requires -p Wants -p After -- "$1" |
+        sed 's/"//g; s/\\\\/\\/g' | awk -F = '{ units[$1] = $2 } END {
+            split("Requisite BindsTo Requires Wants After", relation, " ")
+            for (r = 1; r <= 5; r++) for (i = split(units[relation[r]], name, " "); i; i--)
+                if (!seen[name[i]]++) print name[i], relation[r]
+        }' | head -n 100)
+    [ -n "$links" ] || return 0
+    limit 3 systemctl show -p LoadState -p ActiveState -p Job -p AssertResult -p AssertTimestampMonotonic \
+        -p ConditionResult -p ConditionTimestampMonotonic -- $(printf '%s\n' "$links" | cut -d ' ' -f 1) |
+        links=$links parent=$1 awk -F = '
+        function finish() {
+            state = value["ActiveState"]
+            if (state == "inactive") {
+                if (value["LoadState"] != "loaded") state = value["LoadState"]
+                else if (value["Job"] + 0) state = "queued"
+                else if (value["AssertResult"] == "no" && value["AssertTimestampMonotonic"] + 0) state = "assert"
+                else if (value["ConditionResult"] == "no" && value["ConditionTimestampMonotonic"] + 0) state = "condition"
+            }
+            wanted = "."
+            if (link[++number] ~ / Wants$/) wanted = "failed|queued|activating"
+            if (link[number] ~ / After$/) wanted = "queued|activating"
+            if (state ~ wanted && state !~ /^(active|reloading)$/) print "unit", link[number], ENVIRON["parent"], state
+            split("", value)
+        }
+        BEGIN { split(ENVIRON["links"], link, "\n") }
+        /^$/ { finish(); next }
+        { value[$1] = $2 }
+        END { finish() }'
+}
+
+# required_units RESOURCE "SINCE UNTIL" UNIT: follow the inactive dependencies of a unit, for at most 12 units. Print
+# the journal of those that have run as "log NAME LINE".
+required_units() (
+    set -f
+    period=$2 seen=" $3 " count=0
+    journal_responds
+    set -- "$3"
+    while [ $# -gt 0 ]; do
+        found=$(inactive_dependencies "$1")
+        shift
+        while read -r _ name relation parent state; do
+            case $seen in *" $name "*) continue ;; esac
+            [ -n "$state" ] || continue
+            [ $((count += 1)) -le 12 ] || return 0
+            seen="$seen$name "
+            set -- "$@" "$name"
+            printf 'unit %s %s %s %s\n' "$name" "$relation" "$parent" "$state"
+            case $state in failed | activating | assert | condition) ;; *) continue ;; esac
+            unit_log $period "$name" </dev/null | name=$name awk '{ print "log", ENVIRON["name"], $0 }'
+        done <<END
+$found
+END
+    done
+)
+
+# topmost_mount DIRECTORY: print "TYPE MODE DEVICE" of what is mounted there. The other options can name an account.
+# After an error, ext4 shows emergency_ro beside rw since Linux 6.15.
+topmost_mount() {
+    directory=$1 awk '{ gsub(/\\040/, " ", $2) }
+        $2 == ENVIRON["directory"] { last = $3 " " ($4 ~ /(^|,)(emergency_)?ro(,|$)/ ? "ro" : "rw") " " $1 }
+        END { print last }' "$PROC/mounts"
+}
+
+# read_only RESOURCE DIRECTORY: if the directory is mounted read-only, print the type of its file system, and then the
+# kernel's last warnings about its device.
+read_only() {
+    local found device now
+    found=$(topmost_mount "$2")
+    # The agent resolves symbolic links. That can block on a lost server, so it is tried last.
+    [ -n "$found" ] || found=$(topmost_mount "$(limit 2 readlink -f -- "$2")")
+    case ${found#* } in "ro "*) echo "${found%% *}" ;; *) return 0 ;; esac
+    case $found in *" ro /dev/"*) journal_responds || return 0 ;; *) return 0 ;; esac
+    device=$(readlink -f -- "${found#* ro }") now=$(date +%s)
+    journal_between 300 $((now - 86400)) $((now + 1)) _TRANSPORT=kernel -p warning | grep -wF -e "${device##*/}" | tail -n 3
+}
+
 # lock_file RESOURCE PATH: print the path if the file exists.
 lock_file() { limit 3 ls -d -- "$2" 2>/dev/null; }
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Evidence
 from corotui.cluster.phrasing import excerpt, format_duration
+from corotui.diagnosis.doctor.pacemaker.model import RequiredUnit
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.patterns import regex
 from corotui.stack.logs.failure_logs import Quote, resource_errors, since_last_replication
@@ -25,10 +26,62 @@ _MEANINGS = {
     ExitCode.NOT_CONFIGURED: "a parameter is missing or invalid",
     ExitCode.NOT_RUNNING: "the service was not running",
 }
+UNIT_STATES = {
+    "failed": "has failed",
+    "masked": "is masked",
+    "not-found": "is not installed",
+    "bad-setting": "has an invalid setting",
+    "error": "cannot be loaded",
+    "assert": "has an assertion that fails",
+    "condition": "has a condition that is not met",
+    "activating": "is still starting",
+    "queued": "has not appeared",
+    "inactive": "is not active",
+}
+"""The meaning of each `RequiredUnit.state` that can keep another unit from starting, the most telling first."""
+
+
+def blocking_unit(view: PacemakerView, resource: Resource, node: str) -> RequiredUnit | None:
+    """Return the unit that keeps the unit of a resource from running on a node, at the end of its dependencies."""
+    is_waiting = node in resource.transitions
+    is_waiting = is_waiting or any(item.node == node and item.timed_out for item in view.failures(resource))
+    optional = set()
+    blocking = []
+    for unit in view.required_units(resource.name, node):
+        if unit.relation in ("Wants", "After") or unit.parent in optional:
+            optional.add(unit.name)
+        if _blocks(unit, is_optional=unit.name in optional, is_waiting=is_waiting):
+            blocking.append(unit)
+    # Of two units in the same state, the later one is deeper.
+    return min(reversed(blocking), key=lambda unit: list(UNIT_STATES).index(unit.state), default=None)
+
+
+def _blocks(unit: RequiredUnit, *, is_optional: bool, is_waiting: bool) -> bool:
+    """Apply the rules of systemd.unit(5). A unit with Requires starts an inactive unit, and ignores a skipped one."""
+    is_device = unit.name.endswith(".device")
+    if unit.state == "activating" or (unit.state == "queued" and is_device):
+        return is_waiting or not is_optional
+    if is_optional or unit.state == "queued":
+        return False
+    if unit.state == "inactive":
+        return unit.relation == "Requisite" or is_device
+    if unit.state == "condition":
+        return unit.relation != "Requires"
+    return unit.state in UNIT_STATES
+
+
+def unit_problem(unit: RequiredUnit) -> str:
+    """Return a clause such as "a.service depends on b.service, which has failed", with the error of that unit."""
+    clause = f"{unit.parent} depends on {unit.name}, which {UNIT_STATES[unit.state]}"
+    quotes = resource_errors(unit.log, is_unit=True)
+    return f"{clause}: {excerpt(quotes[0].text.rstrip('. '), _MAX_REASON)}" if quotes else clause
 
 
 def logged_quotes(view: PacemakerView, resource: Resource, node: str) -> list[Quote]:
     """Return the messages of a resource's program, agent or unit on a node, the most specific first."""
+    unit = blocking_unit(view, resource, node)
+    if unit is not None and (quotes := resource_errors(unit.log, is_unit=True)):
+        return quotes
     lines = view.log(resource.name, node)
     if node in resource.unfit_on:
         lines = tuple(since_last_replication(lines))
@@ -40,17 +93,19 @@ def logged_messages(view: PacemakerView, resource: Resource, node: str) -> list[
     return [quote.text for quote in logged_quotes(view, resource, node)]
 
 
-def _failure_quotes(view: PacemakerView, resource: Resource, failure: AgentAction) -> list[Quote]:
-    """The log of an unfit standby is from the last minutes, so it does not explain an earlier failure."""
+def failure_quotes(view: PacemakerView, resource: Resource, failure: AgentAction) -> list[Quote]:
+    """Return the messages about a failure. The log of an unfit standby is from the last minutes, so it has none."""
     return [] if failure.node in resource.unfit_on else logged_quotes(view, resource, failure.node)
 
 
 def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction) -> str:
     """Return the most specific known reason for a failure; empty if a timeout is all that is known."""
-    stated = "" if _UNINFORMATIVE.fullmatch(failure.reason) else failure.reason
-    if failure.exit_code == ExitCode.NOT_INSTALLED and _names_agent_file(resource, failure):
+    stated = stated_reason(failure)
+    if lacks_agent(resource, failure):
         return f"the agent {resource.agent} is not installed or not executable"
-    logged = [quote.text for quote in _failure_quotes(view, resource, failure) if quote.text not in stated]
+    if unit := blocking_unit(view, resource, failure.node):
+        return unit_problem(unit)
+    logged = [quote.text for quote in failure_quotes(view, resource, failure) if quote.text not in stated]
     parts = [stated, *(text for text in logged[:1] if not stated or stated not in text)]
     reason = "; ".join(part.rstrip(". ") for part in parts if part)
     if reason or failure.timed_out:
@@ -59,8 +114,15 @@ def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction
     return known.get(failure.exit_code, f"the agent returned {failure.exit_code} and gave no reason")
 
 
-def _names_agent_file(resource: Resource, failure: AgentAction) -> bool:
-    return failure.reason.removesuffix(": No such file or directory") == resource.agent.rpartition(":")[2]
+def stated_reason(failure: AgentAction) -> str:
+    """Return the exit reason of a failure, unless it only repeats that the action has failed."""
+    return "" if _UNINFORMATIVE.fullmatch(failure.reason) else failure.reason
+
+
+def lacks_agent(resource: Resource, failure: AgentAction) -> bool:
+    """True if Pacemaker could not run the agent or find the unit."""
+    name = failure.reason.removesuffix(": No such file or directory")
+    return failure.exit_code == ExitCode.NOT_INSTALLED and name == resource.agent.rpartition(":")[2]
 
 
 def failure_verb(failure: AgentAction) -> str:
@@ -76,8 +138,12 @@ def failure_verb(failure: AgentAction) -> str:
 def failure_evidence(view: PacemakerView, resource: Resource, failures: Sequence[AgentAction]) -> Iterator[Evidence]:
     """Yield the log messages of the first failure, the failures, and the resource's parameters."""
     for failure in failures[:1]:
-        quotes = [quote for quote in _failure_quotes(view, resource, failure) if quote.text not in failure.reason]
+        quotes = [quote for quote in failure_quotes(view, resource, failure) if quote.text not in failure.reason]
         yield from (Evidence(quote.text, failure.node, quote.source) for quote in quotes[:3])
+        # systemd starts a unit without those that it only wants, but its program may need them.
+        for unit in view.required_units(resource.name, failure.node):
+            if unit.state == "failed" and not blocking_unit(view, resource, failure.node):
+                yield Evidence(unit_problem(unit), failure.node, "systemctl show")
     for failure in failures[:3]:
         reason = f": {failure.reason}" if failure.reason else ""
         yield Evidence(f"{resource.name} {failure.task} returned {failure.exit_code}{reason}", failure.node, "CIB")

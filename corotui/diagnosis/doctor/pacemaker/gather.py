@@ -16,7 +16,8 @@ from corotui.diagnosis.doctor.causes.placement import exclusive_directory
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.pacemaker.analysis import analyze
-from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
+from corotui.diagnosis.doctor.pacemaker.intent import writable_directories
+from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost, RequiredUnit
 from corotui.diagnosis.doctor.pacemaker.unwatched import can_check, is_unwatched
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_name
 from corotui.diagnosis.resets.values import parse_assignments
@@ -51,6 +52,8 @@ _ATTRIBUTE_DELAY = 6.0  # seconds from the start of an agent until its attribute
 _MAX_RESOURCES = 12  # per node, for logs and for checks
 _LOG_SECONDS = 600
 _MAX_UNITS = 1000
+_MAX_MOUNTS = 100  # per node
+_NEVER_WRITABLE = ("iso9660", "udf", "squashfs", "erofs", "cramfs", "romfs")
 _UNIT_NAME = regex(r"[\w:.@\\-]+")
 _MAX_LINE = 400  # characters
 _NOT_RUNNING = 7  # the OCF exit code
@@ -81,8 +84,9 @@ async def with_pacemaker_evidence(
         names = {node.name: pacemaker_name(node, state) for node in nodes if node.reachable and node.facts.root}
         state = await with_replication(state, copy, shells, names, QUICK_LIMIT)
     cib = None if copy is None else copy.config
+    writable = {} if copy is None else writable_directories(copy)
     requests = {
-        node.name: list(_requests(node, state, cib, runs_agents=runs_agents))
+        node.name: [*_requests(node, state, cib, runs_agents=runs_agents), *_mount_requests(node, state, writable)]
         for node in nodes
         if node.reachable and node.facts.root
     }
@@ -175,7 +179,13 @@ def _requests(node: NodeEvidence, state: Pacemaker, cib: Cib | None, *, runs_age
         return
     if unclean:
         yield ("fencer_log",)
-    yield from list(_log_requests(node, name, state, cib))[:_MAX_RESOURCES]
+    logs = list(_log_requests(node, name, state, cib))[:_MAX_RESOURCES]
+    yield from logs
+    # A required unit may have failed before the resource did, and its state is that of now.
+    for _, resource, period, unit, *_ in logs:
+        if _UNIT_NAME.fullmatch(unit):
+            since = max(0, int(period.split()[0]) - _LOG_SECONDS)
+            yield ("required_units", resource, f"{since} {node.now + 60:.0f}", unit)
     yield from _lock_requests(name, state, cib)
     unwatched = [
         item for item in state.service_resources if name in item.nodes and is_unwatched(item, state) and can_check(item)
@@ -203,6 +213,15 @@ def _placement_requests(name: str, state: Pacemaker, cib: Cib, *, runs_agents: b
     if runs_agents:
         names = [name for name, config in configs.items() if config.agent.startswith(("ocf:", "lsb:"))]
         yield from (("runs_too", name) for name in names[:_MAX_RESOURCES])
+
+
+def _mount_requests(node: NodeEvidence, state: Pacemaker, writable: Mapping[str, str]) -> list[Request]:
+    """The default monitor of Filesystem checks only that it is mounted. An operator may remount an unmanaged one."""
+    name = pacemaker_name(node, state)
+    if state.maintenance or any(member.name == name and member.maintenance for member in state.nodes):
+        return []
+    mounted = [item.name for item in state.resources if item.name in writable and name in item.working and item.managed]
+    return [("read_only", resource, writable[resource]) for resource in mounted[:_MAX_MOUNTS]]
 
 
 def _lock_requests(name: str, state: Pacemaker, cib: Cib) -> Iterator[Request]:
@@ -262,6 +281,8 @@ def parse_host(sections: Mapping[str, OutputSection], requests: Sequence[Request
     units = [line for item in _answers(sections, requests, "active_units").values() for line in _lines(item.text)]
     checks = _answers(sections, requests, "is_running")
     locks = _answers(sections, requests, "lock_file")
+    required = _answers(sections, requests, "required_units")
+    mounts = {name: _lines(section.text) for name, section in _answers(sections, requests, "read_only").items()}
     return PacemakerHost(
         unit=parse_assignments("\n".join(facts.get("unit", ()))),
         uptime=parse_int(facts["uptime"][0].strip()) if "uptime" in facts else None,
@@ -278,7 +299,18 @@ def parse_host(sections: Mapping[str, OutputSection], requests: Sequence[Request
         mounts=tuple(line for item in _answers(sections, requests, "mounts").values() for line in _lines(item.text)),
         running=tuple(name for name, item in _answers(sections, requests, "runs_too").items() if item.text.strip()),
         lock_files={name: path for name, section in locks.items() for path in _lines(section.text)},
+        required_units={name: tuple(_required_units(_lines(section.text))) for name, section in required.items()},
+        read_only={name: lines[1:] for name, lines in mounts.items() if lines and lines[0] not in _NEVER_WRITABLE},
     )
+
+
+def _required_units(lines: Sequence[str]) -> Iterator[RequiredUnit]:
+    for line in lines:
+        match line.split():
+            case ["unit", name, relation, parent, state]:
+                prefix = f"log {name} "
+                log = tuple(other.removeprefix(prefix) for other in lines if other.startswith(prefix))
+                yield RequiredUnit(name, relation, parent, state, log)
 
 
 def _device_report(sections: Mapping[str, OutputSection], requests: Sequence[Request]) -> dict[str, tuple[str, ...]]:

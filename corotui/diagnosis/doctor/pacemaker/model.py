@@ -12,6 +12,20 @@ from corotui.classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)
+class RequiredUnit:
+    """A systemd unit that is not active, and on which the unit of a resource depends directly or through others."""
+
+    name: str
+    relation: str
+    """Requisite, BindsTo, Requires, Wants or After (systemd.unit(5))."""
+    parent: str
+    """The unit that has this relation."""
+    state: str
+    """The LoadState of a unit that is not loaded, "assert", "condition", "queued", or else its ActiveState."""
+    log: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class PacemakerHost:
     """The state and the logs of Pacemaker on one node."""
 
@@ -42,3 +56,7 @@ class PacemakerHost:
     """The resources that Pacemaker runs on other nodes, and whose agents find them running here too."""
     lock_files: Mapping[str, str] = field(default_factory=dict)
     """For each failed resource, the file with which its agent keeps this former primary from starting."""
+    required_units: Mapping[str, tuple[RequiredUnit, ...]] = field(default_factory=dict)
+    """For each failed or slow resource, the units that it depends on. A unit follows its parent."""
+    read_only: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The file systems that should be writable and are not, each with the kernel's last warnings about its device."""

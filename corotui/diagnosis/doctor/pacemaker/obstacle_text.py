@@ -6,13 +6,15 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, PacemakerChange, Remedy
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import format_list, format_span
+from corotui.diagnosis.doctor.pacemaker.corrections import correction, waiting_step
 from corotui.diagnosis.doctor.pacemaker.failures import failure_evidence
 from corotui.diagnosis.doctor.pacemaker.obstacles import Obstacle, ObstacleKind
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.patterns import regex
 from corotui.stack.pacemaker.commands import cleanup_remedy, command_remedy
 from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.resource_config import AgentAction
 
 _CLAUSES = {
     ObstacleKind.NO_QUORUM: "the cluster has no quorum",
@@ -76,8 +78,6 @@ _ADVICE = {
     ObstacleKind.NOT_DISCOVERED: "Add such a location constraint for each node that may run it.",
     ObstacleKind.LOOP: "Remove one of the constraints.",
     ObstacleKind.INVALID_CONFIGURATION: "Correct the configuration, and check it with `crm_verify --live-check -V`.",
-    ObstacleKind.ACTION_IN_PROGRESS: "Check on the node what the agent or service is waiting for. Pacemaker continues "
-    "when the action ends or times out.",
     ObstacleKind.UNKNOWN: "Run `crm_simulate --live-check --show-scores` on a node.",
 }
 _LONG_NUMBER = regex(r"\d{3,}")
@@ -142,7 +142,7 @@ def failure_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: b
     """Return the cleanup of a resource, or the repair that a former primary needs before it."""
     locked = [node for node in sorted(view.hosts) if view.lock_file(resource.name, node)]
     if not locked:
-        return cleanup_remedy(view.state, resource, may_fail_again=may_fail_again)
+        return _retry_remedy(view, resource, may_fail_again=may_fail_again)
     nodes = format_list(locked)
     if resource.serving:
         repair = f"Copy the data of {format_list(resource.serving)} to {nodes} with pg_basebackup or pg_rewind."
@@ -152,6 +152,35 @@ def failure_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: b
     cleanup = command("crm_resource", "--cleanup", "--resource", resource.name)
     manual = f"{repair} Then remove {path} on {nodes}, and run `{cleanup}`. After a cleanup alone, the start will fail."
     return Remedy(f"repair the former primary of {resource.name} on {nodes}", manual=manual)
+
+
+def _retry_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: bool) -> Remedy:
+    """Return the correction of a failure. It has a cleanup only if Pacemaker needs one."""
+    steps = correction(view, resource)
+    is_recovering = not resource.is_serving and view.scheduler.will_run(resource.name)
+    if is_recovering and not may_fail_again:
+        manual = f"Pacemaker is about to recover {resource.name}, and needs no cleanup. {steps}"
+        return Remedy(f"keep {resource.name} from failing again", manual=manual.strip())
+    # The simulation of a fix does not show that the retry has to wait.
+    is_delayed = not resource.is_serving and view.slow_action(resource) is not None
+    return cleanup_remedy(view.state, resource, may_fail_again=may_fail_again or is_delayed, correction=steps)
+
+
+def _action_remedies(view: PacemakerView, resource: Resource, action: AgentAction) -> Iterator[Remedy]:
+    timeout = view.scheduler.action_timeouts.get(action.resource, 0.0)
+    remaining = action.at + timeout - view.now
+    limit = f" in {format_span(remaining)}" if remaining > 0 else ""
+    manual = f"{waiting_step(view, resource, action)} Pacemaker continues when the action ends, or times out{limit}."
+    yield Remedy(f"let the {action.task} of {action.resource} finish", manual=manual)
+    unit = view.config(resource).unit
+    # A failed stop leads to fencing, and so does a failed start with on-fail=fence.
+    if unit and action.task == "start" and view.config(resource).on_fail.get("start", "restart") == "restart":
+        manual = (
+            f"If the start is safe to interrupt, run `{command('systemctl', 'stop', unit)}` on {action.node}. "
+            f"Pacemaker then recovers the other resources, and tries {resource.name} on another node. "
+            f"`{command('corotui', 'cleanup', resource.name)}` allows it on {action.node} again."
+        )
+        yield Remedy(f"abort the start of {resource.name}", manual=manual)
 
 
 def _remedies(
@@ -164,6 +193,8 @@ def _remedies(
             failures = [item.failure for item in obstacles if item.failure]
             is_stale = all(failure.task == "monitor" for failure in failures)
             yield failure_remedy(view, resource, may_fail_again=not is_stale)
+        case ObstacleKind.ACTION_IN_PROGRESS if obstacle.action is not None:
+            yield from _action_remedies(view, resource, obstacle.action)
         case ObstacleKind.LEFTOVER_BAN:
             yield command_remedy(f"clear the bans of {subject}", PacemakerChange.CLEAR_BANS, state, subject)
         case ObstacleKind.STANDBY:

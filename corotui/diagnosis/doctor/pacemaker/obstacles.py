@@ -79,6 +79,8 @@ class Obstacle:
     """A phrase that gives the specific values."""
     constraint: Location | None = field(default=None, compare=False)
     failure: AgentAction | None = field(default=None, compare=False)
+    action: AgentAction | None = field(default=None, compare=False)
+    """The action that has not finished."""
 
 
 def start_obstacles(view: PacemakerView, resource: Resource, node: PacemakerNode) -> list[Obstacle]:

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_age, format_list
-from corotui.diagnosis.doctor.pacemaker.failures import failure_verb, logged_messages
+from corotui.diagnosis.doctor.pacemaker.failures import blocking_unit, failure_verb, logged_messages, unit_problem
 from corotui.diagnosis.doctor.pacemaker.obstacles import (
     Obstacle,
     ObstacleKind,
@@ -16,11 +16,12 @@ from corotui.diagnosis.doctor.pacemaker.obstacles import (
     promotion_obstacles,
     start_obstacles,
 )
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
+from corotui.diagnosis.doctor.pacemaker.view import SLOW_ACTION, PacemakerView
 from corotui.patterns import regex
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, DependencyKind, ExitCode
+from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.services import is_connection, is_container
 from corotui.stack.pacemaker.values import PROBE, UNPROMOTED_ROLES, is_true
 
@@ -28,7 +29,6 @@ _UNRUNNABLE = regex(r"unrunnable (\S+?)(?::\d+)? \w+|colocation with (\S+?)(?::\
 _ID = regex(r"\w[\w.-]*\w|\w")
 _MAX_DEPTH = 100
 _REPEATING = 600.0  # seconds for which earlier failures explain an action that is running
-_SLOW_ACTION = 10.0  # seconds after which an unfinished action is reported
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +52,8 @@ def explain(view: PacemakerView, resource: Resource, visited: tuple[str, ...] = 
         # A bundle without a primitive provides its service with its containers.
         return explain(view, max(parts, key=is_container), (*visited, resource.name))
     if general := list(_general_obstacles(view, resource)):
+        if general[0].kind is ObstacleKind.FAILURE and (action := awaited_action(view, resource)):
+            return _behind_other_action(view, resource, action)
         return Explanation(resource, tuple(general))
 
     def follow(links: Iterator[tuple[Resource, str]]) -> Explanation | None:
@@ -72,6 +74,31 @@ def explain(view: PacemakerView, resource: Resource, visited: tuple[str, ...] = 
         if cause is not None and cause.obstacles[0].kind is not ObstacleKind.LOOP:
             return cause
     return Explanation(resource, obstacles)
+
+
+def awaited_action(view: PacemakerView, resource: Resource) -> AgentAction | None:
+    """Return the action of another resource that delays a recovery which the scheduler would otherwise run now."""
+    return view.slow_action(resource) if view.scheduler.will_run(resource.name) else None
+
+
+def _behind_other_action(view: PacemakerView, resource: Resource, action: AgentAction) -> Explanation:
+    root = next(iter(view.members(action.resource)), resource)
+    return Explanation(root, tuple(_behind_pending(view, root, action)))
+
+
+def explain_after_cleanup(view: PacemakerView, resource: Resource) -> Explanation | None:
+    """Return what else keeps a failed resource down, if it did not start in a simulated cleanup."""
+    if view.scheduler.starts_after_cleanup.get(resource.name, True):
+        return None
+    cleared = replace(resource, nodes=(), promoted=(), failed=False, failed_on=(), blocked=False, blocked_on=())
+    resources = tuple(cleared if item.name == resource.name else item for item in view.state.resources)
+    failures = tuple(item for item in view.cib.failures if item.resource != resource.name)
+    counts = {name: count for name, count in view.cib.fail_counts.items() if name != resource.name}
+    # An unfinished action only delays the start, and the scheduler's present scores include the failures.
+    cib = replace(view.cib, failures=failures, fail_counts=counts, pending=())
+    scheduler = SchedulerOutput(allowed_nodes={resource.name: tuple(node.name for node in view.state.nodes)})
+    after = replace(view, state=replace(view.state, resources=resources), cib=cib, scheduler=scheduler)
+    return explain(after, cleared)
 
 
 def _obstacles_by_node(view: PacemakerView, resource: Resource) -> list[list[Obstacle]]:
@@ -213,12 +240,16 @@ def _missing_ticket(view: PacemakerView, resource: Resource) -> str:
 def action_obstacle(view: PacemakerView, action: AgentAction) -> Obstacle:
     """Return the obstacle for an action that has not finished."""
     age = view.now - action.at
-    if age < _SLOW_ACTION:
+    if age < SLOW_ACTION:
         return Obstacle(ObstacleKind.ABOUT_TO_START, subject="promoted" if action.task == "promote" else "started")
-    messages = [text for member in view.members(action.resource) for text in logged_messages(view, member, action.node)]
+    messages = []
+    for member in view.members(action.resource):
+        unit = blocking_unit(view, member, action.node)
+        messages += [unit_problem(unit)] if unit else logged_messages(view, member, action.node)
     duration = f" after {format_age(age)}" if action.at else ""
     detail = duration + (f" ({messages[0].rstrip('.')})" if messages else "")
-    return Obstacle(ObstacleKind.ACTION_IN_PROGRESS, action.node, f"the {action.task} of {action.resource}", detail)
+    subject = f"the {action.task} of {action.resource}"
+    return Obstacle(ObstacleKind.ACTION_IN_PROGRESS, action.node, subject, detail, action=action)
 
 
 def _needed(view: PacemakerView, resource: Resource) -> Iterator[tuple[Resource, str]]:
@@ -265,8 +296,7 @@ def _without_obstacle(view: PacemakerView, resource: Resource, known: tuple[Obst
     """
     if view.cib.pending:
         oldest = min(view.cib.pending, key=lambda action: action.at)
-        root = next(iter(view.members(oldest.resource)), resource)
-        return Explanation(root, tuple(_behind_pending(view, root, oldest)))
+        return _behind_other_action(view, resource, oldest)
     scheduler = view.scheduler
     if scheduler.will_run(resource.name):
         delay = view.cib.options.get("transition-delay", "0")

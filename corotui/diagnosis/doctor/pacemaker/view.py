@@ -8,7 +8,7 @@ from functools import cached_property
 from corotui.classes import dataclass
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence
-from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
+from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost, RequiredUnit
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.fencing import Coverage, fence_coverage
 from corotui.stack.pacemaker.resource import Resource
@@ -16,6 +16,9 @@ from corotui.stack.pacemaker.resource_config import AgentAction, Dependency, Loc
 from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.services import is_connection, is_container
 from corotui.stack.pacemaker.status import Ban, Pacemaker, PacemakerNode
+
+SLOW_ACTION = 10.0
+"""Seconds after which an unfinished action is reported."""
 
 
 def pacemaker_name(node: NodeEvidence, state: Pacemaker) -> str:
@@ -144,6 +147,22 @@ class PacemakerView:
     def lock_file(self, resource: str, node: str) -> str:
         """Return the file that keeps a former primary from starting on a node, or ""."""
         return self.hosts[node].lock_files.get(resource, "") if node in self.hosts else ""
+
+    def required_units(self, resource: str, node: str) -> tuple[RequiredUnit, ...]:
+        """Return the inactive units on which the unit of a failed or slow resource depends on a node."""
+        return self.hosts[node].required_units.get(resource, ()) if node in self.hosts else ()
+
+    def slow_action(self, resource: Resource) -> AgentAction | None:
+        """Return the oldest action of another resource that holds up this one, which has no action of its own.
+
+        The controller computes no new transition until all actions of the current one have ended.
+        """
+        online = {node.name for node in self.state.nodes if node.online and not node.unclean}
+        pending = [action for action in self.cib.pending if action.node in online]
+        if any(action.resource == resource.name for action in pending):
+            return None
+        slow = [action for action in pending if self.now - action.at >= SLOW_ACTION]
+        return min(slow, key=lambda action: action.at, default=None)
 
     def log(self, resource: str, node: str) -> tuple[str, ...]:
         """Return the log lines that were collected for a resource on a node."""

@@ -1,0 +1,140 @@
+"""Tells the operator what to correct after a failure or, if that is unknown, what to run on which node. Pure."""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Sequence
+from pathlib import PurePosixPath
+from xml.etree import ElementTree as ET
+
+from corotui.cluster.commands import command
+from corotui.cluster.phrasing import excerpt, format_list
+from corotui.diagnosis.doctor.pacemaker.failures import blocking_unit, failure_quotes, lacks_agent, stated_reason
+from corotui.diagnosis.doctor.pacemaker.model import RequiredUnit
+from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
+from corotui.diagnosis.incidents.suspects import references
+from corotui.stack.logs.failure_logs import Quote
+from corotui.stack.logs.last_errors import Gravity
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode
+from corotui.stack.pacemaker.scheduler_output import LooseColocation
+
+_MAX_QUOTE = 120  # characters
+
+
+def correction(view: PacemakerView, resource: Resource) -> str:
+    """Return the steps that precede the cleanup of a resource; empty if no failure is recorded."""
+    failures = sorted(view.failures(resource), key=lambda failure: failure.at)
+    if not failures:
+        return ""
+    first = failures[0]
+    alike = {item.node for item in failures if (item.task, item.exit_code) == (first.task, first.exit_code)}
+    nodes = format_list(sorted(alike), most=4)
+    if unit := blocking_unit(view, resource, first.node):
+        return _unit_step(unit, nodes, first.node)
+    if lacks_agent(resource, first):
+        name = view.config(resource).unit or f"the agent {resource.agent}"
+        return f"Install {name} on {nodes}, or correct its name in the resource."
+    quotes = failure_quotes(view, resource, first)
+    texts = [text for text in (stated_reason(first), *(quote.text for quote in quotes[:3])) if text]
+    paths = sorted(name for name in references(texts) if name.startswith("/"))
+    if step := _mount_step(view, paths, first.node) or _placement_step(view, resource, failures):
+        return step
+    log = f"`{_log_command(view, resource, first, quotes)}` on {first.node}"
+    settings = f"`{command('crm_resource', '--resource', resource.name, '--query-xml')}` on {first.node}"
+    is_agent = resource.agent.startswith("ocf:")  # only these agents choose their exit codes
+    if is_agent and first.exit_code in (ExitCode.INVALID_PARAMETER, ExitCode.NOT_CONFIGURED):
+        change = command("crm_resource", "--resource", resource.name, "--set-parameter", "NAME", "-v", "VALUE")
+        return f"Correct the parameters of {resource.name} with `{change}`. {settings} shows them."
+    if is_agent and first.exit_code == ExitCode.NOT_INSTALLED:
+        return (
+            f"Install what the agent needs on {nodes}, or correct the parameter that names it. {settings} shows them."
+        )
+    if first.timed_out:
+        return f"Run {log} to see what the {first.task} waited for. If it only needs more time, raise its timeout."
+    if paths and any(os.strerror(errno.EACCES) in text for text in texts):
+        owners = command("namei", "-l", paths[0])
+        return (
+            f"Give the service access to {paths[0]} on {nodes}. `{owners}` on {first.node} shows the owners and modes."
+        )
+    reasons = [*(quote.text for quote in quotes if quote.gravity >= Gravity.WARNING), stated_reason(first)]
+    if reasons[0]:
+        return (
+            f'Correct the error "{excerpt(reasons[0].rstrip(". "), _MAX_QUOTE)}" on {nodes}. {log} shows its context.'
+        )
+    return f"Run {log} to see why the {first.task} failed, and correct that."
+
+
+def _log_command(view: PacemakerView, resource: Resource, failure: AgentAction, quotes: Sequence[Quote]) -> str:
+    if quotes and quotes[0].source.startswith("/"):
+        return command("tail", "-n", "50", quotes[0].source)
+    since, until = failure.log_period
+    words = ["journalctl", "--no-pager", f"--since=@{since:.0f}", f"--until=@{until:.0f}"]
+    # If the unit has logged no reason, another program may have.
+    if view.config(resource).unit and any(quote.gravity >= Gravity.WARNING for quote in quotes):
+        tags = [quote.line.program for quote in quotes[:1] if quote.line and quote.line.pid != 1]
+        # journald does not find the unit of a process that has already exited.
+        words += ["-t", tags[0]] if tags else ["-u", view.config(resource).unit]
+    return command(*words)
+
+
+def _unit_step(unit: RequiredUnit, nodes: str, first: str) -> str:
+    status = f"`{command('systemctl', 'status', unit.name)}` on {first} shows its state and its last messages."
+    if unit.state == "masked":
+        return f"Run `{command('systemctl', 'unmask', unit.name)}` on {nodes}."
+    if unit.state == "not-found":
+        return f"Install {unit.name} on {nodes}, or remove it from {unit.relation}= of {unit.parent}."
+    if unit.name.endswith(".device"):
+        return f"Attach the device of {unit.name} to {nodes}. `lsblk` on {first} lists the block devices."
+    if unit.state == "inactive":
+        start = command("systemctl", "start", unit.name)
+        return f"Run `{start}` on {nodes}. {unit.parent} has {unit.relation}=, which does not start it."
+    return f"Correct what keeps {unit.name} from starting on {nodes}. {status}"
+
+
+def _mount_step(view: PacemakerView, paths: Sequence[str], node: str) -> str:
+    for name in view.hosts[node].read_only if node in view.hosts else ():
+        directory = view.cib.config(name).parameters.get("directory", "")
+        if any(PurePosixPath(path).is_relative_to(directory) for path in paths):
+            return remount_step(directory, node)
+    return ""
+
+
+def remount_step(directory: str, node: str) -> str:
+    """Return the steps that make a read-only file system writable again."""
+    remount = command("mount", "-o", "remount,rw", directory)
+    return (
+        f"Run `journalctl --no-pager -k -n 50` on {node}. If it shows errors of the storage or the file system, repair "
+        f"those first; fsck needs the resource stopped. Otherwise run `{remount}` on {node}."
+    )
+
+
+def _placement_step(view: PacemakerView, resource: Resource, failures: Sequence[AgentAction]) -> str:
+    """A resource that needs the primary, such as a file system on DRBD, fails beside every other instance."""
+    for colocation in view.scheduler.loose_colocations:
+        promoted = {node for member in view.members(colocation.clone) for node in member.promoted}
+        is_own = resource in view.members(colocation.dependent)
+        if is_own and promoted and not any(item.node in promoted or item.task != "start" for item in failures):
+            return f"{resource.name} was started beside a replica. {role_step(view, colocation)}"
+    return ""
+
+
+def role_step(view: PacemakerView, colocation: LooseColocation) -> str:
+    """Return the step that ties a colocation to the promoted instance."""
+    if colocation.has_sets:
+        return (
+            f'In {colocation.name}, put {colocation.clone} in a resource set of its own, with role="{colocation.role}".'
+        )
+    element = ET.Element("rsc_colocation", {"id": colocation.name, "with-rsc-role": colocation.role})
+    line = command("cibadmin", "--modify", "--xml-text", ET.tostring(element, encoding="unicode"))
+    return f"Run `{line}` on {view.state.asked}."
+
+
+def waiting_step(view: PacemakerView, resource: Resource, action: AgentAction) -> str:
+    """Return the step that shows what an unfinished action is waiting for."""
+    blocking = blocking_unit(view, resource, action.node)
+    unit = blocking.name if blocking else view.config(resource).unit
+    # The processes of an agent are children of Pacemaker's executor.
+    line = command("systemctl", "status", unit or "pacemaker")
+    return f"Run `{line}` on {action.node} to see which process the {action.task} is waiting for."
