@@ -16,6 +16,7 @@ from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.listeners import PACEMAKER_UNIT
 from corotui.diagnosis.doctor.pacemaker.corrections import remount_step
+from corotui.diagnosis.doctor.pacemaker.failures import named_paths
 from corotui.diagnosis.doctor.symptoms import FindingSubject
 from corotui.patterns import regex
 from corotui.stack.logs.last_errors import names_system_error
@@ -84,7 +85,7 @@ def _unusable_path(
     context: DiagnosisContext, subject: FindingSubject, nodes: Sequence[NodeEvidence]
 ) -> tuple[str, Remedy] | None:
     """Return what is wrong with a path that an error names. A directory that Pacemaker mounts may have moved since."""
-    for path in sorted(subject.quoted_paths):
+    for path in named_paths(subject.error_texts):
         if any(map(PurePosixPath(path).is_relative_to, subject.moving_paths)):
             continue
         errors = [text for text in subject.error_texts if path in text]
@@ -97,9 +98,9 @@ def _unusable_path(
     return None
 
 
-def _has_other_error(errors: Sequence[str], *numbers: int) -> bool:
-    """True if the operating system has refused a path for a reason other than these."""
-    is_expected = any(os.strerror(number).lower() in text.lower() for text in errors for number in numbers)
+def _has_other_error(errors: Sequence[str], number: int) -> bool:
+    """True if the operating system has refused a path for a reason other than this errno."""
+    is_expected = any(os.strerror(number).lower() in text.lower() for text in errors)
     return not is_expected and any(map(names_system_error, errors))
 
 
@@ -107,7 +108,8 @@ def _unusable_volume(path: str, errors: Sequence[str], nodes: Sequence[NodeEvide
     value = nodes[0].profile.get(f"volume {path}", "")
     state, _, point = value.partition(" ")
     # An image that is always read-only and full holds programs, which errors name for other reasons.
-    if not point or _has_other_error(errors, errno.ENOSPC, errno.EROFS) or path.startswith(("/usr/", "/snap/")):
+    expected = errno.EROFS if state == "read-only" else errno.ENOSPC
+    if not point or _has_other_error(errors, expected) or path.startswith(("/usr/", "/snap/")):
         return None
     names = format_list(sorted(node.name for node in nodes if node.profile.get(f"volume {path}") == value), most=4)
     sentence = f"The file system {point}, which has {path}, is {state} on {names}."

@@ -47,7 +47,7 @@ async def test_deepest_failed_unit_is_named_with_its_error() -> None:
         ("vault.service Requisite shop.service inactive", True),
         ("vault.device BindsTo shop.service inactive", True),
         ("vault.service Requires shop.service inactive", False),  # a oneshot unit that has succeeded
-        ("vault.service After shop.service activating", False),  # the start has not timed out
+        ("vault.service After shop.service activating", False),  # the program has run
         ("vault.service Wants shop.service failed", False),
         ("vault.service", False),
     ],
@@ -80,6 +80,22 @@ async def test_missing_path_is_not_the_cause_of_another_system_error() -> None:
     [remedy] = (await shop("", (profile,) * 3, ("No such file or directory", "Permission denied"))).remedies
     assert CONFIG not in remedy.title
     assert f"namei -l {CONFIG}" in remedy.manual
+
+
+async def test_program_that_reports_an_error_is_not_its_path() -> None:
+    [remedy] = (
+        await shop("", (), (f"cat: {CONFIG}: No such file or directory", f"/bin/cat: {CONFIG}: Permission denied"))
+    ).remedies
+    assert f"namei -l {CONFIG}" in remedy.manual
+
+
+async def test_start_that_never_ran_is_explained_by_the_unit_before_it() -> None:
+    recording = load("many-faults")
+    nodes = recorded_nodes()
+    for name, node in nodes.items():
+        recording["details"][name] = {"required_units shop": (0, "unit vault.service After shop.service activating")}
+        replay(node, recording)
+    assert "vault.service" in about(await findings(nodes), "shop").what
 
 
 async def test_each_failure_names_a_node_and_the_guarded_cleanup() -> None:

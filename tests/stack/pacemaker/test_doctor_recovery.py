@@ -42,17 +42,18 @@ async def test_failure_that_waits_for_a_slow_start_has_no_cleanup(tools: Tools, 
     assert errors[0].chosen_remedies == ()
 
 
-@pytest.mark.parametrize("is_banned", [False, True])
-async def test_cleanup_is_offered_only_if_the_resource_would_start(tools: Tools, is_banned: bool) -> None:
-    resources = primitive("app", migration_threshold=1) + primitive("disk")
+@pytest.mark.parametrize(("is_banned", "role"), [(False, "Started"), (True, "Started"), (False, "Stopped")])
+async def test_cleanup_is_offered_only_if_the_resource_would_start(tools: Tools, is_banned: bool, role: str) -> None:
+    resources = primitive("app", migration_threshold=1) + primitive("disk", target_role=role)
+    is_held = is_banned or role == "Stopped"
     constraints = ban("app", "node2", "node3") + element("rsc_order", first="disk", then="app")
     counts = {"node1": {"fail-count-app#monitor_10000": 1}}
     constraints += ban("disk", *NODES) if is_banned else ""
     text = tools.started(cib(resources, constraints, attributes=counts))
     [finding] = [item for item in await tools.diagnose(text) if item.place == "app"]
     changes = [remedy.pacemaker_change for remedy in finding.chosen_remedies]
-    assert changes == ([] if is_banned else [PacemakerChange.CLEAN_UP])
-    assert ("disk" in finding.why) == is_banned
+    assert changes == ([] if is_held else [PacemakerChange.CLEAN_UP])
+    assert ("disk" in finding.why) == is_held
 
 
 @pytest.mark.parametrize(

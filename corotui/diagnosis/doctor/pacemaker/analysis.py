@@ -59,8 +59,9 @@ async def _simulate_cleanup(shell: Shell, cib: CibCopy, view: PacemakerView) -> 
     """
     failed = []
     for resource in view.state.needed_resources:
-        has_failed = view.failures(resource) or resource.name in view.cib.fail_counts
-        if has_failed and resource.is_wanted and not resource.is_serving and not view.scheduler.will_run(resource.name):
+        if resource.is_off or resource.orphaned or resource.is_serving or view.scheduler.will_run(resource.name):
+            continue
+        if view.failures(resource) or resource.name in view.cib.fail_counts:
             failed.append(resource.name)
     if not failed or view.state.maintenance:  # the end of maintenance mode is what starts the recovery
         return {}

@@ -10,10 +10,15 @@ from xml.etree import ElementTree as ET
 
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import excerpt, format_list
-from corotui.diagnosis.doctor.pacemaker.failures import blocking_unit, failure_quotes, lacks_agent, stated_reason
+from corotui.diagnosis.doctor.pacemaker.failures import (
+    blocking_unit,
+    failure_quotes,
+    lacks_agent,
+    named_paths,
+    stated_reason,
+)
 from corotui.diagnosis.doctor.pacemaker.model import RequiredUnit
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
-from corotui.diagnosis.incidents.suspects import references
 from corotui.stack.logs.failure_logs import Quote
 from corotui.stack.logs.last_errors import Gravity
 from corotui.stack.pacemaker.resource import Resource
@@ -38,7 +43,7 @@ def correction(view: PacemakerView, resource: Resource) -> str:
         return f"Install {name} on {nodes}, or correct its name in the resource."
     quotes = failure_quotes(view, resource, first)
     texts = [text for text in (stated_reason(first), *(quote.text for quote in quotes[:3])) if text]
-    paths = sorted(name for name in references(texts) if name.startswith("/"))
+    paths = named_paths(texts)
     if step := _mount_step(view, paths, first.node) or _placement_step(view, resource, failures):
         return step
     log = f"`{_log_command(view, resource, first, quotes)}` on {first.node}"
@@ -53,10 +58,10 @@ def correction(view: PacemakerView, resource: Resource) -> str:
         )
     if first.timed_out:
         return f"Run {log} to see what the {first.task} waited for. If it only needs more time, raise its timeout."
-    if paths and any(os.strerror(errno.EACCES) in text for text in texts):
-        owners = command("namei", "-l", paths[0])
+    if denied := named_paths([text for text in texts if os.strerror(errno.EACCES) in text]):
+        owners = command("namei", "-l", denied[0])
         return (
-            f"Give the service access to {paths[0]} on {nodes}. `{owners}` on {first.node} shows the owners and modes."
+            f"Give the service access to {denied[0]} on {nodes}. `{owners}` on {first.node} shows the owners and modes."
         )
     reasons = [*(quote.text for quote in quotes if quote.gravity >= Gravity.WARNING), stated_reason(first)]
     if reasons[0]:
@@ -87,6 +92,8 @@ def _unit_step(unit: RequiredUnit, nodes: str, first: str) -> str:
         return f"Install {unit.name} on {nodes}, or remove it from {unit.relation}= of {unit.parent}."
     if unit.name.endswith(".device"):
         return f"Attach the device of {unit.name} to {nodes}. `lsblk` on {first} lists the block devices."
+    if unit.state == "activating":
+        return f"Let {unit.name} finish its start on {nodes}, or correct what it is waiting for. {status}"
     if unit.state == "inactive":
         start = command("systemctl", "start", unit.name)
         return f"Run `{start}` on {nodes}. {unit.parent} has {unit.relation}=, which does not start it."

@@ -9,6 +9,7 @@ from corotui.cluster.finding import Evidence
 from corotui.cluster.phrasing import excerpt, format_duration
 from corotui.diagnosis.doctor.pacemaker.model import RequiredUnit
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
+from corotui.diagnosis.incidents.suspects import references
 from corotui.patterns import regex
 from corotui.stack.logs.failure_logs import Quote, resource_errors, since_last_replication
 from corotui.stack.pacemaker.resource import Resource
@@ -43,8 +44,10 @@ UNIT_STATES = {
 
 def blocking_unit(view: PacemakerView, resource: Resource, node: str) -> RequiredUnit | None:
     """Return the unit that keeps the unit of a resource from running on a node, at the end of its dependencies."""
-    is_waiting = node in resource.transitions
-    is_waiting = is_waiting or any(item.node == node and item.timed_out for item in view.failures(resource))
+    starts = [item for item in view.failures(resource) if item.node == node and item.task == "start"]
+    # Pacemaker 2.1 fails a start after 2 s if systemd has only queued it. The unit has then logged nothing.
+    is_silent = not resource_errors(view.log(resource.name, node), is_unit=True)
+    is_waiting = node in resource.transitions or any(item.timed_out or is_silent for item in starts)
     optional = set()
     blocking = []
     for unit in view.required_units(resource.name, node):
@@ -112,6 +115,16 @@ def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction
         return excerpt(reason, _MAX_REASON)
     known = {int(code): meaning for code, meaning in _MEANINGS.items()}
     return known.get(failure.exit_code, f"the agent returned {failure.exit_code} and gave no reason")
+
+
+def named_paths(messages: Sequence[str]) -> list[str]:
+    """Return the paths that messages complain about, those of the first message first."""
+    found = []
+    for message in messages:
+        paths = sorted(name for name in references([message]) if name.startswith("/"))
+        # A program begins its message with its own name.
+        found += [path for path in paths if not message.startswith(f"{path}:")] or paths
+    return list(dict.fromkeys(found))
 
 
 def stated_reason(failure: AgentAction) -> str:
