@@ -79,3 +79,13 @@ async def test_address_on_a_replica_is_a_warning_unless_intended(
         (item.severity, item.place) for item in await tools.diagnose(tools.started(text)) if "misplaced" in item.code
     ]
     assert found == ([(Severity.WARNING, "vip")] if is_reported else [])
+
+
+async def test_start_that_failed_beside_a_replica_is_corrected_in_the_colocation(tools: Tools) -> None:
+    attributes = {**scores(300, 20, 10), "node2": {"master-db": 20, "fail-count-vip#start_0": "INFINITY"}}
+    constraints = AFTER_PROMOTION + with_db() + prefer("vip", "node1", 10)
+    text = tools.started(cib(promotable() + ADDRESS, constraints, attributes=attributes))
+    text = with_result(text, "vip", "node2", "start", 1, call=900)
+    text = with_result(text, "vip", "node2", "stop", 0)
+    [finding] = [item for item in await tools.diagnose(text) if item.place == "vip"]
+    assert "with-rsc-role" in finding.remedies[0].manual
