@@ -88,6 +88,8 @@ def _next_step_lines(guidance: Guidance) -> list[str]:
     if guidance.is_automatic:
         return [Prose(f"Next step: {title}. Run `corotui doctor --fix {NEXT}`.")]
     lines: list[str] = [Prose(f"Next step: {title}, as shown above. Then run `corotui doctor` again.")]
+    if guidance.alternative is None and finding.chosen_remedies:  # a retry, which needs the manual step first
+        lines = [Prose(f"Next step: {title}, as shown above. Then run `corotui doctor --fix {finding.code}`.")]
     if guidance.alternative is not None:
         lines.append(Prose(f"If you cannot do that, run `corotui doctor --fix {finding.code}`."))
     return lines

@@ -68,7 +68,7 @@ async def run_fixes(workflow: Workflow, args: argparse.Namespace, out: Output) -
         if failed or interrupted:
             await doctor.diagnose()
         else:
-            failed = not await attempt_work(doctor.verify_fix(chosen), out)
+            failed = not await attempt_work(doctor.verify_fix(chosen, continues=args.fix == NEXT), out)
         if failed or interrupted or args.fix != NEXT:
             return failed, interrupted, began
         out.data(Prose(f"{out.mark('ok')} Done: {chosen[0].chosen_remedies[0].title}."))

@@ -13,7 +13,7 @@ from corotui.changes.config.baseline import read_baseline
 from corotui.changes.fix.result import new_symptoms, still_present, unsolved
 from corotui.classes import dataclass
 from corotui.cluster.events import Note
-from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, Severity
+from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, PacemakerChange, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.causes.data import leftover_moves
 from corotui.diagnosis.doctor.diagnose import with_probe
@@ -255,13 +255,17 @@ class Doctor(Operations):
             findings = diagnose_past(at, [event for event in events if event.at <= until], logs, names, incident)
             self.store.update(doctor=(*findings, *missing))
 
-    async def verify_fix(self, fixed: Sequence[Finding]) -> None:
+    async def verify_fix(self, fixed: Sequence[Finding], *, continues: bool = False) -> None:
         """Repeat the diagnosis for up to 30 s until the findings are gone, because nodes take seconds to rejoin.
 
-        Raises WorkError if one of the findings remains, or if a new error or a failed link has taken its place.
+        Raises WorkError if one of the findings remains, or if a new error or a failed link has taken its place. If
+        the caller `continues` with the next step, the latter is only the next step.
         """
         before = self.state.doctor or ()
-        moves_resources = any(remedy.pacemaker_change for finding in fixed for remedy in finding.chosen_remedies)
+        # A dead node leaves many other problems behind, for which the doctor has further steps.
+        changes = [remedy.pacemaker_change for finding in fixed for remedy in finding.chosen_remedies]
+        continues = continues or PacemakerChange.CONFIRM_DEAD in changes
+        moves_resources = any(changes)
         async with self.store.busy("waiting for the fix to take effect"):
             began = time.monotonic()
             while True:
@@ -270,6 +274,8 @@ class Doctor(Operations):
                 after = self.state.doctor or ()
                 self._show_with_logs(after, found)
                 remaining = still_present(fixed, after)
+                if continues and not remaining:
+                    return
                 problems = remaining or new_symptoms(before, after)
                 is_busy = moves_resources and any(_is_pacemaker_busy(node) for node in self.state.evidence)
                 if self.store.stop_request.requested or not (problems or is_busy):

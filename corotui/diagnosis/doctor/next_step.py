@@ -20,6 +20,8 @@ from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.causes import data
 from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
+from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED
+from corotui.diagnosis.doctor.causes.shutdown import SHUTDOWN_BLOCKED
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.fencing_loops import FENCING_LOOP
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
@@ -34,6 +36,8 @@ from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.replication.repair import Damage
 
+_DEVICE_DOWN = "fence-device-down"
+_SLOW_ACTION = "resource-action-slow"
 _PAST = ("incident", "lost-lately")
 """The codes of findings about what is over."""
 
@@ -72,6 +76,7 @@ _URGENCIES = {
     WRITES_BLOCKED: _Urgency.WRITES,
     data.RETURN_UNSAFE: _Urgency.PROTECTION,
     NODE_UNREACHABLE: _Urgency.POWER,
+    _DEVICE_DOWN: _Urgency.WARNING,  # the BMC of a dead machine returns with it
 }
 
 
@@ -97,10 +102,9 @@ class Guidance:
 
     @property
     def alternative(self) -> Remedy | None:
-        """The fix that corotui can run if the operator cannot take the next step."""
-        if self.finding is None or self.is_automatic:
-            return None
-        return next(iter(self.finding.chosen_remedies), None)
+        """The declaration of dead nodes, if the next step is to bring those nodes or their fencing back."""
+        remedies = self.finding.remedies if self.finding else ()
+        return next((item for item in remedies[1:] if item.pacemaker_change is PacemakerChange.CONFIRM_DEAD), None)
 
     def in_order(self, findings: Sequence[Finding]) -> list[Finding]:
         """Return the findings with that of the next step first."""
@@ -209,7 +213,12 @@ def _progress(
         return "the new membership"
     if changing := [node.name for node in context.nodes if node.is_changing and not node.awaited_units]:
         return f"the start or stop of corosync on {format_list(changing, most=4)}"
-    if state is None or codes.intersection(("pacemaker-not-joined", "resource-action-slow", "shutdown-blocked")):
+    if state is None or codes.intersection((NOT_JOINED, SHUTDOWN_BLOCKED)):
+        return ""
+    # A fence device that does not answer delays all other actions, but only until its start times out.
+    devices = [device.name for device in state.fence_devices]
+    pending = view.cib.pending if view else ()
+    if _SLOW_ACTION in codes and not (pending and all(action.resource in devices for action in pending)):
         return ""
     if state.standing is PacemakerStatus.STARTING:
         return "Pacemaker's election of a DC"

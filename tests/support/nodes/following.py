@@ -45,7 +45,7 @@ class Operator:
         """Take the next step until there is none. Return True if the cluster is healthy within `limit` seconds."""
         deadline = time.monotonic() + limit
         while time.monotonic() < deadline:
-            self.report = json.loads(self._doctor("--json").stdout.splitlines()[-1])
+            self.report = json.loads(self._corotui("doctor", "--json").stdout.splitlines()[-1])
             step = self.report["next_step"]
             self._note(f"{self.report['outage']} -> {step and (step.get('wait_for') or step['remedies'][0]['title'])}")
             self._note("".join(f"\n    {item['code']}: {item['what']}" for item in self.report["findings"]))
@@ -71,6 +71,10 @@ class Operator:
                 step.error += done.stderr.decode()[-300:] if done.returncode else ""
         elif self.do_physical_work(offered):
             step.risks += ["reset"] * (remedy["risk"] != "none")
+        elif remedy["pacemaker_subject"] and not offered["has_alternative"]:  # its cause is gone by now
+            done = self._corotui("cleanup", remedy["pacemaker_subject"], "--yes", "--allow-harmless")
+            self._note(f"cleanup: {done.stdout}{done.stderr}")
+            step.error = done.stderr[-300:] if done.returncode else ""
         elif offered["has_alternative"]:
             step.title = offered["remedies"][-1]["title"]
             self._fix(offered["code"], step)
@@ -82,7 +86,7 @@ class Operator:
         """Read each refusal, and accept the risks that it names."""
         flags: list[str] = []
         while True:
-            done = self._doctor("--fix", code, "--yes", "--json", *flags)
+            done = self._corotui("doctor", "--fix", code, "--yes", "--json", *flags)
             self._note(f"--fix {code} {flags}: {done.returncode}\n{done.stderr}")
             documents = list(map(json.loads, done.stdout.splitlines()))
             refusals = [name for document in documents for name in document.get("codes", ())]
@@ -93,8 +97,8 @@ class Operator:
             step.risks += new
             flags += [word for name in new for word in _FLAGS.get(name, ("--allow-finding", name))]
 
-    def _doctor(self, *words: str) -> subprocess.CompletedProcess[str]:
-        line = [sys.executable, "-m", "corotui", "doctor", str(self.practice.directory), *words]
+    def _corotui(self, command: str, *words: str) -> subprocess.CompletedProcess[str]:
+        line = [sys.executable, "-m", "corotui", command, str(self.practice.directory), *words]
         return subprocess.run(line, capture_output=True, text=True, check=False, timeout=_STEP_LIMIT)
 
     def _note(self, text: str) -> None:

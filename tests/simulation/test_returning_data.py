@@ -1,0 +1,40 @@
+"""Pacemaker is not started on a node whose database would get it fenced, and a stale standby needs a flag."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.simulation.driver import Start
+from tests.support.stored_data import OUTPUTS
+
+pytestmark = pytest.mark.nodes
+
+
+def test_start_of_a_crashed_former_primary_is_refused_with_any_flag(start: Start) -> None:
+    driver = start("pair")
+    driver.accept("stop node1")
+    driver.cluster.nodes["node1"].stored_data = OUTPUTS["crashed-primary"]
+    driver.cluster.nodes["node2"].stored_data = OUTPUTS["promoted"]
+    assert "data-diverged" in driver.refusal_codes("start", "node1")
+    driver.calls.clear()
+    driver.accept("start node1", code=4)
+    assert driver.calls == []
+    driver.cluster.nodes["node1"].stored_data = OUTPUTS["copied"]
+    driver.accept("start node1")
+
+
+def test_reboot_does_not_start_pacemaker_if_the_database_has_crashed_meanwhile(start: Start) -> None:
+    driver = start("pair")
+    node = driver.cluster.nodes["node2"]
+    driver.at(lambda: setattr(node, "stored_data", OUTPUTS["crashed-primary"]), step="reboot", state="done")
+    driver.accept("reboot node2", code=1)
+    assert "pacemaker" not in node.units
+
+
+@pytest.mark.parametrize(("name", "needs_flag"), [("node1", False), ("node2", True)])
+def test_first_start_without_the_last_primary_may_lose_data(start: Start, name: str, needs_flag: bool) -> None:
+    driver = start("pair")
+    driver.accept("stop")
+    driver.cluster.nodes["node1"].stored_data = OUTPUTS["stopped-primary"]
+    driver.cluster.nodes["node2"].stored_data = OUTPUTS["stopped-standby"]
+    assert ("data-loss" in driver.refusal_codes("start", name)) == needs_flag
