@@ -54,6 +54,7 @@ OFFLINE_COMMANDS = {
         "setup.network",
         "setup.prerequisites",
         "setup.source",
+        "stack.replication",
     ),
 }
 """Command lines that contact no node, and what each may import in addition to COMMON."""

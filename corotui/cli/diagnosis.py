@@ -16,7 +16,7 @@ from corotui.cluster.finding import NODE_UNREACHABLE, PEERS_NOT_CHECKED, Finding
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.diagnosis.doctor.causes.services import DISABLED
 from corotui.diagnosis.doctor.diagnose import CAUSE_COUNT
-from corotui.diagnosis.doctor.next_step import NO_GUIDANCE, Guidance
+from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.errors import UsageError
 from corotui.monitor.health import Health, HealthState, describe_problems
 from corotui.monitor.unfinished import CHANGE_INTERRUPTED
@@ -82,9 +82,9 @@ def print_diagnosis(
 def _next_step_lines(guidance: Guidance) -> list[str]:
     finding = guidance.finding
     if finding is None:
-        wait = f"Next step: wait for {guidance.awaited}. `corotui doctor --fix {NEXT}` does that, and continues."
+        wait = f"Next step: {guidance.title}. `corotui doctor --fix {NEXT}` does that, and continues."
         return [Prose(wait)] if guidance.awaited else []
-    title = finding.remedies[0].title
+    title = guidance.title
     if guidance.is_automatic:
         return [Prose(f"Next step: {title}. Run `corotui doctor --fix {NEXT}`.")]
     lines: list[str] = [Prose(f"Next step: {title}, as shown above. Then run `corotui doctor` again.")]

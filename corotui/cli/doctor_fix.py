@@ -62,6 +62,7 @@ async def run_fixes(workflow: Workflow, args: argparse.Namespace, out: Output) -
             if not doctor.guidance.is_automatic or doctor.guidance.remedy in taken:
                 return False, False, began
             taken.append(doctor.guidance.remedy)
+        title = doctor.guidance.title
         chosen, failed, interrupted = await _run_fix(workflow, args, out)
         doctor.offers_failed_fixes = False
         began = time.monotonic()
@@ -71,7 +72,7 @@ async def run_fixes(workflow: Workflow, args: argparse.Namespace, out: Output) -
             failed = not await attempt_work(doctor.verify_fix(chosen, continues=args.fix == NEXT), out)
         if failed or interrupted or args.fix != NEXT:
             return failed, interrupted, began
-        out.data(Prose(f"{out.mark('ok')} Done: {chosen[0].chosen_remedies[0].title}."))
+        out.data(Prose(f"{out.mark('ok')} Done: {title}."))
         out.data()
 
 

@@ -20,7 +20,6 @@ from corotui.engine.approve.plan_text import command_lines, describe_plan
 from corotui.engine.requests import Request, ServiceRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, UsageError
-from corotui.workflow.fix_plan import beside_plan
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
 if TYPE_CHECKING:  # the console opens sooner without the planners
@@ -272,6 +271,8 @@ async def fix(
 
     If the findings or the plan are out of date, `check_again` is called to get the current findings for a new plan.
     """
+    from corotui.workflow.fix_plan import beside_plan  # the console opens sooner without the planners
+
     workflow = console.workflow
     wanted = {(finding.code, finding.node) for finding in findings}
     # A reload loads whatever file each node has now, so it must not rely on a diagnosis that may be old.

@@ -22,8 +22,9 @@ from corotui.diagnosis.doctor.examine import Examination, examine
 from corotui.diagnosis.doctor.explanations import with_changes
 from corotui.diagnosis.doctor.fencing_loops import with_fencing_loops
 from corotui.diagnosis.doctor.gather import past_logs
+from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.diagnosis.doctor.incident_findings import RECENT, missing_logs, unread_logs, with_incidents
-from corotui.diagnosis.doctor.next_step import NO_GUIDANCE, Guidance, guide
+from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.doctor.past_events import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
 from corotui.diagnosis.incidents.coverage_text import unread_text, unreadable_nodes
 from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents

@@ -63,7 +63,7 @@ def test_name_of_command_selects_troff_even_if_a_page_has_that_name(run: Command
         (["fenced"], "troubleshooting/a-node-was-fenced"),
         (["remove", "a", "node"], "members"),
         (["switchover"], "actions"),
-        (["forcing quorum"], "no-quorum/3-force-quorum"),
+        (["forcing quorum"], "no-quorum/force-quorum-if-the-other-node-is-dead"),
     ],
 )
 def test_search_lists_best_section_first(words: list[str], topic: str, run: CommandLine) -> None:

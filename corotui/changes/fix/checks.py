@@ -25,7 +25,7 @@ from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.power.devices import configured_devices
 from corotui.stack.power.matrix import PowerCell, PowerState
 from corotui.stack.power.query import query_one_target
-from corotui.stack.replication.repair import Damage, data_problems
+from corotui.stack.replication.repair import DataDamage, data_problems
 from corotui.stack.replication.stored import StoredData, query_stored
 
 _PING = RemoteScript(
@@ -85,7 +85,7 @@ def _refuse_rebuilds(
     rebuilds: Sequence[Remedy], stored: Sequence[StoredData], assumed: Assumptions
 ) -> Iterator[Refusal]:
     """A rebuild must never replace data that is in use, or that has become the best copy."""
-    diverged = [problem.data for problem in data_problems(stored) if problem.damage is Damage.DIVERGED]
+    diverged = [problem.data for problem in data_problems(stored) if problem.damage is DataDamage.DIVERGED]
     needed = [(data.database.resource, assumed.own_name(data.node)) for data in diverged]
     for remedy in rebuilds:
         if (remedy.rebuilds, remedy.node) not in needed:
@@ -147,7 +147,7 @@ def _declared_dead(names: Sequence[str], cells: Sequence[PowerCell]) -> StackRis
     if off:
         sentences.append(f"The fence device reports {format_list(off)} as off.")
     if unverified:
-        sentences.append(f"No fence device can show that {format_list(unverified)} is off. Check that yourself.")
+        sentences.append(f"No fence device reports {format_list(unverified)} as off, so check that yourself.")
     sentences.append(STILL_RUNNING_RISK)
     advice = f"Make sure that nothing powers {format_list(names)} on while the network is broken."
     return StackRisk(DECLARED_DEAD, Severity.ERROR, " ".join(sentences), advice)

@@ -24,7 +24,7 @@ from corotui.engine.predict.takeovers import former_primary_risks
 from corotui.errors import WorkError
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.cib import Cib
-from corotui.stack.pacemaker.holds import Hold
+from corotui.stack.pacemaker.holds import RepairHold
 from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.pacemaker.scenario import Scenario, with_scenario
 from corotui.stack.pacemaker.simulation import simulate
@@ -131,7 +131,7 @@ def scenario_of(remedies: Sequence[Remedy]) -> Scenario:
     return Scenario(
         fenced=dead,
         quorum=True if dead else None,
-        adds_holds=tuple(Hold(remedy.pacemaker_subject, remedy.pacemaker_nodes[0]) for remedy in holds),
+        adds_holds=tuple(RepairHold(remedy.pacemaker_subject, remedy.pacemaker_nodes[0]) for remedy in holds),
         removes_constraints=subjects(PacemakerChange.REMOVE_CONSTRAINT),
         ends_maintenance=bool(subjects(PacemakerChange.END_MAINTENANCE)),
         ends_node_maintenance=subjects(PacemakerChange.END_NODE_MAINTENANCE),

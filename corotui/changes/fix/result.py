@@ -12,10 +12,10 @@ from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.resource_findings import WRITES_BLOCKED
 from corotui.monitor.resources import UNCLEAN
-from corotui.stack.replication.repair import Damage
+from corotui.stack.replication.repair import DataDamage
 
 _LINK_SYMPTOMS = (LINK_DOWN, PACKET_LOSS, "silent-drop")
-_LATER_STEPS = (QUORUM_FORCED, WRITES_BLOCKED, WAITS_FOR_ALL, UNCLEAN, STOP_OUTDATED, *Damage)
+_LATER_STEPS = (QUORUM_FORCED, WRITES_BLOCKED, WAITS_FOR_ALL, UNCLEAN, STOP_OUTDATED, *DataDamage)
 """What a correct step on the way back from a lost node brings to light."""
 
 

@@ -13,7 +13,7 @@ from corotui.console.panes.ring import render_logs
 from corotui.console.render.findings import find_selected, render_cause, summarize_findings
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.ring import render_events
-from corotui.diagnosis.doctor.next_step import NO_GUIDANCE, Guidance
+from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.manual import manual_hint
 from corotui.workflow.state import WorkflowState
 
@@ -50,16 +50,13 @@ def render_doctor(
 
 def _render_guidance(guidance: Guidance, context: RenderContext) -> list[Row]:
     rows = context.text(guidance.outage, style="needs") if guidance.outage else []
-    if guidance.awaited:
-        step = f"wait for {guidance.awaited}, then press r."
-    elif guidance.remedy is None:
+    if not guidance.title:
         return rows
-    elif guidance.is_automatic:
-        step = f"{guidance.remedy.title}. Press Enter."
-    elif guidance.alternative is None:
-        step = f"{guidance.remedy.title}, then press r."
-    else:
-        step = f"{guidance.remedy.title}, then press r. If you cannot do that, press f."
+    step = f"{guidance.title}, then press r."
+    if guidance.is_automatic:
+        step = f"{guidance.title}. Press Enter."
+    elif guidance.alternative is not None:
+        step += " If you cannot do that, press f."
     return rows + context.text(step, first=StyledLine(("Next step: ", "accent")), indent=2)
 
 

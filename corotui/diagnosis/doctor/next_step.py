@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from enum import IntEnum, auto
 
-from corotui.classes import dataclass
 from corotui.cluster.finding import (
     NODE_UNREACHABLE,
     SEPARATE_RINGS,
@@ -13,7 +12,6 @@ from corotui.cluster.finding import (
     SPLIT_BRAIN,
     Finding,
     PacemakerChange,
-    Remedy,
     Severity,
 )
 from corotui.cluster.phrasing import format_list
@@ -24,6 +22,7 @@ from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED
 from corotui.diagnosis.doctor.causes.shutdown import SHUTDOWN_BLOCKED
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.fencing_loops import FENCING_LOOP
+from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.health import Health, HealthState
@@ -34,7 +33,7 @@ from corotui.monitor.unfinished import CHANGE_INTERRUPTED
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.stack.replication.repair import Damage
+from corotui.stack.replication.repair import DataDamage
 
 _DEVICE_DOWN = "fence-device-down"
 _SLOW_ACTION = "resource-action-slow"
@@ -67,10 +66,10 @@ _IMMEDIATE = (_Urgency.HARM, _Urgency.SPACE, _Urgency.DEAD_NODE, _Urgency.PROTEC
 _URGENCIES = {
     **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, CHANGE_INTERRUPTED, FENCING_LOOP), _Urgency.HARM),
     data.DISK_FULL: _Urgency.SPACE,
-    **dict.fromkeys((Damage.CRASHED, data.STOP_OUTDATED), _Urgency.RECOVERY),
+    **dict.fromkeys((DataDamage.CRASHED, data.STOP_OUTDATED), _Urgency.RECOVERY),
     **dict.fromkeys((WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN), _Urgency.MISSING_NODES),
     **dict.fromkeys((QUORUM_FORCED, data.SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
-    **dict.fromkeys((Damage.DIVERGED, Damage.LOCKED), _Urgency.COPY),
+    **dict.fromkeys((DataDamage.DIVERGED, DataDamage.LOCKED), _Urgency.COPY),
     # These bring a standby back within seconds, which is better than to give up the synchronous replication.
     **dict.fromkeys((STOPPED, data.HELD), _Urgency.ERROR),
     WRITES_BLOCKED: _Urgency.WRITES,
@@ -78,52 +77,6 @@ _URGENCIES = {
     NODE_UNREACHABLE: _Urgency.POWER,
     _DEVICE_DOWN: _Urgency.WARNING,  # the BMC of a dead machine returns with it
 }
-
-
-@dataclass(frozen=True, slots=True)
-class Guidance:
-    """What the doctor says first and last."""
-
-    outage: str = ""
-    """The sentences about what clients lack, and about what Pacemaker is waiting for."""
-    finding: Finding | None = None
-    """The finding whose first remedy is the next step. Its other remedies are alternatives."""
-    awaited: str = ""
-    """What will probably happen without help, if the next step is to wait for that."""
-
-    @property
-    def remedy(self) -> Remedy | None:
-        return None if self.finding is None else self.finding.remedies[0]
-
-    @property
-    def is_automatic(self) -> bool:
-        """True if corotui can take the next step."""
-        return self.remedy is not None and self.remedy.is_automatic
-
-    @property
-    def alternative(self) -> Remedy | None:
-        """The declaration of dead nodes, if the next step is to bring those nodes or their fencing back."""
-        remedies = self.finding.remedies if self.finding else ()
-        return next((item for item in remedies[1:] if item.pacemaker_change is PacemakerChange.CONFIRM_DEAD), None)
-
-    def in_order(self, findings: Sequence[Finding]) -> list[Finding]:
-        """Return the findings with that of the next step first."""
-        return sorted(findings, key=lambda finding: finding != self.finding)
-
-    def to_json(self) -> dict[str, object] | None:
-        if self.finding is None:
-            return {"wait_for": self.awaited} if self.awaited else None
-        finding = self.finding
-        return {
-            "code": finding.code,
-            "node": finding.node,
-            "automatic": self.is_automatic,
-            "has_alternative": self.alternative is not None,
-            "remedies": [remedy.to_json() for remedy in finding.remedies],
-        }
-
-
-NO_GUIDANCE = Guidance()
 
 
 def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health) -> Guidance:

@@ -8,7 +8,7 @@ from xml.etree import ElementTree as ET
 from corotui.cluster.commands import command
 from corotui.cluster.finding import PacemakerChange, Remedy
 from corotui.stack.pacemaker.cib_xml import CibCopy
-from corotui.stack.pacemaker.holds import Hold
+from corotui.stack.pacemaker.holds import RepairHold
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import Location, systemd_unit
 from corotui.stack.pacemaker.scenario import Scenario
@@ -83,7 +83,7 @@ def retry_step(resource: Resource) -> str:
 
 def hold_remedy(state: Pacemaker, resource: Resource, node: str) -> Remedy:
     """Return a remedy that keeps a resource off a node, even if the node boots and starts Pacemaker."""
-    hold = Hold(resource.parents[-1] if resource.parents else resource.name, node)
+    hold = RepairHold(resource.parents[-1] if resource.parents else resource.name, node)
     return Remedy(
         f"keep {resource.name} off {node} until it is repaired",
         state.asked,

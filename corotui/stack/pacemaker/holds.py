@@ -12,7 +12,7 @@ _NOT_IN_ID = regex(r"[^A-Za-z0-9._-]")
 
 
 @dataclass(frozen=True, slots=True)
-class Hold:
+class RepairHold:
     """A ban that also turns off the probe. A node in standby would still find a crashed instance, and be fenced."""
 
     resource: str

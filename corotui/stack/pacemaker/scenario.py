@@ -19,7 +19,7 @@ from corotui.stack.pacemaker.cib_history import NodeAttribute, failed_resource
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.fence_edit import NO_FENCE_EDIT, FenceEdit, edit_fencing
 from corotui.stack.pacemaker.graph import Action, ActionKind
-from corotui.stack.pacemaker.holds import Hold
+from corotui.stack.pacemaker.holds import RepairHold
 from corotui.stack.pacemaker.moves import MoveConstraint
 from corotui.stack.pacemaker.resource_config import COMMAND_CONSTRAINTS
 from corotui.stack.pacemaker.switches import MAINTENANCE, STANDBY
@@ -78,7 +78,7 @@ class Scenario:
     removes_constraints: tuple[str, ...] = ()
     """The IDs of location constraints that are removed."""
     adds_constraints: tuple[MoveConstraint, ...] = ()
-    adds_holds: tuple[Hold, ...] = ()
+    adds_holds: tuple[RepairHold, ...] = ()
     clears_bans: tuple[str, ...] = ()
     """Resources whose constraints from move and ban commands are removed."""
     enables_resources: bool = False

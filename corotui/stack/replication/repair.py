@@ -16,7 +16,7 @@ from corotui.stack.replication.stored import DataState, StoredData
 _RECOVERY_SECONDS = "3600"
 
 
-class Damage(StrEnum):
+class DataDamage(StrEnum):
     """What is wrong with the data of an instance. The values are finding codes."""
 
     CRASHED = "data-crashed"
@@ -32,7 +32,7 @@ class DataProblem:
     """An instance that cannot rejoin as it is."""
 
     data: StoredData
-    damage: Damage
+    damage: DataDamage
     reason: str
     """A clause, such as "pgsqld on node1 has crashed as the primary"."""
     primary: str = ""
@@ -65,10 +65,10 @@ def data_problems(stored: Sequence[StoredData]) -> Iterator[DataProblem]:
 def _alone(data: StoredData) -> DataProblem | None:
     subject = f"{data.database.resource} on {data.node}"
     if data.is_locked:
-        return DataProblem(data, Damage.LOCKED, f"{subject} was a primary, and has left {data.database.lock_file}")
+        return DataProblem(data, DataDamage.LOCKED, f"{subject} was a primary, and has left {data.database.lock_file}")
     if data.database.is_paf and data.state is DataState.CRASHED:
         role = "the primary" if data.is_primary else "a standby"
-        return DataProblem(data, Damage.CRASHED, f"{subject} has crashed as {role}")
+        return DataProblem(data, DataDamage.CRASHED, f"{subject} has crashed as {role}")
     return None
 
 
@@ -77,16 +77,16 @@ def _beside_primary(data: StoredData, primary: StoredData) -> DataProblem | None
     has_crashed = data.state is DataState.CRASHED
     if has_crashed and data.is_primary:  # its control file does not show how far it has written
         reason = f"{subject} has crashed as the primary, and {primary.node} has taken over"
-        return DataProblem(data, Damage.DIVERGED, reason, primary.node)
+        return DataProblem(data, DataDamage.DIVERGED, reason, primary.node)
     if data.is_locked:
         reason = f"{subject} was a primary, and has left {data.database.lock_file}"
-        return DataProblem(data, Damage.DIVERGED, reason, primary.node)
+        return DataProblem(data, DataDamage.DIVERGED, reason, primary.node)
     if divergence := find_divergence(data.lineage, primary.lineage):
         reason = f"{subject} has diverged from {primary.node} ({divergence})"
-        return DataProblem(data, Damage.DIVERGED, reason, primary.node)
+        return DataProblem(data, DataDamage.DIVERGED, reason, primary.node)
     # PAF recovers a standby, but only if Pacemaker starts it again directly after the stop (pgsql_notify_pre_stop).
     if has_crashed and data.database.is_paf and data.node in data.database.standby_nodes:
-        return DataProblem(data, Damage.CRASHED, f"{subject} has crashed as a standby", primary.node)
+        return DataProblem(data, DataDamage.CRASHED, f"{subject} has crashed as a standby", primary.node)
     return None
 
 
@@ -119,9 +119,9 @@ def _kept_suffix(data: StoredData) -> str:
 def repair_command(problem: DataProblem) -> str:
     """Return one line for a root shell on the node. Each of its parts runs only if the previous one has succeeded."""
     data = problem.data
-    if problem.damage is Damage.LOCKED:
+    if problem.damage is DataDamage.LOCKED:
         return command("rm", data.database.lock_file)
-    parts = _recovery(data) if problem.damage is Damage.CRASHED else _copy(data, problem.primary)
+    parts = _recovery(data) if problem.damage is DataDamage.CRASHED else _copy(data, problem.primary)
     return " && ".join(("cd /", *parts))
 
 

@@ -15,7 +15,8 @@ from corotui.cluster.model import ServiceChecks
 from corotui.diagnosis.doctor.causes.dead_nodes import quorum_commands
 from corotui.diagnosis.doctor.examine import examine
 from corotui.diagnosis.doctor.fencing_loops import with_fencing_loops
-from corotui.diagnosis.doctor.next_step import Guidance, guide
+from corotui.diagnosis.doctor.guidance import Guidance
+from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.incidents.model import FenceOutcome
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.event_kinds import EventFields, EventKind
@@ -23,7 +24,7 @@ from corotui.monitor.health import cluster_health
 from corotui.monitor.model import DeviceView, NodeView, RingEvent
 from corotui.monitor.resources import with_pacemaker
 from corotui.ssh.fanout import Shells
-from corotui.stack.pacemaker.holds import Hold
+from corotui.stack.pacemaker.holds import RepairHold
 from corotui.stack.pacemaker.scenario import Scenario
 from tests.support.cibs import edited, without
 from tests.support.pacemaker_replay import load, replay
@@ -38,7 +39,7 @@ from tests.support.recorded_evidence import (
 from tests.support.stored_data import OUTPUTS
 
 INSTANCE = ".//resource[@id='pgsql']/node[@name='{}']"
-HOLD = ET.tostring(Hold("pgsql-clone", "node1").to_xml(), encoding="unicode")
+HOLD = ET.tostring(RepairHold("pgsql-clone", "node1").to_xml(), encoding="unicode")
 
 
 class Scene:
@@ -198,7 +199,7 @@ async def test_repeated_fencing_for_a_resource_is_a_loop(scene: Scene, ages, rea
     ]
     loops = with_fencing_loops(scene.found.context, (), [SimpleNamespace(fencings=fencings)], 9000)
     holds = scenario_of([remedy for loop in loops for remedy in loop.chosen_remedies]).adds_holds
-    assert holds == ((Hold("pgsql-clone", "node1"),) if is_loop else ())
+    assert holds == ((RepairHold("pgsql-clone", "node1"),) if is_loop else ())
     assert all(loop.remedies[0].node != "node1" for loop in loops)
 
 

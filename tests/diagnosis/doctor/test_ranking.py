@@ -582,7 +582,8 @@ async def test_wait_for_all_finding_lists_the_missing_nodes(nodes: Nodes) -> Non
     first = (await findings(nodes))[0]
     assert (first.code, first.node) == ("waits-for-all", "node1")
     assert nodes_in(first.what) == ["node1", "node2", "node3"]
-    assert "quorum.cancel_wait_for_all u8 1" in first.remedies[0].manual
+    assert not first.remedies[0].is_automatic
+    assert "quorum.cancel_wait_for_all u8 1" in first.chosen_remedies[0].commands[-1]
 
 
 async def test_cancelling_wait_for_all_is_not_offered_without_enough_votes(nodes: Nodes) -> None:
@@ -595,7 +596,7 @@ async def test_cancelling_wait_for_all_is_not_offered_without_enough_votes(nodes
     found = await findings(nodes)
     assert "waits-for-all" not in [finding.code for finding in found]
     assert found[-1].code == "quorum-unknown"
-    assert "`corotui member remove node2 node3 --dead`" in found[-1].remedies[0].manual
+    assert found[-1].chosen_remedies[0].commands[0] == "corosync-quorumtool -e 1"
 
 
 async def test_address_on_the_wrong_interface_is_reported(nodes: Nodes) -> None:

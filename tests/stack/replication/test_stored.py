@@ -14,7 +14,7 @@ from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.data_loss import DataEffect
 from corotui.stack.replication.lineage import Lineage, find_divergence
 from corotui.stack.replication.repair import (
-    Damage,
+    DataDamage,
     data_problems,
     fatal_starts,
     kept_directory,
@@ -66,19 +66,24 @@ def test_little_free_space_names_the_directory() -> None:
 @pytest.mark.parametrize(
     ("data", "others", "damage", "is_fatal"),
     [
-        (stored("crashed-primary"), [PRIMARY], Damage.DIVERGED, True),
-        (stored("crashed-primary"), [], Damage.CRASHED, True),
-        (stored("crashed-primary", database=replace(PAF, unprobed_nodes=("node1",))), [], Damage.CRASHED, False),
-        (stored("crashed-standby"), [], Damage.CRASHED, True),
+        (stored("crashed-primary"), [PRIMARY], DataDamage.DIVERGED, True),
+        (stored("crashed-primary"), [], DataDamage.CRASHED, True),
+        (stored("crashed-primary", database=replace(PAF, unprobed_nodes=("node1",))), [], DataDamage.CRASHED, False),
+        (stored("crashed-standby"), [], DataDamage.CRASHED, True),
         (stored("crashed-standby"), [PRIMARY], None, False),
-        (stored("crashed-standby", database=replace(PAF, standby_nodes=("node1",))), [PRIMARY], Damage.CRASHED, True),
-        (stored("stopped-primary"), [PRIMARY], Damage.DIVERGED, False),
+        (
+            stored("crashed-standby", database=replace(PAF, standby_nodes=("node1",))),
+            [PRIMARY],
+            DataDamage.CRASHED,
+            True,
+        ),
+        (stored("stopped-primary"), [PRIMARY], DataDamage.DIVERGED, False),
         (stored("stopped-primary"), [], None, False),
         (stored("stopped-standby"), [PRIMARY], None, False),
         (stored("copied"), [PRIMARY], None, False),
         (stored("crashed-standby", database=PGSQL), [], None, False),
-        (stored("stopped-standby", database=PGSQL, more=LOCK), [PRIMARY], Damage.DIVERGED, False),
-        (stored("crashed-primary", database=PGSQL, more=LOCK), [], Damage.LOCKED, False),
+        (stored("stopped-standby", database=PGSQL, more=LOCK), [PRIMARY], DataDamage.DIVERGED, False),
+        (stored("crashed-primary", database=PGSQL, more=LOCK), [], DataDamage.LOCKED, False),
     ],
 )
 def test_problem_depends_on_the_state_and_on_the_primary(data, others, damage, is_fatal) -> None:

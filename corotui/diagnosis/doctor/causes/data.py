@@ -20,7 +20,7 @@ from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import Location
 from corotui.stack.replication.repair import (
-    Damage,
+    DataDamage,
     DataProblem,
     data_problems,
     fatal_starts,
@@ -40,9 +40,9 @@ SUSPENDED = "replication-suspended"
 MOVE_LEFT = "constraint-left-over"
 _EFFECTS_OF_HOLD = ("resource-no-failover", INSTANCE_MISSING)
 _CONSEQUENCES = {
-    Damage.CRASHED: "PostgreSQL must recover the data before Pacemaker looks at it.",
-    Damage.DIVERGED: "It cannot follow the primary, and may have writes that exist nowhere else.",
-    Damage.LOCKED: "The agent does not start the instance while that file exists.",
+    DataDamage.CRASHED: "PostgreSQL must recover the data before Pacemaker looks at it.",
+    DataDamage.DIVERGED: "It cannot follow the primary, and may have writes that exist nowhere else.",
+    DataDamage.LOCKED: "The agent does not start the instance while that file exists.",
 }
 
 
@@ -79,7 +79,7 @@ def _node_of(context: DiagnosisContext, data: StoredData) -> NodeEvidence:
 
 def _is_being_recovered(context: DiagnosisContext, view: PacemakerView | None, problem: DataProblem) -> bool:
     """True while Pacemaker works on the instance. Its agent restarts a database that crashes under its control."""
-    if view is None or problem.damage is not Damage.CRASHED:
+    if view is None or problem.damage is not DataDamage.CRASHED:
         return False
     if not _node_of(context, problem.data).facts.pacemaker_running or _stuck_resource(view, problem.data):
         return False
@@ -170,10 +170,10 @@ def _repairs(context: DiagnosisContext, problem: DataProblem, node: str) -> tupl
     data = problem.data
     name = data.database.resource
     commands = (repair_command(problem),)
-    if problem.damage is Damage.CRASHED:
+    if problem.damage is DataDamage.CRASHED:
         manual = "This replays the instance's own WAL and shuts it down. No client can connect meanwhile."
         return (Remedy(f"recover {name} on {node}", node, manual=manual, manual_commands=commands),)
-    if problem.damage is Damage.LOCKED:
+    if problem.damage is DataDamage.LOCKED:
         manual = (
             f"Do this only if no other node was the primary after {node}. Otherwise start that node first, because "
             "its writes would be lost."
