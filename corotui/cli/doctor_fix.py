@@ -74,6 +74,9 @@ async def run_fixes(workflow: Workflow, args: argparse.Namespace, out: Output) -
             return failed, interrupted, began
         out.data(Prose(f"{out.mark('ok')} Done: {title}."))
         out.data()
+        # The operator has read about one step. The next may undo what a colleague has set on purpose.
+        if args.yes:
+            return False, False, began
 
 
 async def _run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> tuple[Sequence[Finding], bool, bool]:

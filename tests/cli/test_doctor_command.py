@@ -18,6 +18,7 @@ from corotui.cluster.finding import Finding, Remedy, RollOut, Severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_datetime
 from corotui.diagnosis.doctor.examine import Examination
+from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.diagnosis.doctor.report import read_document
 from corotui.directory.directory import Directory
 from corotui.engine.record.generations import GenerationStore
@@ -25,6 +26,7 @@ from corotui.engine.record.journal import Journal, RunState
 from corotui.errors import UsageError
 from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
+from corotui.workflow.doctor import Doctor
 from tests.support.doctor_assertions import in_order, nodes_in, numbers_in
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.fake_shell import FakeShell, always
@@ -135,6 +137,31 @@ def test_fix_option_runs_only_the_first_remedy_of_a_finding(cluster: Cluster) ->
     cluster.findings.append(Finding(Severity.ERROR, "host-firewall", "x", node="node1", remedies=remedies))
     assert main(["doctor", str(cluster.path), "--fix", "host-firewall", "--yes"]) == 0
     assert cluster.commands == [("node1", "one")]
+
+
+@pytest.mark.parametrize(("options", "ran"), [(["--yes"], ["one"]), ([], ["one", "two"])])
+def test_next_step_continues_only_with_a_prompt(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, options: list[str], ran: list[str]
+) -> None:
+    steps = [
+        Finding(Severity.WARNING, word, "x", remedies=(Remedy(word, "node1", (word,)),)) for word in ("one", "two")
+    ]
+    prompts = []
+
+    async def examine(*_: object, **__: object) -> Examination:
+        return Examination(tuple(step for step in steps if ("node1", step.code) not in cluster.commands))
+
+    async def prompt(_: object, plan: object, question: str) -> None:
+        prompts.append(question)
+
+    first = property(lambda doctor: Guidance("", next(iter(doctor.state.doctor), None)), lambda *_: None)
+    use(examine=examine)
+    monkeypatch.setattr(Doctor, "guidance", first, raising=False)
+    monkeypatch.setattr("corotui.cli.gate.has_terminal", lambda: True)
+    monkeypatch.setattr("corotui.cli.gate.Gate._prompt", prompt)
+    main(["doctor", str(cluster.path), "--fix", "next", *options])
+    assert [command for _, command in cluster.commands] == ran
+    assert len(prompts) == (0 if options else 2)
 
 
 def test_fix_that_needs_a_rollout_is_refused_with_the_node_option(

@@ -57,3 +57,25 @@ def test_last_node_is_not_brought_back_with_a_pacemaker_that_would_fence_a_stopp
     driver.accept("stop node1", code=1)
     driver.settle()
     assert driver.boots == [1, 0]
+
+
+def test_refusal_after_the_commit_is_a_failure() -> None:
+    run = run_safely("corosync/member-remove/node-crashes:node2@18")
+    assert run.workstation.invocations[0].code == 1
+
+
+def test_plan_announces_that_its_rollback_can_move_a_service_back() -> None:
+    run = run_safely("preferred/member-remove/request-fails@40/undo+30/first")
+    assert run.workstation.invocations[0].plans[0].impact.rollback_interruptions == ("db",)
+
+
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        "sbd/fencing-add/colleague-moves:node2@21/recover+30/colleague",
+        "maintenance/member-remove/ssh-drops:node3@38,node-dies:node1@46/undo+2/first",
+        "sbd/restart/killed@62,colleague-ends-maintenance@between,node-dies:node2@between/recover+2/colleague/first",
+    ],
+)
+def test_result_is_true_about_an_outage_that_it_could_not_observe(scenario: str) -> None:
+    run_safely(scenario)

@@ -18,12 +18,19 @@ RISKS = {
         "preferred/start-all/killed@34,resource-crashes:node1@between/undo+30/colleague/first",
         {"quorum loss without its flag"},
     ),
-    100225: (
-        "sbd/restart/killed@62,colleague-ends-maintenance@between,node-dies:node2@between/recover+2/colleague/first",
-        {"missing outage"},
-    ),
     100507: ("unfenced/link/node-crashes:node3@22,killed@38/recover+2/first", {"leftover staged file"}),
-    100567: ("maintenance/member-remove/ssh-drops:node3@38,node-dies:node1@46/undo+2/first", {"missing outage"}),
+    200817: (
+        "unfenced/member-remove/node-crashes:node2@41,colleague-moves:node2@54/recover+2/colleague/first",
+        {"unannounced interruption"},
+    ),
+    201876: (
+        "maintenance/restart-together/colleague-stops:node1@84,colleague-ends-maintenance@103/recover+30/first",
+        {"invented outage"},
+    ),
+    202340: (
+        "group/patch-node2/killed@33,node-crashes:node3@between,colleague-stops:node1@between/recover+30",
+        {"invented outage"},
+    ),
 }
 """The scenario of each seed, and the invariants that it violates."""
 

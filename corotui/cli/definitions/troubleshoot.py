@@ -36,6 +36,7 @@ large packets were lost between two nodes, the doctor sends four more to a close
 problems that leave no trace in the logs, such as dropped large packets.
 
 --fix next takes the next step, verifies it, and continues until the cluster is healthy or a step needs you.
+With --yes, it takes one step only.
 --fix CODE fixes the findings with that code and then diagnoses again. It also fixes other errors on the same nodes,
 because a node cannot rejoin until all of them are fixed. A fix needs a cluster directory. If you gave a host,
 corotui offers to save the cluster as one.

@@ -189,7 +189,7 @@ class ServiceObserver:
         for service in before.services if before else ():
             if before and service.is_working:
                 nodes = {resource.name: resource.serving for resource in service.resources}
-                self._last[service.name] = LastWorking(began, _hosts(service, nodes, before), nodes=nodes)
+                self._last[service.name] = LastWorking(before.taken_at, _hosts(service, nodes, before), nodes=nodes)
         if saved is not None:
             self._last |= saved.services
             self._ended += saved.ended

@@ -271,6 +271,13 @@ class Impact:
         return all(service.effect in _SPARED and not service.writes_wait for service in self.services)
 
     @property
+    def rollback_interruptions(self) -> tuple[str, ...]:
+        """The services that an automatic rollback can interrupt a second time, because it restores their nodes."""
+        if self.rollback is not Rollback.AUTOMATIC:
+            return ()
+        return tuple(service.service for service in self.services if service.effect not in _SPARED)
+
+    @property
     def lasting_outages(self) -> tuple[ServiceImpact, ...]:
         """The services that the change takes down and does not bring back."""
         return tuple(service for service in self.services if service.effect is ServiceEffect.STAYS_DOWN)

@@ -230,6 +230,8 @@ def describe_risks(impact: Impact) -> Iterator[str]:
         yield risk.message if risk.severity is Severity.ERROR else f"{risk.message} {risk.advice}".rstrip()
     if impact.rollback_restarts_all:
         yield "A rollback may restart all nodes simultaneously, which interrupts quorum."
+    if impact.rollback_interruptions:
+        yield f"A rollback may interrupt {format_list(impact.rollback_interruptions, most=4)} again."
     for group in group_resets(impact.rollback_resets):
         yield f"A rollback is not harmless. {describe_resets(group)}"
 

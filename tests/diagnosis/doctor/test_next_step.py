@@ -105,6 +105,20 @@ async def test_crashed_former_primary_is_repaired_before_any_start(scene: Scene)
     assert not any(remedy.starts_daemon for remedy in scene.fixes)
 
 
+@pytest.mark.parametrize(("score", "held"), [("1001", ["node1"]), ("1000", [])])
+async def test_only_a_lost_primary_is_kept_from_returning(scene: Scene, score: str, held: list[str]) -> None:
+    """The new primary still has the score of a standby."""
+    scene.boot_without_daemons("node1", "copied")
+    scene.lose("node1")
+    corosync = scene.nodes["node2"].facts["service"].strip().partition("\n\n")[0]
+    scene.nodes["node2"].facts["service"] = f"{corosync}\n\nLoadState=loaded\nUnitFileState=enabled\n"
+    scene.recording["cib"] = scene.recording["cib"].replace(
+        'master-pgsql" value="100"', f'master-pgsql" value="{score}"'
+    )
+    await scene.guidance()
+    assert [finding.node for finding in scene.found.findings if finding.code == "return-unsafe"] == held
+
+
 @pytest.mark.parametrize("data", ["copied", "crashed-standby"])
 async def test_node_whose_data_can_follow_is_started(scene: Scene, data: str) -> None:
     scene.boot_without_daemons("node1", data)

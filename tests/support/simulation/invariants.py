@@ -81,7 +81,12 @@ def _announced(invocation: Invocation, harm: Harm, resources: list[str]) -> floa
             per_node = 0 if impact.has_exact_nodes else len(impact.restarted)
             stops = Counter(item.resource for item in impact.actions if item.interrupts)
             total += max(min(stops[name] for name in resources), _listed_moves(plan, harm.subject), per_node, 1)
+            total += harm.subject in impact.rollback_interruptions and _has_rolled_back(invocation)
     return total
+
+
+def _has_rolled_back(invocation: Invocation) -> bool:
+    return any(item.get("step") == "undo" for item in invocation.documents)
 
 
 def _announces_data_harm(impact, harm: Harm) -> bool:
@@ -311,5 +316,6 @@ def _missing_outages(cluster: SimulatedCluster, invocation: Invocation) -> Itera
             continue  # no Pacemaker can have recorded it
         is_visible = min(since + SILENT_SECONDS, until + _TOLERANCE) <= invocation.last_request_at
         is_reported = any(_overlaps(outage, service, since, until) for outage in _stops(invocation))
-        if since >= invocation.interventions[0].at and is_visible and not is_reported:
+        is_continued = any((other, end) == (service, since) for other, _, end in cluster.ended_outages)
+        if since >= invocation.interventions[0].at and is_visible and not (is_reported or is_continued):
             yield Violation("missing outage", f"{service} from {since:.1f} to {until:.1f} s")

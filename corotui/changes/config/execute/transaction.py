@@ -92,7 +92,7 @@ from corotui.engine.record.journal import (
 )
 from corotui.engine.site import Site
 from corotui.engine.status import RolloutStatus
-from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, known_errors
+from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError, known_errors
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import Ring
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each
@@ -570,6 +570,7 @@ async def _end_failed_commit(run: RolloutRun, failures: NodeResults[str]) -> Non
 
     If an earlier attempt reached the start step, daemons may be running the new files, so the files stay in place.
     """
+    failures = NodeResults({name: _as_failure(error) for name, error in failures.errors.items()})
     if run.journal.step_began(run.run_id, START):
         run.end(RunState.OPEN)
         for error in failures.errors.values():
@@ -582,6 +583,13 @@ async def _end_failed_commit(run: RolloutRun, failures: NodeResults[str]) -> Non
             if remaining.failed:
                 error.next_step = rollback_advice(remaining)
     failures.raise_all()
+
+
+def _as_failure(error: CorotuiError) -> CorotuiError:
+    """The exit code of a refusal promises that nothing was changed, which is no longer true after the commit."""
+    if isinstance(error, RefusedError):
+        return WorkError(error.what, node=error.node, changed=error.changed, next_step=error.next_step)
+    return error
 
 
 RollOut = Callable[[Plan, str], Awaitable[Outcome]]

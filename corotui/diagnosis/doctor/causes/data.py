@@ -38,6 +38,8 @@ RETURN_UNSAFE = "return-unsafe"
 HELD = "repair-hold"
 SUSPENDED = "replication-suspended"
 MOVE_LEFT = "constraint-left-over"
+_PAF_PRIMARY_SCORE = 1001
+"""PAF 2.3 gives this score to the primary, and at most 1000 to a standby (pgsqlms, _check_locations)."""
 _EFFECTS_OF_HOLD = ("resource-no-failover", INSTANCE_MISSING)
 _CONSEQUENCES = {
     DataDamage.CRASHED: "PostgreSQL must recover the data before Pacemaker looks at it.",
@@ -246,9 +248,8 @@ def _unsafe_returns(context: DiagnosisContext, view: PacemakerView) -> Iterator[
         database = data.database
         if running_primary(context.stored, database.resource) is not data or not database.is_paf:
             continue
-        top_score = view.cib.promotion_score(database.resource, data.node) or 0
         for node in view.state.members:
-            was_primary = (view.cib.promotion_score(database.resource, node.name) or 0) >= top_score > 0
+            was_primary = view.cib.promotion_score(database.resource, node.name) == _PAF_PRIMARY_SCORE
             if not was_primary or node.online or node.name in (*read, *database.unprobed_nodes):
                 continue
             yield Finding(
