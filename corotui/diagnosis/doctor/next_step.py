@@ -128,9 +128,10 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
     down = []
     for service in state.services:
         lost = [node for node in service.main.serving or service.main.nodes if node not in online]
+        is_held_off = service.state is ServiceState.DISABLED and not any(item.is_off for item in service.resources)
         if service.state is ServiceState.DOWN and service.main.needs_promotion and service.main.working:
             yield f"{service.name} has no primary{where}."
-        elif service.state is ServiceState.DOWN:
+        elif service.state is ServiceState.DOWN or is_held_off:
             down.append(service.name)
         elif lost and online.isdisjoint(service.main.serving):
             yield f"{service.name} was running on {format_list(lost, most=2)}, which is lost."

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 import subprocess
 from pathlib import Path
 
@@ -10,6 +12,7 @@ import pytest
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.doctor import survey
 from corotui.diagnosis.doctor.pacemaker import gather
+from tests.support.cibs import edited
 from tests.support.pacemaker_replay import about, diagnose, load, replay
 from tests.support.recorded_evidence import findings, recorded_nodes
 
@@ -194,3 +197,40 @@ def test_survey_reports_the_first_missing_part_of_a_path(tmp_path: Path) -> None
     assert f"absent {tmp_path}/a/b\t{tmp_path}/a" in lines
     assert f"absent {tmp_path}/link\t{tmp_path}/gone" in lines
     assert any(line.startswith(f"mode {tmp_path}\t") for line in lines)
+
+
+@pytest.mark.parametrize(("number", "tool"), [(errno.ENOSPC, "`df "), (errno.EADDRINUSE, "`ss ")])
+async def test_error_of_the_system_names_the_tool_that_shows_its_cause(number: int, tool: str) -> None:
+    finding = await shop("", (), (f"{CONFIG}: No such file or directory", os.strerror(number)))
+    assert tool in finding.remedies[0].manual
+
+
+async def test_reason_of_most_nodes_is_the_one_to_correct() -> None:
+    finding = await shop("", (), (f"node1 sh[1210]: cat: {CONFIG}: No such", "node1 sh[1210]: kill: error: No other"))
+    assert CONFIG in finding.remedies[0].manual
+
+
+async def test_ping_that_fails_is_the_step_for_a_rule_on_its_attribute() -> None:
+    [remedy] = about(await diagnose("many-faults"), "web").remedies
+    assert "`ping -c 3 " in remedy.manual
+
+
+async def test_dependency_on_a_disabled_resource_can_be_removed_instead() -> None:
+    enable, other = about(await diagnose("many-faults"), "disabled").remedies
+    assert "target-role" in enable.manual
+    assert "needs-disabled" in other.manual
+
+
+@pytest.mark.parametrize(("has_error", "is_automatic"), [(True, False), (False, True)])
+async def test_failed_monitor_is_cleared_at_once_only_without_a_logged_error(
+    has_error: bool, is_automatic: bool
+) -> None:
+    recording = load("many-faults")
+    monitor = {"operation_key": "shop_monitor_5000", "operation": "monitor", "interval": "5000"}
+    recording["cib"] = edited(recording["cib"], ".//lrm_rsc_op[@id='shop_last_failure_0']", **monitor)
+    nodes = recorded_nodes()
+    for name, node in nodes.items():
+        if not has_error:
+            recording["details"][name]["failure_log shop"] = (0, "")
+        replay(node, recording)
+    assert about(await findings(nodes), "shop").remedies[0].is_automatic == is_automatic

@@ -43,6 +43,13 @@ class Site:
     def volume(self, node: str) -> Path:
         return Path(self._record.resources_of(node).root, DATA.lstrip("/"))
 
+    def beside(self, node: str, *words: str | Path) -> None:
+        """Run a command with the mounts of a node that is off. Its oldest process is the one that boots it."""
+        processes = Path(self._record.resources_of(node).cgroups[0]).rglob("cgroup.procs")
+        pids = ",".join(pid for path in processes for pid in path.read_text().split())
+        oldest = subprocess.check_output(["ps", "-o", "pid=", "--sort=start_time", "-p", pids], text=True).split()[0]
+        subprocess.run(["nsenter", "--target", oldest, "--mount", *words], check=True)
+
     def switch(self, nodes: Sequence[str], *words: str) -> None:
         switches = [power.folder(self._record, node) / power.SWITCH for node in nodes]
         for process in [subprocess.Popen(["sh", switch, "set", *words]) for switch in switches]:
@@ -74,7 +81,7 @@ class Site:
         """Do a manual step that has no command. Return False if it is impossible."""
         title = step["remedies"][0]["title"]
         if step["code"] == "data-disk-full":
-            (self.volume(step["node"]) / "filler").unlink(missing_ok=True)
+            inside(self.practice, step["remedies"][0]["node"], f"rm -f {DATA}/filler")
             return True
         if not title.startswith("power on") or (self.dead and step["has_alternative"]):
             return False
@@ -96,21 +103,14 @@ class Site:
         return [item for item in found if item["at"] > since and item["outcome"] == "succeeded"]
 
 
-@contextmanager
-def _small_volumes(site: Site) -> Iterator[None]:
+def _use_small_volumes(site: Site) -> None:
     """Give each database a file system of its own, which survives a power cut and is a mount point."""
     site.switch(site.nodes, "power", "0")
-    with ExitStack() as mounts:
-        for node in site.nodes:
-            data = site.volume(node)
-            original = subprocess.run(
-                ["tar", "--numeric-owner", "-cC", data, "."], check=True, capture_output=True
-            ).stdout
-            subprocess.run(["mount", "-t", "tmpfs", "-o", "size=250m", "tmpfs", data], check=True)
-            mounts.callback(subprocess.run, ["umount", "--lazy", data], check=True)
-            subprocess.run(["tar", "--numeric-owner", "-xC", data], check=True, input=original)
-        site.power_on(site.nodes)
-        yield
+    # The working directory still shows the files that the mount hides.
+    script = 'cd "$1" && mount -t tmpfs -o size=250m tmpfs "$1" && tar --numeric-owner -c . | tar -xC "$1"'
+    for node in site.nodes:
+        site.beside(node, "sh", "-c", script, "sh", site.volume(node))
+    site.power_on(site.nodes)
 
 
 @contextmanager
@@ -121,7 +121,7 @@ def open_site(name: str, nodes: int, release: str, *, is_synchronous: bool, star
         stack.callback(lifecycle.down, name)
         site = Site(lifecycle.up(name, shape))
         stack.callback(site.revive)
-        stack.enter_context(_small_volumes(site))
+        _use_small_volumes(site)
         names = "'ANY 1 (*)'" if is_synchronous else "''"
         for node in site.nodes:
             inside(
@@ -166,6 +166,7 @@ def stale_returns(site: Site) -> None:
     inside(site.practice, stale, _BLOCK)
     time.sleep(8)
     _power_cut(site, [stale])
+    inside(site.practice, stale, "nft delete table inet stale")  # a real power cut would have removed it
 
 
 def majority_lost(site: Site) -> None:
@@ -191,7 +192,7 @@ def standby_diverges(site: Site) -> None:
 
 def disk_fills(site: Site) -> None:
     primary = site.database.primary()
-    output_of(site.practice, primary, f"cat /dev/zero >{DATA}/filler")
+    output_of(site.practice, primary, f"head -c 300M /dev/zero >{DATA}/filler")
     statement = "INSERT INTO writes SELECT -n FROM generate_series(1, 200000) n"
     output_of(site.practice, primary, f'{_AS_POSTGRES} {postgresql.PSQL} -c "{statement}"')
     time.sleep(10)

@@ -13,6 +13,7 @@ from corotui.cluster.phrasing import excerpt, format_list
 from corotui.diagnosis.doctor.pacemaker.failures import (
     blocking_unit,
     failure_quotes,
+    failure_reason,
     lacks_agent,
     named_paths,
     stated_reason,
@@ -26,6 +27,12 @@ from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode
 from corotui.stack.pacemaker.scheduler_output import LooseColocation
 
 _MAX_QUOTE = 120  # characters
+_LOOKS = {
+    errno.ENOSPC: "`df -h; df -i` on {node} shows which file system is full.",
+    errno.EADDRINUSE: "`ss -ltunp` on {node} shows which process holds each port.",
+    errno.ECONNREFUSED: "Nothing listens at that address. Check the server, and its name with `getent hosts NAME`.",
+}
+"""What to look at after an error of the operating system, whose text is the same in every program."""
 
 
 def correction(view: PacemakerView, resource: Resource) -> str:
@@ -33,9 +40,11 @@ def correction(view: PacemakerView, resource: Resource) -> str:
     failures = sorted(view.failures(resource), key=lambda failure: failure.at)
     if not failures:
         return ""
-    first = failures[0]
-    alike = {item.node for item in failures if (item.task, item.exit_code) == (first.task, first.exit_code)}
-    nodes = format_list(sorted(alike), most=4)
+    alike = [item for item in failures if (item.task, item.exit_code) == (failures[0].task, failures[0].exit_code)]
+    nodes = format_list(sorted({item.node for item in alike}), most=4)
+    # If the nodes disagree, the reason of a single node is more often a side effect.
+    all_reasons = [failure_reason(view, resource, item) for item in alike]
+    first = alike[all_reasons.index(max(all_reasons, key=all_reasons.count))]
     if unit := blocking_unit(view, resource, first.node):
         return _unit_step(unit, nodes, first.node)
     if lacks_agent(resource, first):
@@ -64,11 +73,17 @@ def correction(view: PacemakerView, resource: Resource) -> str:
             f"Give the service access to {denied[0]} on {nodes}. `{owners}` on {first.node} shows the owners and modes."
         )
     reasons = [*(quote.text for quote in quotes if quote.gravity >= Gravity.WARNING), stated_reason(first)]
+    error = f'"{excerpt(reasons[0].rstrip(". "), _MAX_QUOTE)}"'
+    for number, look in _LOOKS.items():
+        if os.strerror(number) in reasons[0]:
+            return f"Correct the error {error} on {nodes}. {look.format(node=first.node)}"
+    if reasons[1:]:
+        return f"Correct the error {error} on {nodes}. {log} shows its context."
+    find = command("find", "/var/log", "-type", "f", "-newermt", f"@{first.log_period[0]:.0f}")
+    own_log = f"If it shows no cause, read the program's own log. `{find}` lists the logs that were written since."
     if reasons[0]:
-        return (
-            f'Correct the error "{excerpt(reasons[0].rstrip(". "), _MAX_QUOTE)}" on {nodes}. {log} shows its context.'
-        )
-    return f"Run {log} to see why the {first.task} failed, and correct that."
+        return f"Find out why the agent reports {error} on {nodes}, with {log}. {own_log}"
+    return f"Run {log} to see why the {first.task} failed, and correct that. {own_log}"
 
 
 def _log_command(view: PacemakerView, resource: Resource, failure: AgentAction, quotes: Sequence[Quote]) -> str:

@@ -12,6 +12,7 @@ from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.diagnosis.incidents.suspects import references
 from corotui.patterns import regex
 from corotui.stack.logs.failure_logs import Quote, resource_errors, since_last_replication
+from corotui.stack.logs.last_errors import Gravity
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode, systemd_unit
 
@@ -99,6 +100,11 @@ def logged_messages(view: PacemakerView, resource: Resource, node: str) -> list[
 def failure_quotes(view: PacemakerView, resource: Resource, failure: AgentAction) -> list[Quote]:
     """Return the messages about a failure. The log of an unfit standby is from the last minutes, so it has none."""
     return [] if failure.node in resource.unfit_on else logged_quotes(view, resource, failure.node)
+
+
+def has_error(view: PacemakerView, resource: Resource, failure: AgentAction) -> bool:
+    """True if the program has logged an error, which a retry alone does not remove."""
+    return any(quote.gravity >= Gravity.ERROR for quote in failure_quotes(view, resource, failure))
 
 
 def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction) -> str:

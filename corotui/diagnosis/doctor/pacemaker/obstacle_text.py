@@ -8,10 +8,11 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, PacemakerChange, Remedy
 from corotui.cluster.phrasing import format_list, format_span
 from corotui.diagnosis.doctor.pacemaker.corrections import correction, waiting_step
-from corotui.diagnosis.doctor.pacemaker.failures import failure_evidence
-from corotui.diagnosis.doctor.pacemaker.obstacles import Obstacle, ObstacleKind
+from corotui.diagnosis.doctor.pacemaker.failures import failure_evidence, has_error
+from corotui.diagnosis.doctor.pacemaker.obstacles import Obstacle, ObstacleKind, attribute_source
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.patterns import regex
+from corotui.stack.pacemaker.agents import PING_AGENTS
 from corotui.stack.pacemaker.commands import cleanup_remedy, command_remedy
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction
@@ -61,14 +62,14 @@ _ADVICE = {
     ObstacleKind.BLOCKED: "Run `crm_simulate --live-check --run` on a node.",
     ObstacleKind.NO_FENCE_DEVICE: "Run `corotui fencing add` to set up fence devices.",
     ObstacleKind.TICKET: "If no other site holds the ticket, grant it with booth or `crm_ticket`.",
-    ObstacleKind.ATTRIBUTE_RULE: "Fix what sets the attribute, or correct the rule. `crm_mon -1A` shows its values.",
+    ObstacleKind.ATTRIBUTE_RULE: "Fix what sets the attribute, or correct the rule. `crm_mon -1A` lists attributes.",
     ObstacleKind.HEALTH: "Fix what the health agent reports, or delete the attribute with `attrd_updater --delete`.",
     ObstacleKind.CAPACITY: "Raise the utilization attribute of a node, or lower that of the resource.",
     ObstacleKind.NO_PROMOTION_SCORE: "The agent does not consider these instances safe to promote. Check the "
     "replication state and the agent's log before you force a promotion, because data may be lost.",
     ObstacleKind.REPLICATION: "Repair the replication, or add a standby that can take over.",
     ObstacleKind.APART: "Make another node available, or give the colocation a finite score.",
-    ObstacleKind.OFFLINE: "Start the node, or allow the resource on another node.",
+    ObstacleKind.OFFLINE: "Bring the node back into the cluster, or allow the resource on another node.",
     ObstacleKind.SHUTTING_DOWN: "Wait until the shutdown has ended, then start the node again.",
     ObstacleKind.TIME_RULE: "If it should run now, check the rule and the time zone of the nodes.",
     ObstacleKind.CONSTRAINT: "Remove or correct a location constraint.",
@@ -191,7 +192,7 @@ def _remedies(
     match obstacle.kind:
         case ObstacleKind.FAILURE:
             failures = [item.failure for item in obstacles if item.failure]
-            is_stale = all(failure.task == "monitor" for failure in failures)
+            is_stale = all(failure.task == "monitor" and not has_error(view, resource, failure) for failure in failures)
             yield failure_remedy(view, resource, may_fail_again=not is_stale)
         case ObstacleKind.ACTION_IN_PROGRESS if obstacle.action is not None:
             yield from _action_remedies(view, resource, obstacle.action)
@@ -211,8 +212,24 @@ def _remedies(
         case ObstacleKind.DISABLED:
             manual = f"If the resource should run, run `{_delete_meta(subject, 'target-role')}` on {state.asked}."
             yield Remedy(f"enable {subject or 'the resources'}", manual=manual)
+        case ObstacleKind.ATTRIBUTE_RULE if target := _unreachable_target(view, obstacle):
+            if obstacle is obstacles[0]:
+                manual = (
+                    f"Run `{command('ping', '-c', '3', target)}` on {obstacle.node}. Check that {target} is running, "
+                    "that a route leads to it, and that its own firewall accepts ICMP echo requests."
+                )
+                yield Remedy(f"make {target} answer pings", manual=manual)
         case kind if kind in _ADVICE and kind is obstacles[0].kind:
             yield Remedy(_goal(resource, kind), manual=_ADVICE[kind])
+
+
+def _unreachable_target(view: PacemakerView, obstacle: Obstacle) -> str:
+    """Return a host whose silence has set an attribute of the obstacle's rule to 0, or ""."""
+    for name in obstacle.constraint.attributes if obstacle.constraint else ():
+        source = attribute_source(view, name)
+        if source is not None and source.agent in PING_AGENTS and view.attribute(obstacle.node, name) == "0":
+            return next(iter(view.config(source).parameters.get("host_list", "").split()), "")
+    return ""
 
 
 def _goal(resource: Resource, kind: ObstacleKind) -> str:
