@@ -8,7 +8,6 @@ from corotui.changes.config.plan.returning_data import refuse_fatal_start
 from corotui.classes import dataclass
 from corotui.cluster.finding import DECLARED_DEAD, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.causes.dead_nodes import data_at_stake
 from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.guard import CHECK_FAILED
@@ -16,6 +15,7 @@ from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.situation import Situation
 from corotui.errors import AuthenticationError, HostKeyError
+from corotui.monitor.data_at_stake import data_at_stake
 from corotui.monitor.model import RingEvent
 from corotui.monitor.resources import STILL_RUNNING_RISK
 from corotui.ssh.fanout import Shells, gather_or_raise, on_nodes

@@ -12,8 +12,7 @@ from dataclasses import replace
 from corotui.changes.fix.checks import nodes_of
 from corotui.cluster.finding import SECOND_INSTANCES, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.evidence import NodeEvidence
-from corotui.diagnosis.doctor.pacemaker.view import pacemaker_name
+from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.impact import Impact
 from corotui.engine.predict.prediction import Predictor, failed_simulation

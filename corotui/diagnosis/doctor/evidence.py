@@ -211,3 +211,9 @@ def resolved(facts: NodeFacts, address: str) -> tuple[IpAddress, ...]:
         return (literal,)
     own = facts.own_name if address and address in (facts.hostname, facts.fqdn) else ()
     return facts.resolves.get(address, own)
+
+
+def pacemaker_name(node: NodeEvidence, state: Pacemaker) -> str:
+    """Return the name under which Pacemaker knows a node."""
+    matches = [member for member in state.members if member.node_id == node.view.node_id and member.node_id]
+    return min(matches, key=lambda member: not member.online).name if matches else node.name

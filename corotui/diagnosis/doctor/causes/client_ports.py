@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.context import DiagnosisContext
-from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.listeners import TcpListener
 from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, start_obstacles
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_name, pacemaker_view
+from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.setup.prerequisites.filter_rules import Packet, filter_packet
 from corotui.setup.prerequisites.firewalls import FRONT_ENDS, Opening
 from corotui.stack.pacemaker.agents import traits_of

@@ -11,8 +11,8 @@ from corotui.cluster.suggestions import verbatim
 from corotui.cluster.text import visible_line
 from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
 from corotui.diagnosis.doctor.context import DiagnosisContext
-from corotui.diagnosis.doctor.evidence import NodeEvidence
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_name, pacemaker_view
+from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
+from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.monitor.resource_findings import INSTANCE_MISSING, WRITES_BLOCKED
 from corotui.stack.pacemaker.commands import cleanup_remedy, hold_remedy, removal_remedy
 from corotui.stack.pacemaker.holds import HOLD_PREFIX

@@ -7,21 +7,17 @@ from dataclasses import replace
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk
-from corotui.cluster.phrasing import format_datetime, format_list, format_size
+from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
 from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.data_at_stake import data_at_stake
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
-from corotui.monitor.model import NodeView, RingEvent
+from corotui.monitor.model import NodeView
 from corotui.monitor.resources import STILL_RUNNING_RISK, UNCLEAN
-from corotui.stack.pacemaker.agents import holds_data
-from corotui.stack.pacemaker.cib import Cib
-from corotui.stack.pacemaker.data_loss import DataImpact, describe_data
-from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.stack.replication.stored import StoredData
-from corotui.stack.replication.succession import Sightings, takeover_impact
+from corotui.stack.pacemaker.data_loss import describe_data
+from corotui.stack.pacemaker.status import PacemakerStatus
 
 WAITS_FOR_ALL = "waits-for-all"
 _CARRIERS = (WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN)
@@ -144,39 +140,3 @@ def quorum_commands(view: NodeView) -> Iterator[str]:
         yield command("corosync-quorumtool", "-e", str(view.total_votes))
     if "WaitForAll" in view.flags:
         yield command("corosync-cmapctl", "-s", "quorum.cancel_wait_for_all", "u8", "1")
-
-
-def data_at_stake(
-    state: Pacemaker, cib: Cib, stored: Sequence[StoredData], history: Sequence[RingEvent]
-) -> Iterator[DataImpact]:
-    """Yield what each replicated service can lose if the online nodes continue alone."""
-    present = [node.name for node in state.members if node.online]
-    for resource in state.needed_resources:
-        if not resource.needs_promotion or not holds_data(resource.agent, is_promotable=True):
-            continue
-        if not set(resource.serving).isdisjoint(present):
-            continue  # the primary has survived
-        seen = _sightings(resource.name, history)
-        lost_primaries = [node for node in resource.promoted if node not in present]
-        if len(lost_primaries) == 1:
-            seen = replace(seen, primary=lost_primaries[0])
-        impact = takeover_impact(resource.name, cib, stored, present, seen)
-        yield replace(impact, service=state.service_of(resource).name)
-
-
-def _sightings(resource: str, history: Sequence[RingEvent]) -> Sightings:
-    primary = ""
-    faults = {}
-    for event in history:
-        fields = event.fields
-        if fields.resource != resource or event.node is None:
-            continue
-        if event.kind is EventKind.REPLICATION_BROKEN:
-            lag = f" and {format_size(fields.lag_bytes)} behind" if fields.lag_bytes else ""
-            faults[event.node] = f"{event.node} was {fields.replication}{lag} at {format_datetime(event.at)}"
-        elif event.kind is EventKind.REPLICATION_RESTORED:
-            faults.pop(event.node, None)
-        elif event.kind is EventKind.RESOURCE_PROMOTED:
-            faults.pop(event.node, None)
-            primary = event.node
-    return Sightings(recorded_primary=primary, faults=faults)

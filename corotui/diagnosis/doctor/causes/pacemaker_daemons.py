@@ -10,9 +10,8 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_list
 from corotui.conf.document import running_nodes
 from corotui.diagnosis.doctor.context import DiagnosisContext
-from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
-from corotui.diagnosis.doctor.pacemaker.view import pacemaker_name
 from corotui.diagnosis.doctor.remedies import WAIT_FOR_PACEMAKER, enable_pacemaker
 from corotui.monitor.resources import STOPPED
 from corotui.patterns import regex

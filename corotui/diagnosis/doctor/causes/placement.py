@@ -9,10 +9,11 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.context import DiagnosisContext
+from corotui.diagnosis.doctor.evidence import pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.corrections import remount_step, role_step
 from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
 from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, start_obstacles
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_name, pacemaker_view
+from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.stack.logs.failure_logs import KERNEL_LOG
 from corotui.stack.logs.last_errors import message_of
 from corotui.stack.pacemaker.agents import traits_of

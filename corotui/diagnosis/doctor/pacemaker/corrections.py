@@ -77,7 +77,7 @@ def correction(view: PacemakerView, resource: Resource) -> str:
     for number, look in _LOOKS.items():
         if os.strerror(number) in reasons[0]:
             return f"Correct the error {error} on {nodes}. {look.format(node=first.node)}"
-    if reasons[1:]:
+    if any(text != stated_reason(first) for text in reasons):
         return f"Correct the error {error} on {nodes}. {log} shows its context."
     find = command("find", "/var/log", "-type", "f", "-newermt", f"@{first.log_period[0]:.0f}")
     own_log = f"If it shows no cause, read the program's own log. `{find}` lists the logs that were written since."

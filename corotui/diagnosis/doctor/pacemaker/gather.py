@@ -14,12 +14,11 @@ from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import lines_of, parse_int
 from corotui.diagnosis.doctor.causes.placement import exclusive_directory
 from corotui.diagnosis.doctor.context import DiagnosisContext
-from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.analysis import analyze
 from corotui.diagnosis.doctor.pacemaker.intent import writable_directories
 from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost, RequiredUnit
 from corotui.diagnosis.doctor.pacemaker.unwatched import can_check, is_unwatched
-from corotui.diagnosis.doctor.pacemaker.view import pacemaker_name
 from corotui.diagnosis.resets.values import parse_assignments
 from corotui.errors import CorotuiError
 from corotui.monitor.query import PacemakerQueries, query_pacemaker_and_cib

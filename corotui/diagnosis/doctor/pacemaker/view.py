@@ -7,7 +7,7 @@ from functools import cached_property
 
 from corotui.classes import dataclass
 from corotui.diagnosis.doctor.context import DiagnosisContext
-from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.evidence import pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost, RequiredUnit
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.fencing import Coverage, fence_coverage
@@ -19,12 +19,6 @@ from corotui.stack.pacemaker.status import Ban, Pacemaker, PacemakerNode
 
 SLOW_ACTION = 10.0
 """Seconds after which an unfinished action is reported."""
-
-
-def pacemaker_name(node: NodeEvidence, state: Pacemaker) -> str:
-    """Return the name under which Pacemaker knows a node."""
-    matches = [member for member in state.members if member.node_id == node.view.node_id and member.node_id]
-    return min(matches, key=lambda member: not member.online).name if matches else node.name
 
 
 @dataclass(frozen=True)

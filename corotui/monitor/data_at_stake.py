@@ -1,0 +1,52 @@
+"""Tells from the state and the history what a cluster can lose if it continues without its missing nodes. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from corotui.cluster.phrasing import format_datetime, format_size
+from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.model import RingEvent
+from corotui.stack.pacemaker.agents import holds_data
+from corotui.stack.pacemaker.cib import Cib
+from corotui.stack.pacemaker.data_loss import DataImpact
+from corotui.stack.pacemaker.status import Pacemaker
+from corotui.stack.replication.stored import StoredData
+from corotui.stack.replication.succession import Sightings, takeover_impact
+
+
+def data_at_stake(
+    state: Pacemaker, cib: Cib, stored: Sequence[StoredData], history: Sequence[RingEvent]
+) -> Iterator[DataImpact]:
+    """Yield what each replicated service can lose if the online nodes continue alone."""
+    present = [node.name for node in state.members if node.online]
+    for resource in state.needed_resources:
+        if not resource.needs_promotion or not holds_data(resource.agent, is_promotable=True):
+            continue
+        if not set(resource.serving).isdisjoint(present):
+            continue  # the primary has survived
+        seen = _sightings(resource.name, history)
+        lost_primaries = [node for node in resource.promoted if node not in present]
+        if len(lost_primaries) == 1:
+            seen = replace(seen, primary=lost_primaries[0])
+        impact = takeover_impact(resource.name, cib, stored, present, seen)
+        yield replace(impact, service=state.service_of(resource).name)
+
+
+def _sightings(resource: str, history: Sequence[RingEvent]) -> Sightings:
+    primary = ""
+    faults = {}
+    for event in history:
+        fields = event.fields
+        if fields.resource != resource or event.node is None:
+            continue
+        if event.kind is EventKind.REPLICATION_BROKEN:
+            lag = f" and {format_size(fields.lag_bytes)} behind" if fields.lag_bytes else ""
+            faults[event.node] = f"{event.node} was {fields.replication}{lag} at {format_datetime(event.at)}"
+        elif event.kind is EventKind.REPLICATION_RESTORED:
+            faults.pop(event.node, None)
+        elif event.kind is EventKind.RESOURCE_PROMOTED:
+            faults.pop(event.node, None)
+            primary = event.node
+    return Sightings(recorded_primary=primary, faults=faults)
