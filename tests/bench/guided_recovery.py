@@ -13,6 +13,11 @@ import sys
 from pathlib import Path
 
 from tests.support.nodes.disasters import DISASTERS, open_site, recover
+from tests.support.nodes.galera_power_cut import recover_galera
+
+
+def has_failed(result: dict) -> bool:
+    return not result["healthy"] or bool(result["unannounced_losses"] or result["unannounced_fencings"])
 
 
 def main() -> int:
@@ -25,7 +30,13 @@ def main() -> int:
     parser.add_argument("--limit", type=float, default=600, help="the seconds for one recovery")
     parser.add_argument("--name", default="recovery", help="the name of the practice cluster")
     parser.add_argument("--transcript", type=Path, help="append all that the operator reads to this file")
+    parser.add_argument("--galera", action="store_true", help="cut the power of three Galera nodes instead")
     args = parser.parse_args()
+    if args.galera:
+        at_boot = not args.manual_start
+        result = recover_galera(args.name, starts_at_boot=at_boot, limit=args.limit, transcript=args.transcript)
+        print(json.dumps(result))
+        return int(has_failed(result))
     remaining = list(args.only)
     failures = 0
     while remaining:
@@ -39,7 +50,7 @@ def main() -> int:
             while remaining:
                 result = recover(site, remaining.pop(0), limit=args.limit, transcript=args.transcript)
                 print(json.dumps(result), flush=True)
-                if not result["healthy"] or result["unannounced_losses"] or result["unannounced_fencings"]:
+                if has_failed(result):
                     failures += 1
                     break
     return int(bool(failures))

@@ -32,6 +32,12 @@ def test_scenarios_produce_every_event_kind() -> None:
     assert {event.kind for event in all_events()} == set(EventKind) - HISTORY_ONLY
 
 
+def test_break_of_the_replication_is_recorded_once_with_its_lag() -> None:
+    broken, restored = current_scenarios()["replication"]
+    assert (broken.kind, broken.node, broken.fields.lag_bytes) == (EventKind.REPLICATION_BROKEN, "node2", 4096)
+    assert (restored.kind, restored.node) == (EventKind.REPLICATION_RESTORED, "node2")
+
+
 def test_event_text_in_json_equals_the_released_text() -> None:
     assert {name: [released_form(event) for event in current_scenarios()[name]] for name in RECORDED} == RECORDED
 

@@ -31,6 +31,16 @@ RISKS = {
         "group/patch-node2/killed@33,node-crashes:node3@between,colleague-stops:node1@between/recover+30",
         {"invented outage"},
     ),
+    202981: (
+        "unfenced/standby/killed@21,node-dies:node2@between,colleague-stops:node3@between/undo+30",
+        {"unannounced quorum loss"},
+    ),
+    203080: ("preferred/move/killed@25,stop-fails@21/recover+2/colleague", {"unannounced interruption"}),
+    203126: ("group/test-kill-corosync/false-fencing@116,queries-fail@135/undo+2", {"false fencing"}),
+    203397: (
+        "corosync/qdevice/node-crashes:node3@68,node-dies:node2@92/forget+2/colleague/first",
+        {"leftover stopped"},
+    ),
 }
 """The scenario of each seed, and the invariants that it violates."""
 

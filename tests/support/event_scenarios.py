@@ -15,6 +15,7 @@ from typing import Any
 from corotui.monitor.events import ChangeTracker
 from corotui.monitor.history.store import changes_in_gap
 from corotui.monitor.model import DeviceView, Ring, RingEvent
+from corotui.stack.pacemaker.replica import Replica, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Failure, Origin, Pacemaker, PacemakerStatus
 from tests.support.changing_rings import (
@@ -134,6 +135,10 @@ def _pacemaker() -> Iterator[Scenario]:
     yield "resource disabled", between(running("node1"), running(is_off=True))
     primaries = (running("node1", "node2", is_clone=True, promoted=(node,)) for node in ("node1", "node2"))
     yield "promoted", between(*primaries)
+    states = (ReplicaState.IN_SYNC, ReplicaState.DISCONNECTED, ReplicaState.DISCONNECTED, ReplicaState.IN_SYNC)
+    replicas = [{"node2": Replica(state, lag_bytes=4096)} for state in states]
+    pairs = (running("node1", "node2", is_clone=True, promoted=("node1",), replicas=item) for item in replicas)
+    yield "replication", between(*pairs)
     for setting in ("standby node2", "maintenance node2", "maintenance-mode"):
         yield setting, between(running("node1"), running("node1", origins=(setting,)), running("node1"))
 

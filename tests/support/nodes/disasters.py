@@ -230,16 +230,23 @@ def recover(site: Site, name: str, *, limit: float = 600.0, transcript: Path | N
     if is_healthy:
         site.database.wait_until_ready(limit=60)
     lost = site.lost_writes(began - 5) or 0
-    fencings = site.fencings(began)
     has_warned = any("data-loss" in step.risks for step in operator.steps)
     return {
         "disaster": name,
         "healthy": is_healthy,
-        "seconds": round(time.time() - began),
+        **verdict(site, operator, began),
         "outage_s": round(site.database.outage(began, time.time())),
-        "steps": [[step.title, *step.risks, *filter(None, [step.error])] for step in operator.steps],
         "lost_writes": lost,
         "unannounced_losses": 0 if has_warned else lost - max(unavoidable, default=lost),
+    }
+
+
+def verdict(site: Site, operator: Operator, began: float) -> dict:
+    """Return the part of a result that does not depend on the database."""
+    fencings = site.fencings(began)
+    return {
+        "seconds": round(time.time() - began),
+        "steps": [[step.title, *step.risks, *filter(None, [step.error])] for step in operator.steps],
         "fencings": len(fencings),
         "unannounced_fencings": sum(_is_unannounced(fencing, operator.steps) for fencing in fencings),
     }
