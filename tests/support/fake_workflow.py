@@ -27,6 +27,7 @@ from corotui.cluster.events import Connection, Event
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import Install, Node
 from corotui.console.panes.rollout import nodes_by_conf
+from corotui.diagnosis.doctor.guidance import NO_GUIDANCE
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved
 from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
@@ -80,6 +81,7 @@ class FakeWorkflow(Workflow):
         """What the nodes read from the existing and the planned fence devices."""
         self.fence_form = FenceForm(BMC, state.node_names)
         self.has_agent = True
+        self.guidance = NO_GUIDANCE
 
     # This class also implements each group of operations.
     edit = nodes = members = rollout = ring = doctor = incidents = resilience = property(lambda self: self)

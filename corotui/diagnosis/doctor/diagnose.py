@@ -429,7 +429,8 @@ def _grouping_key(finding: Finding) -> object:
     if finding.node is None:
         return id(finding)
     name = re.compile(rf"(?<![\w.-]){re.escape(finding.node)}(?![\w-]|\.\w)")
-    return (finding.code, finding.severity, finding.certain, name.sub("\0", finding.what))
+    # A finding without a fix remains after the fix of the others, which would then count as failed.
+    return (finding.code, finding.severity, finding.certain, bool(finding.remedies), name.sub("\0", finding.what))
 
 
 def _merged(group: Sequence[Finding]) -> Finding:

@@ -58,6 +58,7 @@ class _Urgency(IntEnum):
     COPY = auto()
     POWER = auto()
     WARNING = auto()
+    FENCE_DEVICE = auto()
     LEFTOVER = auto()
 
 
@@ -75,7 +76,7 @@ _URGENCIES = {
     WRITES_BLOCKED: _Urgency.WRITES,
     data.RETURN_UNSAFE: _Urgency.PROTECTION,
     NODE_UNREACHABLE: _Urgency.POWER,
-    _DEVICE_DOWN: _Urgency.WARNING,  # the BMC of a dead machine returns with it
+    _DEVICE_DOWN: _Urgency.FENCE_DEVICE,  # the BMC of a dead machine returns with it
 }
 
 

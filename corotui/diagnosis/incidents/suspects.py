@@ -17,6 +17,7 @@ from corotui.classes import dataclass
 from corotui.diagnosis.incidents.index import TIME
 from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.patterns import regex
+from corotui.stack.pacemaker.holds import HOLD_PREFIX
 
 _RECENT = 600.0  # seconds before a symptom in which a change is listed
 _JUST_BEFORE = 120.0
@@ -147,6 +148,8 @@ def _may_be_cause(
     if change.kind is LoggedChangeKind.CONFIGURATION:
         if change.at < symptom.at - symptom.configuration_period:
             return False
+        if HOLD_PREFIX in change.detail:
+            return False  # the doctor adds this constraint because of a failure
         if change.subject:
             is_creation = any(event.detail.startswith("added primitive") for event in change.evidence)
             return change.subject in symptom.names and (symptom.depends_on_files or not is_creation)

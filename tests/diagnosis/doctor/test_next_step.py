@@ -10,9 +10,11 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from corotui.changes.fix.impact import changes_settings, scenario_of
-from corotui.cluster.finding import PacemakerChange, Remedy
+from corotui.changes.fix.result import still_present
+from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.model import ServiceChecks
 from corotui.diagnosis.doctor.causes.dead_nodes import quorum_commands
+from corotui.diagnosis.doctor.diagnose import group_by_cause
 from corotui.diagnosis.doctor.examine import examine
 from corotui.diagnosis.doctor.fencing_loops import with_fencing_loops
 from corotui.diagnosis.doctor.guidance import Guidance
@@ -235,3 +237,10 @@ def test_quorum_is_restored_in_the_way_that_the_configuration_needs(view: dict, 
 def test_every_change_of_pacemaker_is_a_start_or_is_simulated(change: PacemakerChange) -> None:
     remedy = Remedy("fix", "node1", pacemaker_change=change, pacemaker_subject="db", pacemaker_nodes=("node2",))
     assert remedy.starts_daemon or (changes_settings(remedy) and scenario_of([remedy]) != Scenario())
+
+
+def test_fix_for_one_node_succeeds_while_the_same_finding_waits_on_another() -> None:
+    ready = Finding(Severity.WARNING, "repair-hold", "db is kept off node2.", node="node2", remedies=(Remedy("end"),))
+    waiting = replace(ready, what="db is kept off node3.", node="node3", remedies=())
+    fixed = [finding for finding in group_by_cause([waiting, ready]) if finding.remedies]
+    assert still_present(fixed, [waiting]) == []
