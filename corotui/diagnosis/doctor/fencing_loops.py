@@ -10,8 +10,7 @@ from corotui.diagnosis.doctor.causes.data import RETURN_UNSAFE, hold_fix
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.diagnosis.incidents.model import FenceOutcome, Fencing, Incident
-from corotui.stack.pacemaker.holds import HOLD_PREFIX
-from corotui.stack.pacemaker.values import resource_id
+from corotui.stack.pacemaker.values import HOLD_PREFIX, resource_id
 
 FENCING_LOOP = "fencing-loop"
 _ROUND = 900.0

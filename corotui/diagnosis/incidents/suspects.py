@@ -17,7 +17,7 @@ from corotui.classes import dataclass
 from corotui.diagnosis.incidents.index import TIME
 from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.patterns import regex
-from corotui.stack.pacemaker.holds import HOLD_PREFIX
+from corotui.stack.pacemaker.values import HOLD_PREFIX
 
 _RECENT = 600.0  # seconds before a symptom in which a change is listed
 _JUST_BEFORE = 120.0

@@ -6,8 +6,8 @@ from xml.etree import ElementTree as ET
 
 from corotui.classes import dataclass
 from corotui.patterns import regex
+from corotui.stack.pacemaker.values import HOLD_PREFIX
 
-HOLD_PREFIX = "corotui-hold-"
 _NOT_IN_ID = regex(r"[^A-Za-z0-9._-]")
 
 

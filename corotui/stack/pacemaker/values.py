@@ -13,6 +13,8 @@ from corotui.patterns import regex
 
 INFINITY = 1_000_000
 """The score that Pacemaker treats as infinite."""
+HOLD_PREFIX = "corotui-hold-"
+"""The beginning of the ID of a constraint that keeps a resource off a node for a repair."""
 PROBE = "probe"
 """The task of a one-time monitor action, which finds out whether a resource is running on a node."""
 PROMOTION_SCORE = "master-"

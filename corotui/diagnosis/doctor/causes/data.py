@@ -15,10 +15,10 @@ from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.monitor.resource_findings import INSTANCE_MISSING, WRITES_BLOCKED
 from corotui.stack.pacemaker.commands import cleanup_remedy, hold_remedy, removal_remedy
-from corotui.stack.pacemaker.holds import HOLD_PREFIX
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import Location
+from corotui.stack.pacemaker.values import HOLD_PREFIX
 from corotui.stack.replication.repair import (
     DataDamage,
     DataProblem,
