@@ -226,7 +226,7 @@ async def take_setup(camera: Camera, mirror: Path, version: str) -> None:
     await camera.take("ring-lost-a-node")
     await camera.take_wide("ring-wide")
     await camera.press("d")
-    await camera.until(lambda state: bool(state.doctor))
+    await camera.until(lambda state: bool(state.doctor) and not state.busy)
     await camera.take("doctor")
     await camera.press("question_mark")
     await camera.take("help")

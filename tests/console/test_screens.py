@@ -8,9 +8,9 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.events import CommandOutput, ProgressState
-from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Remedy, Severity
+from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.model import Install
-from corotui.console.gate import PlanDialog
+from corotui.console.dialogs.confirm import ConfirmDialog
 from corotui.console.panes.rollout import describe_changes, render_plan
 from corotui.console.render.layout import RenderContext
 from corotui.diagnosis.doctor.guidance import Guidance
@@ -159,13 +159,14 @@ async def test_doctor_reports_a_finding_as_fixed_after_verifying_the_fix() -> No
 @pytest.mark.parametrize(("key", "opens_plan"), [("enter", False), ("f", True)])
 async def test_doctor_leads_with_the_outage_and_keeps_enter_from_the_dangerous_way(key: str, opens_plan: bool) -> None:
     power = Remedy("power on node3", manual="Use its power button.")
-    finding = replace(console_states.FIREWALL, remedies=(power, *console_states.FIREWALL.remedies))
+    declare = replace(console_states.FIREWALL.remedies[0], pacemaker_change=PacemakerChange.CONFIRM_DEAD)
+    finding = replace(console_states.FIREWALL, remedies=(power, declare))
     async with console(replace(console_states.ring(healthy=False), doctor=(finding,))) as ui:
         ui.workflow.guidance = Guidance("db has no primary.", finding)
         await ui.press("d")
         assert ui.words.index("db has no primary.") < ui.words.index("Next step: power on node3")
         await ui.press(key)
-        assert isinstance(ui.app.screen, PlanDialog) == opens_plan
+        assert isinstance(ui.app.screen, ConfirmDialog) == opens_plan
 
 
 async def test_doctor_does_not_report_a_finding_as_fixed_if_its_node_is_unreachable() -> None:
