@@ -73,6 +73,8 @@ def test_plan_announces_that_its_rollback_can_move_a_service_back() -> None:
     "scenario",
     [
         "sbd/fencing-add/colleague-moves:node2@21/recover+30/colleague",
+        "pair/restart-moving/ssh-lost:node2@30/recover+30/colleague/pacemaker",
+        "group/test-kill-corosync/killed@86/recover+2/colleague",
         "maintenance/member-remove/ssh-drops:node3@38,node-dies:node1@46/undo+2/first",
         "sbd/restart/killed@62,colleague-ends-maintenance@between,node-dies:node2@between/recover+2/colleague/first",
     ],

@@ -41,6 +41,24 @@ RISKS = {
         "corosync/qdevice/node-crashes:node3@68,node-dies:node2@92/forget+2/colleague/first",
         {"leftover stopped"},
     ),
+    203441: ("preferred/test-link/killed@73,colleague-stops:node1@86/recover+2/first", {"missing outage"}),
+    203589: (
+        "promotable/maintenance/killed@16,node-crashes:node2@between,colleague-stops:node3@between/undo+30",
+        {"unannounced hanging writes"},
+    ),
+    203704: ("pair/key/killed@59,node-dies:node1@72/recover+30", {"service held down"}),
+    203964: (
+        "maintenance/stop/killed@34,colleague-ends-maintenance@between/recover+30/colleague/first",
+        {"missing outage"},
+    ),
+    203972: (
+        "promotable/member-add/replication-queries-fail@71,queries-fail@93/recover+2/colleague/harmless",
+        {"unguarded step"},
+    ),
+    204203: (
+        "preferred/member-remove/killed@41,becomes-unready:node1@between/undo+30/colleague",
+        {"unannounced unready host"},
+    ),
 }
 """The scenario of each seed, and the invariants that it violates."""
 

@@ -20,7 +20,7 @@ from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.engine.kind import CheckedRecord, Interrupted
 from corotui.engine.observe.hanging_writes import WriteObserver
 from corotui.engine.observe.outages import Availability, ServiceObserver
-from corotui.engine.predict.assumptions import NO_ASSUMPTIONS
+from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.impact import Impact, ServiceEffect, ServiceImpact, worst_impacts
 from corotui.engine.predict.situation import Situation
 from corotui.engine.record.takeover import report_after_takeover
@@ -73,7 +73,8 @@ async def restore_nodes(test: FailoverRun, impact: Impact) -> None:
     if current is None:
         await add_log_evidence(test)
         return
-    observer = ServiceObserver(NO_ASSUMPTIONS, (), time.time(), Availability.of(current.outages))
+    assumed = Assumptions(resets=frozenset(current.plan.nodes if current.plan.fencing else ()))
+    observer = ServiceObserver(assumed, (), time.time(), Availability.of(current.outages))
     resets = [reset.node for reset in impact.resets]
     writes = WriteObserver(current.began, current.writes)
     restoration = Restoration(test.record, current.plan, test.context, resets=resets, observer=observer, writes=writes)

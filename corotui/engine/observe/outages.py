@@ -397,13 +397,16 @@ class ServiceObserver:
         kinds = {item.kind for item in known.deviations if not item.nodes or not hosts.isdisjoint(item.nodes)}
         if hosts <= self._assumed.resets:
             return OutageCause.CHANGE
-        if hosts <= unclean or any(record.is_crash for record in self._losses[service.name].values()):
+        is_planned = any(resource.name in self._assumed.interrupted for resource in service.resources)
+        crashes = [record for record in self._losses[service.name].values() if record.is_crash]
+        if is_planned:  # a restarted Pacemaker probes what it has stopped itself
+            crashes = [record for record in crashes if record.operation.action.task != PROBE]
+        if hosts <= unclean or crashes:
             return OutageCause.FAILURE
         if self._locations is None and last.at < self._began:
             return OutageCause.UNKNOWN  # no process was observing
         if not kinds.isdisjoint(_INTERVENTIONS):
             return OutageCause.SOMEONE_ELSE
-        is_planned = any(resource.name in self._assumed.interrupted for resource in service.resources)
         if is_planned and not hosts.isdisjoint(known.away):
             return OutageCause.CHANGE
         if service.main.is_off or self._has_foreign_constraint(service, last, sample):
