@@ -33,13 +33,13 @@ RISKS = {
     ),
     202981: (
         "unfenced/standby/killed@21,node-dies:node2@between,colleague-stops:node3@between/undo+30",
-        {"unannounced quorum loss"},
+        {"unannounced quorum loss", "unannounced interruption"},
     ),
     203080: ("preferred/move/killed@25,stop-fails@21/recover+2/colleague", {"unannounced interruption"}),
     203126: ("group/test-kill-corosync/false-fencing@116,queries-fail@135/undo+2", {"false fencing"}),
     203397: (
         "corosync/qdevice/node-crashes:node3@68,node-dies:node2@92/forget+2/colleague/first",
-        {"leftover stopped"},
+        {"leftover stopped", "leftover unloaded files"},
     ),
     203441: ("preferred/test-link/killed@73,colleague-stops:node1@86/recover+2/first", {"missing outage"}),
     203589: (

@@ -184,10 +184,10 @@ def stop_fails(site: Site) -> None:
 
 
 def standby_diverges(site: Site) -> None:
-    """Someone promotes a standby by hand. Pacemaker restarts it as a standby."""
+    """Someone promotes a standby by hand. Pacemaker restarts one of the two primaries as a standby."""
     standby = site.database.standbys()[0]
     site.psql(standby, "SELECT pg_promote()", "CHECKPOINT")
-    wait_until(lambda: standby in site.database.standbys(), "the restart of the standby")
+    wait_until(lambda: len(site.database.standbys()) == len(site.nodes) - 1, "the restart of a primary")
 
 
 def disk_fills(site: Site) -> None:
