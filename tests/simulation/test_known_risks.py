@@ -23,6 +23,7 @@ RISKS = {
         "unfenced/member-remove/node-crashes:node2@41,colleague-moves:node2@54/recover+2/colleague/first",
         {"unannounced interruption"},
     ),
+    201559: ("maintenance/start-all/request-fails@31,node-dies:node1@51/recover+30/first", {"missing outage"}),
     201876: (
         "maintenance/restart-together/colleague-stops:node1@84,colleague-ends-maintenance@103/recover+30/first",
         {"invented outage"},

@@ -10,7 +10,7 @@ from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.context import affected_nodes
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.links import LINK_DOWN
-from corotui.monitor.resource_findings import WRITES_BLOCKED
+from corotui.monitor.resource_findings import STANDBY_UNFIT, WRITES_BLOCKED
 from corotui.monitor.resources import UNCLEAN
 from corotui.stack.replication.repair import DataDamage
 
@@ -45,6 +45,8 @@ def _is_same(old: Finding, new: Finding) -> bool:
     """A finding for several nodes has no node of its own. A finding for a resource has the resource as its place."""
     if old.code != new.code:
         return False
+    if old.code == STANDBY_UNFIT and old.node and new.node:
+        return (old.place, old.node) == (new.place, new.node)
     if old.code.startswith("resource-"):
         return old.place == new.place
     return old.node in (None, new.node) or old.node in affected_nodes(new)

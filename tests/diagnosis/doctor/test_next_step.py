@@ -244,3 +244,8 @@ def test_fix_for_one_node_succeeds_while_the_same_finding_waits_on_another() -> 
     waiting = replace(ready, what="db is kept off node3.", node="node3", remedies=())
     fixed = [finding for finding in group_by_cause([waiting, ready]) if finding.remedies]
     assert still_present(fixed, [waiting]) == []
+
+
+def test_repair_of_one_standby_succeeds_while_another_is_unfit() -> None:
+    first = Finding(Severity.WARNING, "resource-standby-unfit", "x", node="node1", place="db")
+    assert still_present([first], [first, replace(first, node="node3")]) == [first]
