@@ -16,7 +16,7 @@ from corotui.stack.replication.repair import DataDamage
 
 _LINK_SYMPTOMS = (LINK_DOWN, PACKET_LOSS, "silent-drop")
 _LATER_STEPS = (QUORUM_FORCED, WRITES_BLOCKED, WAITS_FOR_ALL, UNCLEAN, STOP_OUTDATED, *DataDamage)
-"""What a correct step on the way back from a lost node brings to light."""
+"""The findings that may follow a correct step after the loss of a node."""
 
 
 def still_present(fixed: Sequence[Finding], after: Sequence[Finding]) -> list[Finding]:
