@@ -40,7 +40,7 @@ def test_quote_rejects_nul() -> None:
         (ServiceManager.UNKNOWN, "service corosync restart"),
     ],
 )
-def test_manual_commands_depend_on_the_service_manager(manager: ServiceManager, restart: str) -> None:
+def test_service_commands_depend_on_the_service_manager(manager: ServiceManager, restart: str) -> None:
     assert manager.command("restart") == restart
     assert bool(manager.reset_failed_command) is (manager is ServiceManager.SYSTEMD)
 

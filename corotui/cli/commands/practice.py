@@ -30,10 +30,6 @@ from corotui.practice.lifecycle import NodeActivity, PracticeState
 from corotui.practice.model import BMC_OPTIONS, BMC_USER, PracticeCluster, Shape, name_flag
 from corotui.practice.writes import ClientResult
 
-"""The command-line arguments that correspond to fields of Shape.
-
-Arguments that were not given are absent from the argparse namespace.
-"""
 _STATE_LABELS = {PracticeState.UP: "up", PracticeState.PARTLY: "partly up", PracticeState.STALE: "stale"}
 
 
@@ -74,6 +70,7 @@ def _start_cluster(args: argparse.Namespace, out: Output) -> PracticeCluster:
     given = vars(args)
     if "postgresql" in given and "bare" in given:
         raise UsageError("--postgresql cannot be used with --bare, because it preinstalls corosync.", changed="")
+    # An argument that was not given is absent from the argparse namespace.
     shape = Shape(**{field.name: given[field.name] for field in fields(Shape) if field.name in given})
 
     def confirm(question: str) -> bool:
