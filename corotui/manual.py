@@ -17,7 +17,8 @@ GUIDE = Path(__file__).with_name("guide")
 COMMAND_PAGES = ("failover-test", "practice", "review")
 """The pages that have the name of a command. Their topics end in ".md", because the name selects the command."""
 FINDING_PAGES = {
-    "no-quorum": "declared-dead majority-lost quorum-forced quorum-unknown separate-rings split-brain waits-for-all",
+    "no-quorum": "declared-dead fence-device-paused majority-lost quorum-forced quorum-unknown separate-rings "
+    "split-brain waits-for-all",
     "recovery": "change-",
     "troubleshooting": "resource-failed resource-stopped",
     "node-return": "data-crashed data-disk-full data-diverged data-locked failed-stop-outdated fencing-loop "

@@ -91,7 +91,8 @@ class Guard:
         """Decide about a step without using anything up. `admit` must follow before the step is taken."""
         # Such a start restores nothing, and with Pacemaker enabled at boot it repeats after each fencing.
         if step.scenario.starting and not step.is_unmanaged:
-            obstacle = await cluster.find_fatal_start(step.scenario.starting)
+            accepts_unknown = self._accepts_unknown(step)
+            obstacle = await cluster.find_fatal_start(step.scenario.starting, accepts_unknown=accepts_unknown)
             if obstacle:
                 return Clearance(step, obstacle)
         if _causes_no_action(step, cluster):
@@ -141,12 +142,15 @@ class Guard:
             hosts += effect.remaining_standbys
         return [(service, node) for service, node in dict.fromkeys(hosts) if service in self.ready_commands]
 
+    def _accepts_unknown(self, step: GuardedStep) -> bool:
+        if self.accepted.covers(Harm(HarmKind.UNKNOWN)):
+            return True
+        # The failed change itself may be the reason why a query fails.
+        return step.direction is Direction.ROLLBACK
+
     def _judge_unknown(self, step: GuardedStep) -> str:
         """Unknown is not safe, with three exceptions."""
-        if self.accepted.covers(Harm(HarmKind.UNKNOWN)):
-            return ""
-        # The failed change itself may be the reason why Pacemaker does not answer.
-        if step.direction is Direction.ROLLBACK:
+        if self._accepts_unknown(step):
             return ""
         # No other Pacemaker may be left, and only this start can then end the outage.
         if step.scenario.starting and not self._expects_checked_move():

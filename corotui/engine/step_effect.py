@@ -32,7 +32,7 @@ from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.services import is_connection
 from corotui.stack.pacemaker.simulation import Simulation, simulate
 from corotui.stack.replication.query import with_replication
-from corotui.stack.replication.repair import describe_fatal_start, fatal_starts
+from corotui.stack.replication.repair import describe_fatal_start, fatal_starts, unchecked_starts
 from corotui.stack.replication.stored import query_stored
 
 _READY_LIMIT = 30.0  # seconds
@@ -199,9 +199,12 @@ class LiveCluster:
         stops = tuple(action for action in effect.unplanned_stops if action not in pending.unplanned_stops)
         return replace(effect, harms=harms, unplanned_stops=stops)
 
-    async def find_fatal_start(self, nodes: Sequence[str]) -> str:
-        """Return why Pacemaker would fence one of these nodes after its start there, or ""."""
+    async def find_fatal_start(self, nodes: Sequence[str], *, accepts_unknown: bool) -> str:
+        """Return why Pacemaker could fence one of these nodes after its start there, or ""."""
         stored = await query_stored(self._shells, self._assumed.databases, self._assumed.all_names)
+        unchecked = unchecked_starts(stored, nodes)
+        if unchecked and not accepts_unknown:
+            return f"the query of the data of {unchecked[0].database.resource} on {unchecked[0].node} has failed"
         return next(map(describe_fatal_start, fatal_starts(stored, nodes)), "")
 
     async def run_ready_command(self, line: str, service: str, pacemaker_name: str) -> str:

@@ -313,6 +313,7 @@ def _fence_devices(state: Pacemaker) -> Iterator[Finding]:
             Severity.WARNING,
             "fence-device-down",
             f"The fence device {device.name} has failed{f' on {where}' if where else ''}.",
+            place=device.name,
             why=_fencing_risk(state, device),
             evidence=failure_evidence(failures),
             remedies=(_retry_remedy(state, device, failures),),

@@ -10,12 +10,11 @@ from functools import partial
 from corotui.changes.config.directory_files import directory_digests, raise_if_directory_changed
 from corotui.changes.config.execute.rollback import UNCHANGED
 from corotui.changes.config.model import Plan, intent_of
-from corotui.changes.fix.checks import check_remedies
 from corotui.changes.fix.impact import (
+    FixForecast,
     changes_settings,
+    forecast_fix,
     leftover_warnings,
-    predict_remedies,
-    remedy_assumptions,
     scenario_of,
     unstable_nodes,
 )
@@ -27,13 +26,10 @@ from corotui.cluster.phrasing import format_list
 from corotui.conf.summary import summarize
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved, raise_refusals, verify
-from corotui.engine.approve.refusal import Refusal
 from corotui.engine.change import guard_without_journal
 from corotui.engine.guard import CHECK_FAILED, GuardedStep
 from corotui.engine.nodes.snapshot import take_snapshot
 from corotui.engine.outcome import Outcome
-from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
-from corotui.engine.predict.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact
 from corotui.engine.predict.situation import take_situation
 from corotui.engine.status import RolloutStatus
 from corotui.engine.step_effect import LiveCluster
@@ -51,7 +47,6 @@ from corotui.errors import (
     raise_all,
 )
 from corotui.monitor.history.store import replication_history
-from corotui.monitor.model import RingEvent
 from corotui.setup.source.releases import chosen_version
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
@@ -178,12 +173,9 @@ class Fixes(Operations):
             for name, snapshot in snapshots.items():
                 observed[f"the files and services of {name}"] = (snapshot.sums, snapshot.running)
 
-            impact = NO_IMPACT
-            assumed = NO_ASSUMPTIONS
-            warnings: tuple[str, ...] = ()
-            refusals: tuple[Refusal, ...] = ()
+            forecast = FixForecast()
             if any(map(changes_settings, remedies)):
-                impact, warnings, assumed, refusals = await self._predict(remedies)
+                forecast = await self._predict(remedies)
 
             summary = [f"Fix on {remedy.node}: {remedy.title}." for remedy in remedies]
             start = None
@@ -199,37 +191,26 @@ class Fixes(Operations):
                 summary += rollout.summary
             return FixPlan(
                 tuple(findings),
-                impact,
+                forecast.impact,
                 start=start,
                 rollout=rollout,
                 summary=tuple(summary),
                 commands=remedy_commands(findings),
                 observed=observed,
-                refusals=refusals,
-                warnings=warnings,
-                assumed=assumed,
+                refusals=forecast.refusals,
+                warnings=forecast.warnings,
+                assumed=forecast.assumed,
             )
 
-    async def _predict(
-        self, remedies: Sequence[Remedy]
-    ) -> tuple[Impact, tuple[str, ...], Assumptions, tuple[Refusal, ...]]:
-        """Return the impact of the remedies that change settings, the warnings, the assumptions and the refusals."""
+    async def _predict(self, remedies: Sequence[Remedy]) -> FixForecast:
         shells = await self.rollout.open_with_facts()
         state = self.state
         unstable = unstable_nodes(remedies, state.evidence)
         shells = shells.for_nodes(name for name in shells.by_node if name not in unstable)
         needed = [self._node_of(remedy) for remedy in remedies]
         situation = await take_situation(shells, state.cluster, state.conf, state.facts, needed)
-        impact, warnings = await predict_remedies(remedies, situation, shells, state.evidence)
-        assumed = remedy_assumptions(remedies, situation, impact)
-        history: tuple[RingEvent, ...] = ()
-        if scenario_of(remedies).fenced:
-            history = await asyncio.to_thread(replication_history, self.directory)
-            if not situation.current.quorate:
-                impact = replace(impact, quorum=QuorumImpact(QuorumEffect.REGAINED))
-        checks = await check_remedies(remedies, situation, shells, assumed, history)
-        impact = replace(impact, risks=(*impact.risks, *checks.risks), data=(*impact.data, *checks.data))
-        return impact, warnings, assumed, checks.refusals
+        read_history = partial(replication_history, self.directory)
+        return await forecast_fix(remedies, situation, shells, state.evidence, read_history)
 
     async def execute(self, approved: Approved[FixPlan], *, refresh: bool = True) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date.

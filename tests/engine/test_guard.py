@@ -41,7 +41,7 @@ class GivenCluster(LiveCluster):
         self._crashed = crashed
         self.checked = []
 
-    async def find_fatal_start(self, nodes):
+    async def find_fatal_start(self, nodes, *, accepts_unknown):
         return "it has crashed" if set(nodes) & set(self._crashed) else ""
 
     async def predict(self, scenario, ready_commands):

@@ -23,6 +23,15 @@ def test_start_of_a_crashed_former_primary_is_refused_with_any_flag(start: Start
     driver.accept("start node1")
 
 
+def test_pacemaker_is_not_started_if_the_query_of_the_data_fails(start: Start) -> None:
+    driver = start("pair")
+    driver.accept("stop node1")
+    node = driver.cluster.nodes["node1"]
+    node.hides_data = True
+    driver.accept("start node1", code=1)
+    assert "pacemaker" not in node.units
+
+
 def test_reboot_does_not_start_pacemaker_if_the_database_has_crashed_meanwhile(start: Start) -> None:
     driver = start("pair")
     node = driver.cluster.nodes["node2"]

@@ -5,22 +5,26 @@ Remedies that start a daemon are planned as a rollout instead; see `fix_plan.ser
 
 from __future__ import annotations
 
+import asyncio
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
-from corotui.changes.fix.checks import nodes_of
+from corotui.changes.fix.checks import check_remedies, nodes_of
+from corotui.classes import dataclass
 from corotui.cluster.finding import SECOND_INSTANCES, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
-from corotui.engine.predict.assumptions import Assumptions
-from corotui.engine.predict.impact import Impact
+from corotui.engine.approve.refusal import Refusal
+from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
+from corotui.engine.predict.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact
 from corotui.engine.predict.prediction import Predictor, failed_simulation
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.settings import settings_predictor
 from corotui.engine.predict.situation import Situation
 from corotui.engine.predict.takeovers import former_primary_risks
 from corotui.errors import WorkError
+from corotui.monitor.model import RingEvent
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.holds import RepairHold
@@ -28,6 +32,36 @@ from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.pacemaker.scenario import Scenario, with_scenario
 from corotui.stack.pacemaker.simulation import simulate
 from corotui.stack.pacemaker.status import Pacemaker
+
+
+@dataclass(frozen=True, slots=True)
+class FixForecast:
+    """The part of a fix's plan that depends on the running cluster."""
+
+    impact: Impact = NO_IMPACT
+    warnings: tuple[str, ...] = ()
+    assumed: Assumptions = NO_ASSUMPTIONS
+    refusals: tuple[Refusal, ...] = ()
+
+
+async def forecast_fix(
+    remedies: Sequence[Remedy],
+    situation: Situation,
+    shells: Shells,
+    evidence: Sequence[NodeEvidence],
+    read_history: Callable[[], Sequence[RingEvent]],
+) -> FixForecast:
+    """Predict and check remedies that change settings. Changes nothing."""
+    impact, warnings = await predict_remedies(remedies, situation, shells, evidence)
+    assumed = remedy_assumptions(remedies, situation, impact)
+    history: Sequence[RingEvent] = ()
+    if scenario_of(remedies).fenced:
+        history = await asyncio.to_thread(read_history)
+        if not situation.current.quorate:
+            impact = replace(impact, quorum=QuorumImpact(QuorumEffect.REGAINED))
+    checks = await check_remedies(remedies, situation, shells, assumed, history)
+    impact = replace(impact, risks=(*impact.risks, *checks.risks), data=(*impact.data, *checks.data))
+    return FixForecast(impact, warnings, assumed, checks.refusals)
 
 
 def changes_settings(remedy: Remedy) -> bool:

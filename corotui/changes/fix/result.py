@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from corotui.cluster.finding import PACKET_LOSS, TRANSIENT_CODES, Finding, Severity
 from corotui.diagnosis.doctor.causes.data import STOP_OUTDATED
-from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
+from corotui.diagnosis.doctor.causes.dead_nodes import DEVICE_PAUSED, WAITS_FOR_ALL
 from corotui.diagnosis.doctor.context import affected_nodes
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.links import LINK_DOWN
@@ -47,6 +47,6 @@ def _is_same(old: Finding, new: Finding) -> bool:
         return False
     if old.code == STANDBY_UNFIT and old.node and new.node:
         return (old.place, old.node) == (new.place, new.node)
-    if old.code.startswith("resource-"):
+    if old.code.startswith("resource-") or old.code == DEVICE_PAUSED:
         return old.place == new.place
     return old.node in (None, new.node) or old.node in affected_nodes(new)

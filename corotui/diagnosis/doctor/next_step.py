@@ -16,7 +16,7 @@ from corotui.cluster.finding import (
 )
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.causes import data
-from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
+from corotui.diagnosis.doctor.causes.dead_nodes import DEVICE_PAUSED, WAITS_FOR_ALL
 from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
 from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED
 from corotui.diagnosis.doctor.causes.shutdown import SHUTDOWN_BLOCKED
@@ -76,7 +76,8 @@ _URGENCIES = {
     WRITES_BLOCKED: _Urgency.WRITES,
     data.RETURN_UNSAFE: _Urgency.PROTECTION,
     NODE_UNREACHABLE: _Urgency.POWER,
-    _DEVICE_DOWN: _Urgency.FENCE_DEVICE,  # the BMC of a dead machine returns with it
+    # The BMC of a dead machine returns with it.
+    **dict.fromkeys((_DEVICE_DOWN, DEVICE_PAUSED), _Urgency.FENCE_DEVICE),
 }
 
 

@@ -20,7 +20,7 @@ from corotui.stack.pacemaker.values import PROMOTED_ROLES, attribute_of, parse_b
 _META = regex(
     r"target-role|is-managed|maintenance|migration-threshold|multiple-active|allow-unhealthy-nodes|requires|provides"
     r"|remote-node|promotable|clone-min|clone-node-max|(clone|promoted|master)-max|container-attribute-target"
-    r"|resource-stickiness|failure-timeout"
+    r"|resource-stickiness|failure-timeout|corotui-paused"
 )
 _PUBLIC_PARAMETERS = regex(
     r"ip|ipaddr|nic|cidr_netmask|device|directory|fstype|host_list|name|config|configfile|server|port|pgdata|datadir"

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from xml.etree import ElementTree as ET
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import PacemakerChange, Remedy
 from corotui.stack.pacemaker.cib_xml import CibCopy
-from corotui.stack.pacemaker.holds import RepairHold
+from corotui.stack.pacemaker.holds import DevicePause, RepairHold
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import Location, systemd_unit
 from corotui.stack.pacemaker.scenario import Scenario
@@ -107,6 +108,18 @@ def removal_remedy(title: str, state: Pacemaker, constraint: Location) -> Remedy
     )
 
 
+def pause_command(device: str) -> str:
+    """Return the command that keeps Pacemaker from starting a fence device."""
+    return _cib_command("--modify", "resources", DevicePause(device).to_xml())
+
+
+def resumption_remedy(state: Pacemaker, device: str) -> Remedy:
+    """Return a remedy that ends the pause of a fence device, and clears its failures."""
+    cleanup = command_remedy(f"let Pacemaker manage {device} again", PacemakerChange.CLEAN_UP, state, device)
+    removal = _cib_command("--delete", "resources", DevicePause(device).empty_set())
+    return replace(cleanup, commands=(removal, *cleanup.commands))
+
+
 def maintenance_command(*, is_on: bool) -> str:
     """Return the command that switches the cluster's maintenance mode.
 
@@ -166,4 +179,8 @@ def removal_command(constraint: str) -> str:
 
 
 def _constraint_command(operation: str, element: ET.Element) -> str:
-    return command("cibadmin", operation, "--scope=constraints", "--xml-text", ET.tostring(element, encoding="unicode"))
+    return _cib_command(operation, "constraints", element)
+
+
+def _cib_command(operation: str, scope: str, element: ET.Element) -> str:
+    return command("cibadmin", operation, f"--scope={scope}", "--xml-text", ET.tostring(element, encoding="unicode"))

@@ -1,4 +1,4 @@
-"""The constraints with which corotui keeps a resource off a node until that node is repaired. Pure."""
+"""The settings with which corotui keeps Pacemaker away from a resource until a node is repaired. Pure."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ from corotui.classes import dataclass
 from corotui.patterns import regex
 from corotui.stack.pacemaker.values import HOLD_PREFIX
 
+PAUSED = "corotui-paused"
+"""The meta attribute that distinguishes a `DevicePause` from the operator's own `is-managed`."""
 _NOT_IN_ID = regex(r"[^A-Za-z0-9._-]")
 
 
@@ -27,3 +29,25 @@ class RepairHold:
     def to_xml(self) -> ET.Element:
         settings = {"id": self.name, "rsc": self.resource, "node": self.node, "score": "-INFINITY"}
         return ET.Element("rsc_location", settings | {"resource-discovery": "never"})
+
+
+@dataclass(frozen=True, slots=True)
+class DevicePause:
+    """Keeps Pacemaker from starting the fence device of a dead machine. The fencer can still use the device.
+
+    Each node would try that start until its timeout, and no promotion is scheduled before the last one has failed.
+    """
+
+    device: str
+
+    def empty_set(self) -> ET.Element:
+        return ET.Element("meta_attributes", id=f"{PAUSED}-{self.device}")
+
+    def to_xml(self) -> ET.Element:
+        """Return what `cibadmin --modify` merges into the device."""
+        attributes = self.empty_set()
+        for name, value in (("is-managed", "false"), (PAUSED, "true")):
+            ET.SubElement(attributes, "nvpair", id=f"{PAUSED}-{self.device}-{name}", name=name, value=value)
+        primitive = ET.Element("primitive", id=self.device)
+        primitive.append(attributes)
+        return primitive

@@ -102,6 +102,17 @@ def fatal_starts(stored: Sequence[StoredData], nodes: Sequence[str]) -> list[Dat
     return fatal
 
 
+def unchecked_starts(stored: Sequence[StoredData], nodes: Sequence[str]) -> list[StoredData]:
+    """Return the instances on these nodes that could get their node fenced, and whose query has failed."""
+    unchecked = []
+    for data in stored:
+        if data.node not in nodes or data.node in data.database.unprobed_nodes:
+            continue
+        if data.database.is_paf and not data.is_answered:
+            unchecked.append(data)
+    return unchecked
+
+
 def describe_fatal_start(problem: DataProblem) -> str:
     """Return a clause that says why Pacemaker must not start on the node."""
     return f"{problem.reason}. Its agent cannot stop such an instance, so Pacemaker would fence {problem.data.node}"

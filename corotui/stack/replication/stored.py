@@ -81,6 +81,8 @@ class StoredData:
     synchronous_names: str = ""
     suspended_names: str = ""
     """The value of synchronous_standby_names before the doctor's command emptied it."""
+    is_answered: bool = True
+    """False if the query has failed. Otherwise an unknown state may just mean that the node has no instance."""
 
 
 def databases_of(cib: Cib) -> tuple[Database, ...]:
@@ -137,7 +139,8 @@ async def query_stored(
         return found
 
     answers = (await on_nodes(shells.for_nodes(names), query)).ok
-    unknown = [StoredData(database, names[node]) for node in names if node not in answers for database in databases]
+    silent = [name for node, name in names.items() if node not in answers]
+    unknown = [StoredData(database, name, is_answered=False) for name in silent for database in databases]
     return (*(data for found in answers.values() for data in found), *unknown)
 
 

@@ -26,7 +26,8 @@ from corotui.monitor.health import cluster_health
 from corotui.monitor.model import DeviceView, NodeView, RingEvent
 from corotui.monitor.resources import with_pacemaker
 from corotui.ssh.fanout import Shells
-from corotui.stack.pacemaker.holds import RepairHold
+from corotui.stack.pacemaker.commands import pause_command
+from corotui.stack.pacemaker.holds import DevicePause, RepairHold
 from corotui.stack.pacemaker.scenario import Scenario
 from tests.support.cibs import edited, without
 from tests.support.pacemaker_replay import load, replay
@@ -176,6 +177,32 @@ async def test_dead_majority_has_one_fix_with_the_history_of_the_replication(sce
     assert scenario_of(scene.fixes) == Scenario(fenced=("node2", "node3"), quorum=True)
     assert [line.split()[0] for line in step.alternative.commands] == ["stonith_admin"] * 2 + ["corosync-quorumtool"]
     assert "22 kB" in step.alternative.consequence
+
+
+def with_device(scene: Scene, host: str, settings: str = "") -> None:
+    device = (
+        '<primitive id="bmc" class="stonith" type="fence_ipmilan"><instance_attributes id="bmc-a">'
+        f'<nvpair id="bmc-h" name="pcmk_host_list" value="{host}"/></instance_attributes>{settings}</primitive>'
+    )
+    scene.recording["cib"] = scene.recording["cib"].replace("</resources>", f"{device}</resources>")
+
+
+@pytest.mark.parametrize(("hosts", "is_paused"), [("node2", True), ("node2 node3", True), ("node1 node2", False)])
+async def test_dead_node_fix_pauses_only_the_devices_of_dead_nodes(scene: Scene, hosts: str, is_paused: bool) -> None:
+    lose_majority(scene)
+    with_device(scene, hosts)
+    step = await scene.guidance()
+    assert (step.alternative.commands[0] == pause_command("bmc")) == is_paused
+
+
+@pytest.mark.parametrize("is_back", [False, True])
+async def test_paused_device_is_listed_and_resumed_when_its_node_is_back(scene: Scene, is_back: bool) -> None:
+    with_device(scene, "node1", ET.tostring(DevicePause("bmc").to_xml()[0], encoding="unicode"))
+    if not is_back:
+        scene.boot_without_daemons("node1", "copied")
+    await scene.guidance()
+    (paused,) = [finding for finding in scene.found.findings if finding.code == "fence-device-paused"]
+    assert bool(paused.remedies) == is_back
 
 
 async def test_node_that_responds_is_started_instead_of_declaring_another_dead(scene: Scene) -> None:

@@ -44,6 +44,8 @@ class SimulatedNode:
     """The files in which corotui records unfinished changes, by name."""
     stored_cib: str = ""
     stored_data: str = ""
+    hides_data: bool = False
+    """True if the query of `stored_data` fails."""
     """What the files of its database show, or "" if they cannot be read."""
     replicates: bool = True
     command_ends_at: float | None = None

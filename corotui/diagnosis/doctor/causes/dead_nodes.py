@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.commands import command
-from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk
+from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
 from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes
@@ -16,10 +16,13 @@ from corotui.monitor.data_at_stake import data_at_stake
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
 from corotui.monitor.model import NodeView
 from corotui.monitor.resources import STILL_RUNNING_RISK, UNCLEAN
+from corotui.stack.pacemaker.commands import pause_command, resumption_remedy
 from corotui.stack.pacemaker.data_loss import describe_data
+from corotui.stack.pacemaker.holds import PAUSED
 from corotui.stack.pacemaker.status import PacemakerStatus
 
 WAITS_FOR_ALL = "waits-for-all"
+DEVICE_PAUSED = "fence-device-paused"
 _CARRIERS = (WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN)
 """The findings that can carry the fix, best first. Each of them ends with it."""
 
@@ -31,6 +34,8 @@ def with_dead_node_fix(context: DiagnosisContext, findings: Sequence[Finding]) -
     # The commands that `status` prints would bypass the checks of the fix.
     findings = [replace(item, remedies=tuple(filter(_keeps_checks, item.remedies))) for item in findings]
     view = pacemaker_view(context)
+    if view is not None:
+        findings = _with_paused_devices(view, findings)
     dead = _awaited_nodes(context, view)
     remedy = _dead_node_remedy(context, view, dead) if dead else None
     if remedy is None:
@@ -45,6 +50,36 @@ def with_dead_node_fix(context: DiagnosisContext, findings: Sequence[Finding]) -
     if carrier not in findings:
         return [*findings, carrying]
     return [carrying if finding is carrier else finding for finding in findings]
+
+
+def _with_paused_devices(view: PacemakerView, findings: Sequence[Finding]) -> list[Finding]:
+    """List each paused fence device until the pause is undone. Its failures are then no finding of their own."""
+    offline = {node.name for node in view.state.members if not node.online}
+    paused = []
+    for device in view.cib.devices:
+        if PAUSED not in view.cib.config(device.name).meta:
+            continue
+        is_needed = bool(offline.intersection(device.hosts or ()))
+        paused.append(
+            Finding(
+                Severity.WARNING,
+                DEVICE_PAUSED,
+                f"Pacemaker does not start the fence device {device.name}, because its node was declared dead.",
+                place=device.name,
+                why="The device can still fence. The setting stays until its node is back.",
+                remedies=() if is_needed else (resumption_remedy(view.state, device.name),),
+            )
+        )
+    names = [finding.place for finding in paused]
+    return [*(finding for finding in findings if finding.place not in names), *paused]
+
+
+def _devices_to_pause(view: PacemakerView, dead: Sequence[str]) -> Iterator[str]:
+    """Yield the fence devices that serve only dead nodes, and so have probably lost their power too."""
+    for device in view.cib.devices:
+        is_own = bool(device.hosts) and set(device.hosts or ()) <= set(dead)
+        if is_own and device.switches_power and "is-managed" not in view.cib.config(device.name).meta:
+            yield device.name
 
 
 def _keeps_checks(remedy: Remedy) -> bool:
@@ -113,6 +148,7 @@ def _dead_node_remedy(context: DiagnosisContext, view: PacemakerView | None, dea
     risks = [STILL_RUNNING_RISK]
     if view is not None:
         unclean = [node.name for node in view.state.members if node.unclean]
+        commands += map(pause_command, _devices_to_pause(view, names))
         commands += [command("stonith_admin", "--confirm", name) for name in names if name in unclean]
         impacts = data_at_stake(view.state, view.cib, context.stored, context.history)
         risks += [f"{describe_data(impact)}." for impact in impacts]

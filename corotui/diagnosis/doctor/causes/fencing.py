@@ -222,6 +222,7 @@ def _failed_device(view: PacemakerView, device: Resource) -> Finding:
             Severity.INFO if is_stale else Severity.WARNING,
             "resource-failed-once" if is_stale else "fence-device-down",
             f"The fence device {device.name} is running on {format_list(device.nodes, most=3)}, but {reasons}.",
+            place=device.name,
             evidence=evidence,
             remedies=(cleanup_remedy(view.state, device, may_fail_again=not is_stale),),
         )
