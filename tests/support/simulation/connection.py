@@ -118,11 +118,9 @@ class SimulatedShell(FakeShell):
         if name == "change-state":  # no point, because the locks read the record again
             return self._answer(query(), request, fails=False)
         if name == "stored-data":  # no point, because a query of Pacemaker directly follows it
-            return (
-                Reply(exit_code=1)
-                if self._machine.hides_data
-                else self._answer(query(*arguments), request, fails=False)
-            )
+            if self._machine.hides_data:
+                return Reply(exit_code=1)
+            return self._answer(query(*arguments), request, fails=False)
         if name == "replication":  # no point, because a query of Pacemaker directly precedes it
             fails = self._cluster.clock.now < self._workstation.replication_fails_until
             return Reply(exit_code=1) if fails else query(*arguments)
