@@ -9,7 +9,7 @@ from corotui.patterns import regex
 from corotui.stack.pacemaker.values import HOLD_PREFIX
 
 PAUSED = "corotui-paused"
-"""The meta attribute that distinguishes a `DevicePause` from the operator's own `is-managed`."""
+"""The meta attribute that distinguishes a `DevicePause` from the operator's own `maintenance`."""
 _NOT_IN_ID = regex(r"[^A-Za-z0-9._-]")
 
 
@@ -36,6 +36,7 @@ class DevicePause:
     """Keeps Pacemaker from starting the fence device of a dead machine. The fencer can still use the device.
 
     Each node would try that start until its timeout, and no promotion is scheduled before the last one has failed.
+    `is-managed=false` is not enough, because Pacemaker then still waits for a monitor.
     """
 
     device: str
@@ -46,7 +47,7 @@ class DevicePause:
     def to_xml(self) -> ET.Element:
         """Return what `cibadmin --modify` merges into the device."""
         attributes = self.empty_set()
-        for name, value in (("is-managed", "false"), (PAUSED, "true")):
+        for name, value in (("maintenance", "true"), (PAUSED, "true")):
             ET.SubElement(attributes, "nvpair", id=f"{PAUSED}-{self.device}-{name}", name=name, value=value)
         primitive = ET.Element("primitive", id=self.device)
         primitive.append(attributes)

@@ -78,7 +78,7 @@ def _devices_to_pause(view: PacemakerView, dead: Sequence[str]) -> Iterator[str]
     """Yield the fence devices that serve only dead nodes, and so have probably lost their power too."""
     for device in view.cib.devices:
         is_own = bool(device.hosts) and set(device.hosts or ()) <= set(dead)
-        if is_own and device.switches_power and "is-managed" not in view.cib.config(device.name).meta:
+        if is_own and device.switches_power and "maintenance" not in view.cib.config(device.name).meta:
             yield device.name
 
 
