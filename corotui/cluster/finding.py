@@ -156,6 +156,8 @@ class Remedy:
     """The node or resource that `pacemaker_change` applies to, by its name in Pacemaker."""
     pacemaker_nodes: tuple[str, ...] = ()
     """The nodes of a hold, of a constraint that is removed, or that are declared dead. Also by Pacemaker's names."""
+    cleans_up: str = ""
+    """The resource whose failures on `pacemaker_nodes` are cleared together with another change."""
     rebuilds: str = ""
     """The resource whose data on `node` the operator's own command replaces."""
     starts_device: bool = False
@@ -193,7 +195,7 @@ class Remedy:
     def to_json(self) -> dict[str, object]:
         """Return the remedy as a JSON object. Its `commands` are complete, because programs may run them."""
         document: dict[str, object] = encode(self)
-        for name in ("starts_device", "manual_commands", "undo", "pacemaker_nodes", "rebuilds"):
+        for name in ("starts_device", "manual_commands", "undo", "pacemaker_nodes", "cleans_up", "rebuilds"):
             del document[name]
         document["consequence"] = self.full_consequence
         document["commands"] = list(self.shown_commands)

@@ -107,6 +107,8 @@ ExecStart=/bin/sh -c 'until first=$$(corosync-cmapctl nodelist.node.0.) && ! ech
     until crm_mon -1 | grep -q "partition with quorum"; do sleep 1; done; \\
     for second in $$(seq 60); do crm_mon -1 | grep -qE "UNCLEAN|pending" || break; sleep 1; done; \\
     {before_resources}; \\
+    ! pacemakerd --version | grep -qF "Pacemaker 2.0." \\
+        || sed -i "s/Unpromoted/Slave/; s/Promoted/Master/" /usr/share/practice-resources.xml; \\
     cibadmin --modify --allow-create --scope configuration --xml-file /usr/share/practice-resources.xml; \\
     crm_attribute -t rsc_defaults -n resource-stickiness -v 1; \\
     rm /etc/systemd/system/multi-user.target.wants/practice-pacemaker.service'

@@ -61,6 +61,6 @@ def test_finding_json_contains_all_fields() -> None:
     assert document["remedies"][0]["risk"] == "node"
     assert document["ruled_out"] == ["key differs: same hash"]
     assert set(document) == set(Finding.__dataclass_fields__)
-    in_commands = {"manual_commands", "starts_device", "pacemaker_nodes", "rebuilds"}
+    in_commands = {"manual_commands", "starts_device", "pacemaker_nodes", "cleans_up", "rebuilds"}
     assert set(document["remedies"][0]) == set(Remedy.__dataclass_fields__) - in_commands - {"undo"}
     assert document["remedies"][0]["consequence"] == "none Run false."

@@ -85,7 +85,8 @@ def _refuse_rebuilds(
     rebuilds: Sequence[Remedy], stored: Sequence[StoredData], assumed: Assumptions
 ) -> Iterator[Refusal]:
     """A rebuild must never replace data that is in use, or that has become the best copy."""
-    diverged = [problem.data for problem in data_problems(stored) if problem.damage is DataDamage.DIVERGED]
+    copied = (DataDamage.DIVERGED, DataDamage.MISSING)
+    diverged = [problem.data for problem in data_problems(stored) if problem.damage in copied and problem.primary]
     needed = [(data.database.resource, assumed.own_name(data.node)) for data in diverged]
     for remedy in rebuilds:
         if (remedy.rebuilds, remedy.node) not in needed:

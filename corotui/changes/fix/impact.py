@@ -161,6 +161,9 @@ def scenario_of(remedies: Sequence[Remedy]) -> Scenario:
 
     dead = nodes_of(remedies, PacemakerChange.CONFIRM_DEAD)
     holds = [remedy for remedy in remedies if remedy.pacemaker_change is PacemakerChange.HOLD]
+    releases = [remedy for remedy in remedies if remedy.cleans_up]
+    # A scenario has one node for its cleanups. To assume all nodes predicts more, never less.
+    is_local = len(releases) == 1 and not subjects(PacemakerChange.CLEAN_UP)
     return Scenario(
         fenced=dead,
         quorum=True if dead else None,
@@ -169,7 +172,8 @@ def scenario_of(remedies: Sequence[Remedy]) -> Scenario:
         ends_maintenance=bool(subjects(PacemakerChange.END_MAINTENANCE)),
         ends_node_maintenance=subjects(PacemakerChange.END_NODE_MAINTENANCE),
         ends_standby=subjects(PacemakerChange.END_STANDBY),
-        cleans_up=subjects(PacemakerChange.CLEAN_UP),
+        cleans_up=(*subjects(PacemakerChange.CLEAN_UP), *(remedy.cleans_up for remedy in releases)),
+        cleanup_node=releases[0].pacemaker_nodes[0] if is_local else "",
         clears_bans=subjects(PacemakerChange.CLEAR_BANS),
         enables_resources=bool(subjects(PacemakerChange.ENABLE_RESOURCES)),
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from corotui.cluster.finding import PACKET_LOSS, TRANSIENT_CODES, Finding, Severity
+from corotui.cluster.finding import PACKET_LOSS, TRANSIENT_CODES, Finding, PacemakerChange, Severity
 from corotui.diagnosis.doctor.causes.data import STOP_OUTDATED
 from corotui.diagnosis.doctor.causes.dead_nodes import DEVICE_PAUSED, WAITS_FOR_ALL
 from corotui.diagnosis.doctor.context import affected_nodes
@@ -22,13 +22,13 @@ _LATER_STEPS = (QUORUM_FORCED, WRITES_BLOCKED, WAITS_FOR_ALL, UNCLEAN, STOP_OUTD
 def still_present(fixed: Sequence[Finding], after: Sequence[Finding]) -> list[Finding]:
     """Return the findings that the fix should have removed, and those that show that the cluster has not settled."""
     return [
-        finding for finding in after if finding.code in TRANSIENT_CODES or any(_is_same(old, finding) for old in fixed)
+        finding for finding in after if finding.code in TRANSIENT_CODES or any(_remains(old, finding) for old in fixed)
     ]
 
 
 def unsolved(fixed: Sequence[Finding], after: Sequence[Finding]) -> list[Finding]:
     """Return those of the fixed findings that are still reported."""
-    return [old for old in fixed if any(_is_same(old, finding) for finding in after)]
+    return [old for old in fixed if any(_remains(old, finding) for finding in after)]
 
 
 def new_symptoms(before: Sequence[Finding], after: Sequence[Finding]) -> list[Finding]:
@@ -39,6 +39,15 @@ def new_symptoms(before: Sequence[Finding], after: Sequence[Finding]) -> list[Fi
         if finding.severity is Severity.ERROR or finding.code in _LINK_SYMPTOMS
         if finding.code not in _LATER_STEPS and not any(_is_same(old, finding) for old in before)
     ]
+
+
+def _remains(old: Finding, new: Finding) -> bool:
+    """A hold only prepares a repair. It has worked if the finding now offers another step."""
+    return _is_same(old, new) and (_offers_hold(new) or not _offers_hold(old))
+
+
+def _offers_hold(finding: Finding) -> bool:
+    return any(remedy.pacemaker_change is PacemakerChange.HOLD for remedy in finding.remedies)
 
 
 def _is_same(old: Finding, new: Finding) -> bool:

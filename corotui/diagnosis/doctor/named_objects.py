@@ -23,7 +23,7 @@ from corotui.stack.logs.last_errors import names_system_error
 
 _IN_USE = regex(r"already in use|address in use|EADDRINUSE", re.IGNORECASE)  # the C libraries' words for the error
 _PORT = regex(r"(?:(?:\.\d+|[a-z\]*: ]):|port\W{1,2}|', )(\d{2,5})\b", re.IGNORECASE)
-VOLATILE = regex(r"^/(?:var/)?(?:run/(?!systemd)|tmp/|log/)|\.(?:pid|sock|log|state)$")
+VOLATILE = regex(r"^/(?:var/)?(?:run/(?!systemd)|tmp/|log/)|\.(?:pid|sock|lock|log|state)$")
 """The paths that exist only while, or after, a program runs on a node."""
 _CLEAN_ENDS = ("Deactivated successfully.", "Succeeded.")  # systemd's words, by release
 _LOAD_STATES = {

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from enum import IntEnum, auto
+from functools import partial
 
 from corotui.cluster.finding import (
     NODE_UNREACHABLE,
@@ -60,6 +61,8 @@ class _Urgency(IntEnum):
     WARNING = auto()
     FENCE_DEVICE = auto()
     LEFTOVER = auto()
+    QUORUM_DEVICE = auto()
+    """While quorum is forced. corosync-qdevice exits if it reaches qnetd while a node has extra votes."""
 
 
 _IMMEDIATE = (_Urgency.HARM, _Urgency.SPACE, _Urgency.DEAD_NODE, _Urgency.PROTECTION)
@@ -67,10 +70,10 @@ _IMMEDIATE = (_Urgency.HARM, _Urgency.SPACE, _Urgency.DEAD_NODE, _Urgency.PROTEC
 _URGENCIES = {
     **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, CHANGE_INTERRUPTED, FENCING_LOOP), _Urgency.HARM),
     data.DISK_FULL: _Urgency.SPACE,
-    **dict.fromkeys((DataDamage.CRASHED, data.STOP_OUTDATED), _Urgency.RECOVERY),
+    **dict.fromkeys((DataDamage.CRASHED, DataDamage.LOCKED, data.STOP_OUTDATED), _Urgency.RECOVERY),
     **dict.fromkeys((WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN), _Urgency.MISSING_NODES),
     **dict.fromkeys((QUORUM_FORCED, data.SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
-    **dict.fromkeys((DataDamage.DIVERGED, DataDamage.LOCKED), _Urgency.COPY),
+    **dict.fromkeys((DataDamage.DIVERGED, DataDamage.MISSING), _Urgency.COPY),
     # These bring a standby back within seconds, which is better than to give up the synchronous replication.
     **dict.fromkeys((STOPPED, data.HELD), _Urgency.ERROR),
     WRITES_BLOCKED: _Urgency.WRITES,
@@ -88,14 +91,15 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     outage = " ".join((*_lacks(context, state), *_blockers(context, state, view)))
     is_healthy = health.state in (HealthState.HEALTHY, HealthState.AT_RISK)
     candidates = [finding for finding in findings if _has_step(finding, is_healthy=is_healthy)]
-    chosen = min(candidates, key=_urgency, default=None)
+    urgency = partial(_urgency, is_forced=any(finding.code == QUORUM_FORCED for finding in findings))
+    chosen = min(candidates, key=urgency, default=None)
     awaited = _progress(context, findings, state, view)
     if not awaited:
         return Guidance(outage, chosen)
     # Pacemaker fences a node that has not joined when the election ends, so a start cannot wait for that.
     is_electing = state is not None and state.standing is PacemakerStatus.STARTING
-    for finding in sorted(candidates, key=_urgency):
-        if _urgency(finding) in _IMMEDIATE or (is_electing and finding.remedies[0].starts_daemon):
+    for finding in sorted(candidates, key=urgency):
+        if urgency(finding) in _IMMEDIATE or (is_electing and finding.remedies[0].starts_daemon):
             return Guidance(outage, finding)
     return Guidance(outage, awaited=awaited)
 
@@ -110,7 +114,9 @@ def _has_step(finding: Finding, *, is_healthy: bool) -> bool:
     return bool(first.manual) and (finding.severity is Severity.ERROR or not is_healthy)
 
 
-def _urgency(finding: Finding) -> _Urgency:
+def _urgency(finding: Finding, *, is_forced: bool) -> _Urgency:
+    if is_forced and finding.code.startswith(("qdevice-", "qnetd-")):
+        return _Urgency.QUORUM_DEVICE
     changes = [remedy.pacemaker_change for remedy in finding.remedies]
     if PacemakerChange.CONFIRM_DEAD in changes:
         return _Urgency.DEAD_NODE

@@ -108,6 +108,11 @@ def removal_remedy(title: str, state: Pacemaker, constraint: Location) -> Remedy
     )
 
 
+def node_cleanup_command(resource: str, node: str) -> str:
+    """Return the command that clears the failures of a resource on one node."""
+    return command("crm_resource", "--cleanup", f"--resource={resource}", f"--node={node}")
+
+
 def pause_command(device: str) -> str:
     """Return the command that keeps Pacemaker from starting a fence device."""
     return _cib_command("--modify", "resources", DevicePause(device).to_xml())
@@ -117,7 +122,8 @@ def resumption_remedy(state: Pacemaker, device: str) -> Remedy:
     """Return a remedy that ends the pause of a fence device, and clears its failures."""
     cleanup = command_remedy(f"let Pacemaker manage {device} again", PacemakerChange.CLEAN_UP, state, device)
     removal = _cib_command("--delete", "resources", DevicePause(device).empty_set())
-    return replace(cleanup, commands=(removal, *cleanup.commands))
+    # A cleanup unregisters the device, which makes a start that has already begun fail.
+    return replace(cleanup, commands=(*cleanup.commands, removal))
 
 
 def maintenance_command(*, is_on: bool) -> str:

@@ -23,6 +23,8 @@ class DataDamage(StrEnum):
     """The instance must recover its own data."""
     DIVERGED = "data-diverged"
     """The instance needs a copy of the primary's data."""
+    MISSING = "data-missing"
+    """A repair has left the instance without its data."""
     LOCKED = "data-locked"
     """The agent does not start this former primary, and no other primary runs."""
 
@@ -37,6 +39,8 @@ class DataProblem:
     """A clause, such as "pgsqld on node1 has crashed as the primary"."""
     primary: str = ""
     """The node of the running primary, if there is one."""
+    newer: str = ""
+    """The node of a stopped instance that is on a later timeline, and so must start first."""
 
     @property
     def causes_fencing(self) -> bool:
@@ -57,15 +61,23 @@ def data_problems(stored: Sequence[StoredData]) -> Iterator[DataProblem]:
         if data.state in (DataState.RUNNING, DataState.UNKNOWN):
             continue
         primary = running_primary(stored, data.database.resource)
-        problem = _alone(data) if primary is None else _beside_primary(data, primary)
+        if data.state is DataState.MISSING:
+            reason = f"{data.database.resource} on {data.node} has no usable data in {data.database.data}"
+            yield DataProblem(data, DataDamage.MISSING, reason, primary.node if primary else "")
+            continue
+        problem = _alone(data, stored) if primary is None else _beside_primary(data, primary)
         if problem is not None:
             yield problem
 
 
-def _alone(data: StoredData) -> DataProblem | None:
+def _alone(data: StoredData, stored: Sequence[StoredData]) -> DataProblem | None:
     subject = f"{data.database.resource} on {data.node}"
     if data.is_locked:
-        return DataProblem(data, DataDamage.LOCKED, f"{subject} was a primary, and has left {data.database.lock_file}")
+        own = [other for other in stored if other.database.resource == data.database.resource]
+        newest = max(own, key=lambda other: other.lineage.timeline)
+        newer = newest.node if newest.lineage.timeline > data.lineage.timeline else ""
+        reason = f"{subject} was a primary, and has left {data.database.lock_file}"
+        return DataProblem(data, DataDamage.LOCKED, reason, newer=newer)
     if data.database.is_paf and data.state is DataState.CRASHED:
         role = "the primary" if data.is_primary else "a standby"
         return DataProblem(data, DataDamage.CRASHED, f"{subject} has crashed as {role}")

@@ -17,7 +17,7 @@ from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, read_script
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.agents import Software, traits_of
 from corotui.stack.pacemaker.cib import Cib
-from corotui.stack.pacemaker.values import is_true
+from corotui.stack.pacemaker.values import HOLD_PREFIX, is_true
 from corotui.stack.replication.lineage import Lineage, parse_forks, parse_position
 
 _SCRIPT = FramedScript(read_script("corotui.stack.replication", "stored.sh"), name="stored-data", reuse_shell=True)
@@ -46,6 +46,8 @@ class Database:
     unprobed_nodes: tuple[str, ...] = ()
     """The nodes on which Pacemaker does not look at the instance."""
     standby_nodes: tuple[str, ...] = ()
+    held_nodes: tuple[str, ...] = ()
+    """The nodes that the doctor keeps it off for a repair."""
 
     @property
     def is_paf(self) -> bool:
@@ -58,6 +60,8 @@ class DataState(StrEnum):
     CRASHED = "crashed"
     COPIED = "copied"
     """A base backup that has not been started yet."""
+    MISSING = "missing"
+    """A node that is held for a repair has no readable control file."""
     UNKNOWN = "unknown"
 
 
@@ -99,7 +103,7 @@ def databases_of(cib: Cib) -> tuple[Database, ...]:
 def _database(cib: Cib, name: str, clone: str) -> Database:
     parameters = cib.config(name).parameters
     settings = parameters.get("pgdata", "/var/lib/pgsql/data").rstrip("/")
-    unprobed = [item.node for item in cib.locations if item.resource in (name, clone) and not item.is_probed]
+    unprobed = [item for item in cib.locations if item.resource in (name, clone) and not item.is_probed]
     return Database(
         name,
         clone,
@@ -112,7 +116,8 @@ def _database(cib: Cib, name: str, clone: str) -> Database:
         lock_file=traits_of(cib.agents[name]).lock_path(parameters),
         source_host=parameters.get("master_ip", ""),
         source_user=parameters.get("repuser", ""),
-        unprobed_nodes=tuple(unprobed),
+        unprobed_nodes=tuple(item.node for item in unprobed),
+        held_nodes=tuple(item.node for item in unprobed if item.name.startswith(HOLD_PREFIX)),
         standby_nodes=tuple(node for node, values in cib.attributes.items() if is_true(values.get("standby", ""))),
     )
 
@@ -133,6 +138,8 @@ async def query_stored(
         for database in databases:
             section = sections.get(f"data-{database.resource}", MISSING_SECTION)
             data = parse_stored(database, names[shell.node], section.text if section.exit_code == 0 else "")
+            if section.is_complete and section.exit_code != 0 and data.node in database.held_nodes:
+                data = StoredData(database, data.node, DataState.MISSING)
             if text_of(sections, "jobs").strip() and data.state is not DataState.RUNNING:
                 data = StoredData(database, data.node)
             found.append(data)

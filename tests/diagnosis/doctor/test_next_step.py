@@ -153,6 +153,30 @@ async def test_hold_is_listed_and_released_only_after_the_repair(scene: Scene, d
     assert bool(scenario_of(scene.fixes).removes_constraints) == releases
 
 
+@pytest.mark.parametrize("rebuild", ["", "reinit"])
+async def test_held_node_without_data_is_rebuilt_and_not_released(scene: Scene, rebuild: str) -> None:
+    scene.cluster = replace(CLUSTER, services=(ServiceChecks("pgsql", rebuild=rebuild),))
+    scene.stop_instance("node1")
+    scene.hold()
+    scene.nodes["node1"].stored = ""
+    step = await scene.guidance()
+    assert (step.finding.code, step.is_automatic) == ("data-missing", bool(rebuild))
+    assert not scenario_of(scene.fixes).removes_constraints
+
+
+def test_release_of_a_hold_is_simulated_with_its_cleanup() -> None:
+    change = PacemakerChange.REMOVE_CONSTRAINT
+    release = Remedy("end", pacemaker_change=change, pacemaker_subject="hold", pacemaker_nodes=("n2",), cleans_up="db")
+    assert scenario_of([release]) == Scenario(removes_constraints=("hold",), cleans_up=("db",), cleanup_node="n2")
+
+
+def test_hold_has_worked_if_the_finding_now_offers_the_repair() -> None:
+    hold = Remedy("hold", pacemaker_change=PacemakerChange.HOLD)
+    before = Finding(Severity.ERROR, "data-diverged", "x", node="node2", remedies=(hold,))
+    assert still_present([before], [replace(before, remedies=(Remedy("copy"),))]) == []
+    assert still_present([before], [before]) == [before]
+
+
 async def test_suspended_replication_is_listed(scene: Scene) -> None:
     scene.nodes["node2"].stored = OUTPUTS["promoted"]
     await scene.guidance()

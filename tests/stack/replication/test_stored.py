@@ -181,3 +181,9 @@ def test_last_primary_is_read_from_the_files_before_the_scores() -> None:
 )
 def test_takeover_without_the_others_is_never_called_safe(scores, seen, effect) -> None:
     assert takeover_impact("db", paf_cib(*scores), [], ["node1"], seen).effect is effect
+
+
+def test_only_the_locked_instance_with_the_latest_timeline_may_be_unlocked() -> None:
+    old = stored("stopped-primary", "node1", PGSQL, "\nlocked: yes")
+    new = replace(old, node="node2", lineage=replace(old.lineage, timeline=old.lineage.timeline + 1))
+    assert [(item.data.node, item.newer) for item in data_problems([old, new])] == [("node1", "node2"), ("node2", "")]

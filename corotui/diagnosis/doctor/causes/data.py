@@ -14,7 +14,7 @@ from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.monitor.resource_findings import INSTANCE_MISSING, WRITES_BLOCKED
-from corotui.stack.pacemaker.commands import cleanup_remedy, hold_remedy, removal_remedy
+from corotui.stack.pacemaker.commands import cleanup_remedy, hold_remedy, node_cleanup_command, removal_remedy
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import Location
@@ -44,6 +44,7 @@ _EFFECTS_OF_HOLD = ("resource-no-failover", INSTANCE_MISSING)
 _CONSEQUENCES = {
     DataDamage.CRASHED: "PostgreSQL must recover the data before Pacemaker looks at it.",
     DataDamage.DIVERGED: "It cannot follow the primary, and may have writes that exist nowhere else.",
+    DataDamage.MISSING: "A repair has not finished, or its file system is not mounted.",
     DataDamage.LOCKED: "The agent does not start the instance while that file exists.",
 }
 
@@ -57,7 +58,7 @@ def with_data_findings(context: DiagnosisContext, findings: Sequence[Finding]) -
     if view is not None:
         added += _failed_stops(context, view)
         added += _unsafe_returns(context, view)
-        added += _own_constraints(view, problems)
+        added += _own_constraints(view, context.stored)
         findings = [finding for finding in findings if not _is_effect_of_hold(view, finding)]
     waiting = {_node_of(context, problem.data).name for problem in problems if _delays_start(context, problem)}
     others = [_with_release(context, _without_starts(finding, waiting)) for finding in findings]
@@ -152,18 +153,22 @@ def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, probl
     why = _CONSEQUENCES[problem.damage]
     if fatal_starts(context.stored, [data.node]) and not node.facts.pacemaker_running:
         why += f" Do not start Pacemaker on {node.name} yet, because the node would be fenced."
+    if problem.newer:
+        why = f"Do not remove that file, because {problem.newer} was the primary later and must start first."
     remedies = _repairs(context, problem, node.name)
     resources = view.members(data.database.resource) if view else []
     is_exposed = node.facts.pacemaker_running and data.node not in data.database.unprobed_nodes
-    if view and resources and is_exposed and not _stuck_resource(view, data):
+    needs_hold = is_exposed and problem.damage is not DataDamage.LOCKED  # the lock already keeps it from starting
+    if view and resources and needs_hold and not _stuck_resource(view, data):
         remedies = (hold_fix(context, view, resources[0], data.node),)  # or Pacemaker could start it during the repair
+    timeline = f"the instance is on timeline {data.lineage.timeline}"
     return Finding(
         Severity.ERROR,
         problem.damage.value,
         f"{problem.reason}.",
         node=node.name,
         why=why,
-        evidence=(Evidence(f"the instance is on timeline {data.lineage.timeline}", node.name, "pg_controldata"),),
+        evidence=(Evidence(timeline, node.name, "pg_controldata"),) if data.lineage.timeline else (),
         remedies=remedies,
     )
 
@@ -175,7 +180,11 @@ def _repairs(context: DiagnosisContext, problem: DataProblem, node: str) -> tupl
     if problem.damage is DataDamage.CRASHED:
         manual = "This replays the instance's own WAL and shuts it down. No client can connect meanwhile."
         return (Remedy(f"recover {name} on {node}", node, manual=manual, manual_commands=commands),)
+    if problem.newer or (problem.damage is DataDamage.MISSING and not problem.primary):
+        return ()
     if problem.damage is DataDamage.LOCKED:
+        if _node_of(context, data).facts.pacemaker_running:
+            commands = (f"{commands[0]} && {node_cleanup_command(name, data.node)}",)
         manual = (
             f"Do this only if no other node was the primary after {node}. Otherwise start that node first, because "
             "its writes would be lost."
@@ -183,6 +192,12 @@ def _repairs(context: DiagnosisContext, problem: DataProblem, node: str) -> tupl
         return (Remedy(f"unlock {name} on {node}", node, risk=Risk.RING, manual=manual, manual_commands=commands),)
     manual = f"The old data stays in {kept_directory(data)}, so the copy needs as much free space again."
     copy = Remedy(f"copy {name} from {problem.primary} to {node}", node, manual=manual, manual_commands=commands)
+    if problem.damage is DataDamage.MISSING:  # the command needs the node's own configuration files
+        manual = (
+            f"Copy the data of {problem.primary} into {data.database.data} with pg_basebackup. Then restore the "
+            f"configuration files of {node}, including its primary_conninfo."
+        )
+        copy = Remedy(copy.title, node, manual=manual)
     rebuild = next((service.rebuild for service in context.cluster.services if service.name == name), "")
     if not rebuild:
         return (copy,)
@@ -271,24 +286,41 @@ def _is_effect_of_hold(view: PacemakerView, finding: Finding) -> bool:
     return finding.code in _EFFECTS_OF_HOLD and finding.place in held
 
 
-def _own_constraints(view: PacemakerView, problems: Sequence[DataProblem]) -> Iterator[Finding]:
+def _is_repaired(stored: Sequence[StoredData], resources: Sequence[str], node: str) -> bool:
+    """True unless a database among the resources needs a repair on the node, or could not be read there."""
+    doubtful = [problem.data for problem in data_problems(stored)]
+    doubtful += [data for data in stored if data.state is DataState.UNKNOWN]
+    databases = [data for data in stored if data.database.resource in resources]
+    was_read = not databases or any(data.node == node for data in databases)
+    return was_read and not any(data.node == node and data in doubtful for data in databases)
+
+
+def _release(view: PacemakerView, hold: Location) -> Remedy:
+    """A start that failed before the repair would keep the resource off the node for good."""
+    release = removal_remedy(f"let {hold.resource} run on {hold.node} again", view.state, hold)
+    release = replace(
+        release, consequence=f"If its earlier failure on {hold.node} is not corrected, it will fail again"
+    )
+    failures = [failure for resource in view.members(hold.resource) for failure in view.failures(resource)]
+    if not any(failure.node == hold.node for failure in failures):
+        return release
+    commands = (node_cleanup_command(hold.resource, hold.node), *release.commands)
+    return replace(release, commands=commands, cleans_up=hold.resource)
+
+
+def _own_constraints(view: PacemakerView, stored: Sequence[StoredData]) -> Iterator[Finding]:
     """Yield a finding for each constraint that corotui has added."""
     for hold in _holds(view):
-        names = [resource.name for resource in view.members(hold.resource)]
-        is_broken = any(item.data.node == hold.node and item.data.database.resource in names for item in problems)
+        is_repaired = _is_repaired(stored, [resource.name for resource in view.members(hold.resource)], hold.node)
         is_online = any(node.name == hold.node and node.online for node in view.state.nodes)
         is_stopping = any(hold.node in resource.nodes for resource in view.members(hold.resource))
-        release = removal_remedy(f"let {hold.resource} run on {hold.node} again", view.state, hold)
-        consequence = f"If its earlier failure on {hold.node} is not corrected, it will fail again"
         yield Finding(
             Severity.WARNING,
             HELD,
             f"{hold.resource} is kept off {hold.node} for a repair.",
             node=hold.node,
             why=f"The constraint {hold.name} stays until {hold.node} is back and repaired.",
-            remedies=(replace(release, consequence=consequence),)
-            if is_online and not (is_broken or is_stopping)
-            else (),
+            remedies=(_release(view, hold),) if is_online and is_repaired and not is_stopping else (),
         )
 
 

@@ -179,6 +179,15 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
     for device in state.fence_devices:
         if view.failures(device) and not device.is_off:
             yield _failed_device(view, device)
+        elif not (device.nodes or device.is_off) and any(view.cib.fail_counts.get(device.name, {}).values()):
+            yield Finding(
+                Severity.WARNING,
+                "fence-device-down",
+                f"The fence device {device.name} is stopped because of its fail count.",
+                place=device.name,
+                why="Pacemaker no longer has a record of that failure.",
+                remedies=(cleanup_remedy(view.state, device, may_fail_again=False),),
+            )
     if len(state.nodes) < 2 or not state.service_resources:
         return
     gaps: dict[str, list[str]] = {}
